@@ -22,7 +22,8 @@ class FileRequests:
 
     def __init__(self, volume: Volume, log: str) -> None:
         self.volume = volume
-        self.log = open(log, "a")  # noqa: SIM115, PTH123 (open as long as the process)
+        # Each line is written before its fsync returns: a write whose line is missing counts as not synced.
+        self.log = open(log, "a", buffering=1)  # noqa: SIM115, PTH123 (open as long as the process)
         self.folders: dict[int, list[tuple[str, Inode]]] = {}
         """The number of an open folder -> its entries when it was opened."""
         self.opened = 0
