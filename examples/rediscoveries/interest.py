@@ -43,7 +43,7 @@ class WantedClient(QueueClient):
 
     def publish(self, key: Value, value: Value) -> Mapping[str, Value]:
         try:
-            self._have_consumer(key)
+            self._ensure_consumer(key)
         except (OSError, JetStreamError) as error:
             raise DefiniteError(f"nothing was put in: {error}") from error
         return super().publish(key, value)

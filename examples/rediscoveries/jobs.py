@@ -65,7 +65,7 @@ class Worker(QueueClient):
         if not self.system.at_work.acquire(blocking=False):
             return
         try:
-            self._have_consumer("all")
+            self._ensure_consumer("all")
             while True:
                 asked = json.dumps({"batch": 1, "no_wait": True}).encode()
                 message = self.connection.fetch(f"$JS.API.CONSUMER.MSG.NEXT.{self.stream}.of-all", asked)
