@@ -212,26 +212,30 @@ class Nats(System):
         """Whether `snapshot` compacts the Raft logs. If not, `status` must not let the fault expect it."""
         return type(self).snapshot is Nats.snapshot
 
-    @property
-    def _drops_values(self) -> bool:
-        return self.history > 1 and STREAM in self._groups
-
     def snapshot(self, node: Node) -> None:
         """Let all replicas take a snapshot and compact their Raft logs.
 
-        With `history`, drop all values of each key but the newest before, as `nats kv compact` does.
+        With `history`, also drop all values of each key but the newest, as `nats kv compact` does. A restarted server
+        must remember that from its messages, so it happens before the snapshot. With `sync_interval=always` a server
+        restores its messages from the Raft log instead, so then it happens afterwards.
         """
         before = self.status(node).base_index
         with self._compacting:
             if self.status(node).base_index != before:
                 return  # a request for another node did it: all replicas compact their logs
-            if self._drops_values:
-                with self._client_of(STREAM, node) as client:
-                    client.drop_history()
-                    self._wait_for_all()
+            if not self.durable:
+                self._drop_values(node)
             for stream in list(self._groups):
                 with self._client_of(stream, node) as client:
                     client.compact()
+            if self.durable:
+                self._drop_values(node)
+
+    def _drop_values(self, node: Node) -> None:
+        if self.history > 1 and STREAM in self._groups:
+            with self._client_of(STREAM, node) as client:
+                client.drop_history()
+                self._wait_for_all()
 
     def _wait_for_all(self) -> None:
         """Wait until all servers have applied what one has applied now.
