@@ -55,9 +55,9 @@ were chosen by what was published, by a model, before they were measured.
 $ python bench/planted.py --only {example} --campaign
 ```
 This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and up
-to five runs of a default campaign, until one finds something. A mistake counts as found if the verdict is invalid. The
-table names what was found, and the seconds until then. Runs that share the machine with others find less. The recipes
-are in [examples/planted](../examples/planted).
+to five runs of a default campaign, until one finds it. A mistake counts as found if the verdict is invalid, with an
+anomaly that the unchanged server does not show. The table names what was found, and the seconds until then. Runs that
+share the machine with others find less. The recipes are in [examples/planted](../examples/planted).
 """
 
 
@@ -188,22 +188,26 @@ def _seconds(folder: Path) -> int:
     return round((folder / "verdict.json").stat().st_mtime - began.timestamp())
 
 
-def measure(server: Server, program: Path, name: str, store: Path, *, campaign: bool) -> dict[str, Any]:
-    """Return the outcomes of the default runs until one finds something; and those of a default campaign, likewise.
+def measure(
+    server: Server, program: Path, name: str, store: Path, *, campaign: bool, control: Mapping[str, Any] | None
+) -> dict[str, Any]:
+    """Return the outcomes of the default runs until one finds the mistake; and those of a default campaign, likewise.
 
-    The first run of a campaign is the default run with its seed, so it is not repeated.
+    `control` has the figures of the unchanged server: what that shows, too, is not the mistake. With None, all runs are
+    made. The first run of a campaign is the default run with its seed, so it is not repeated.
     """
+    known, late = (found_by((control or {}).get(key, ())) for key in ("runs", "campaign"))
     here = ["--opt", f"version={program}", "--store", str(store), "--name", name]
     runs: list[dict[str, Any]] = []
     for seed in SEEDS:
         runs.append(outcome({"seed": seed, **ask(["run", "--system", server.system, *here, "--seed", str(seed)])}))
-        if runs[-1].get("found"):
+        if control is not None and found_by(runs, known):
             break
     figures: dict[str, Any] = {"measured": f"{datetime.now(UTC):%Y-%m-%d}", "runs": runs}
     if campaign:
         figures["campaign"] = runs[:1]
         for config in campaign_of(server.system)[1:]:
-            if figures["campaign"][-1].get("found"):
+            if control is not None and _by_campaign(figures["campaign"], known, late):
                 break
             words = shlex.split(config.command())[1:]
             figures["campaign"].append(outcome({"seed": config.seed, **ask([*words, *here])}))
@@ -314,12 +318,17 @@ class Record:
                 write_page()
 
 
-def write_page() -> None:
-    """Write docs/track-record-servers.md from all recipes and figures."""
+def recorded() -> dict[str, Any]:
+    """Return the figures of all systems, by the name of the mistake."""
     figures: dict[str, Any] = {}
     for path in sorted(FIGURES.glob("*.json")):
         figures |= json.loads(path.read_text(encoding="utf-8"))
-    PAGE.write_text(page(list(recipes()), figures), encoding="utf-8")
+    return figures
+
+
+def write_page() -> None:
+    """Write docs/track-record-servers.md from all recipes and figures."""
+    PAGE.write_text(page(list(recipes()), recorded()), encoding="utf-8")
 
 
 def main() -> int:
@@ -359,7 +368,8 @@ def main() -> int:
         if chosen.smoke:
             answer = smoke(server, program, name, chosen.store)
             return f"{name}: {json.dumps(answer)}", answer.get("verdict") == "valid"
-        row = measure(server, program, name, chosen.store, campaign=chosen.campaign)
+        control = None if mistake is None else recorded().get(f"{server.system}-released", {})
+        row = measure(server, program, name, chosen.store, campaign=chosen.campaign, control=control)
         record.keep(server, name, row)
         return f"{name}: {json.dumps(row)}", True
 

@@ -115,7 +115,20 @@ def test_the_first_run_of_the_campaign_counts_as_the_first_default_run(
 
     monkeypatch.setattr(planted, "ask", ask)
     server = planted.Server("etcd", "go.etcd.io/etcd/server/v3", "3.6.17")
-    row = planted.measure(server, tmp_path / "etcd", "one", tmp_path, campaign=True)
+    row = planted.measure(server, tmp_path / "etcd", "one", tmp_path, campaign=True, control={})
     assert asked == [("1", "default"), ("2", "default"), ("3", "default"), ("2", "default-2"), ("3", "default-3")]
     assert [one["found"] for one in row["runs"]] == [[], [], ["lost-write"]]
     assert [one["found"] for one in row["campaign"]] == [[], [], ["lost-write"]]
+
+
+def test_a_campaign_goes_on_after_what_the_unchanged_server_shows_too(planted, tmp_path, monkeypatch):
+    shown = iter([[], [], [], ["stale-read"], [], ["lost-write"], ["never asked"]])
+
+    def ask(argv):
+        anomalies = [{"name": name, "because": []} for name in next(shown)]
+        return run(tmp_path, not anomalies, int(bool(anomalies)), anomalies=anomalies)
+
+    monkeypatch.setattr(planted, "ask", ask)
+    control = {"campaign": [{"found": ["stale-read"]}]}
+    row = planted.measure(planted.Server("nats", "", ""), tmp_path, "one", tmp_path, campaign=True, control=control)
+    assert [one["found"] for one in row["campaign"]] == [[], ["stale-read"], [], ["lost-write"]]
