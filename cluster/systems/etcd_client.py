@@ -33,8 +33,8 @@ RESOURCE_EXHAUSTED (8): "database space exceeded" comes from a member that could
 TOO_MANY_REQUESTS = "etcdserver: too many requests"
 """The answer of a member that is too slow in applying entries; it has not proposed the request."""
 
-ALL_KEYS = {"key": "AA==", "range_end": "AA=="}
-"""The range of all keys."""
+ALL_KEYS = {"key": base64.b64encode(b'"').decode(), "range_end": "AA=="}
+"""The range of all keys of clients, which are JSON texts. etcd refuses a rewrite of a range that has an end."""
 
 
 class EtcdClient(Client):

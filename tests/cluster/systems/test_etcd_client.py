@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import base64
+import json
 from typing import Any
 
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.etcd_client import ALL_KEYS, EtcdClient
+from capsize.cluster.systems.etcd_watch import KEPT
 from capsize.history.operation import Invocation
 
 
@@ -58,6 +60,11 @@ def test_every_second_write_deletes_all_keys_and_puts_back_what_was_there() -> N
     assert deleted == {"request_delete_range": ALL_KEYS}
     assert [put["request_put"]["value"] for put in puts] == [coded("10"), coded("21")]
     assert client.asked[-1]["compare"][0]["mod_revision"] == "8"
+
+
+def test_a_rewrite_covers_every_key_of_a_client_but_not_those_of_kept_leases() -> None:
+    first = base64.b64decode(ALL_KEYS["key"])
+    assert all(KEPT + b"n1" < first <= json.dumps(key).encode() for key in (7, -1, "", " ", None, True, [1], {"a": 1}))
 
 
 def test_every_second_request_is_a_transaction() -> None:
