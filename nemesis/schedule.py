@@ -88,6 +88,20 @@ class Schedule:
         body = f"\n  {lines}\n" if lines else ""
         return f'{{"version": {VERSION}, "seed": {self.seed}, "steps": [{body}]}}\n'
 
+    def only(self, steps: Sequence[Step]) -> Schedule:
+        """Return the schedule with these steps, without those that would wait for a missing step.
+
+        A step that would end with a missing one lasts its full duration instead.
+        """
+        names = {ANY, *(step.name for step in steps if step.name)}
+
+        def in_vain(trigger: object) -> bool:
+            return isinstance(trigger, After) and trigger.step not in names
+
+        if any(in_vain(step.when) for step in steps):
+            return self.only([step for step in steps if not in_vain(step.when)])
+        return replace(self, steps=tuple(replace(step, until=None) if in_vain(step.until) else step for step in steps))
+
 
 def draw(seed: int, kinds: Kinds, time_limit_s: float, *, pattern: SchedulePattern = USUAL) -> Schedule:
     """Return a random schedule for a load of `time_limit_s`. Every fault ends before the load does.

@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -31,12 +31,6 @@ MISSED = 0.1
 """Accepted probability that the shrinker rejects a smaller schedule which fails as often as the whole one."""
 TRIES_A_CANDIDATE, TRIES_MOST = 8, 120
 """Most tries of one smaller schedule, and of all schedules of a finding."""
-LOAD = "time_limit_s"
-"""The option of a trial for the length of the load, if its testbed has one; it is shrunk, too."""
-SETTINGS = "options"
-"""The option with the system's drawn settings; shrinking leaves out those that are not needed."""
-
-
 UNTRIED = Tally(0, 0)
 
 
@@ -116,7 +110,7 @@ class HuntFinding:
         if not self.open:
             return None
         memory = Memory(self.folder / "shrink.json")
-        whole = _candidate(self.first.trial)
+        whole = Candidate.of(self.first.trial)
         repeated = _shrinker(memory, 1 if self.exact else CONFIRMED_BY)
         try:
             self.confirmed = repeated.tally(whole, all_tries=True)
@@ -124,7 +118,7 @@ class HuntFinding:
                 small, _ = _shrinker(memory, self._tries()).smallest(whole, seen_at_s=self._seen_at_s())
                 self.tally = repeated.tally(small, all_tries=True)
         except _NeedsTryError as needed:
-            return _trial(self.first.trial, needed.candidate)
+            return needed.candidate.applied_to(self.first.trial)
         self.open = False
         return None
 
@@ -140,14 +134,14 @@ class HuntFinding:
     def take(self, result: TrialResult) -> None:
         """Save the result of a try."""
         came_back = self.name in result.names
-        candidate = _candidate(result.trial)
-        if came_back and _size(candidate) <= _size(_candidate(self.best.trial)):
+        candidate = Candidate.of(result.trial)
+        if came_back and _size(candidate) <= _size(Candidate.of(self.best.trial)):
             self.smallest = result
             self.write()
         memory = Memory(self.folder / "shrink.json")
         memory.add(candidate, came_back)
-        self.confirmed = memory.tally(_candidate(self.first.trial))
-        self.tally = memory.tally(_candidate(self.best.trial))
+        self.confirmed = memory.tally(Candidate.of(self.first.trial))
+        self.tally = memory.tally(Candidate.of(self.best.trial))
 
     # -- on disk -----------------------------------------------------------------------------------------------------
     def write(self) -> None:
@@ -178,16 +172,6 @@ def _shrinker(memory: Memory, tries: int) -> Shrinker:
         raise _NeedsTryError(candidate)
 
     return Shrinker(attempt, k=1, n=tries, memory=memory)
-
-
-def _candidate(trial: Trial) -> Candidate:
-    return Candidate(trial.schedule, float(trial.options.get(LOAD, 0.0)), trial.options.get(SETTINGS, {}))
-
-
-def _trial(trial: Trial, candidate: Candidate) -> Trial:
-    smaller = {LOAD: candidate.time_limit_s, SETTINGS: candidate.settings}
-    options = {name: smaller.get(name, value) for name, value in trial.options.items()}
-    return replace(trial, options=options, schedule=candidate.schedule)
 
 
 def _size(candidate: Candidate) -> tuple[int, int, float]:

@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.finding import SETTINGS, HuntFinding
+from capsize.campaign.finding import HuntFinding
 from capsize.campaign.real_nodes import anomaly_names
+from capsize.campaign.shrink import SETTINGS
 from capsize.campaign.trial import TRIAL
 from capsize.checker.explain.story import tell
 from capsize.errors import CapsizeError

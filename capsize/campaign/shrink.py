@@ -1,9 +1,9 @@
 """Shrinks a failing run: first the number of faults, then the drawn settings, then the length of the load.
 
-Everything after the anomaly goes first, since it cannot have caused it. Then the faults are shrunk by delta debugging
-(Zeller & Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002). A real cluster is not deterministic,
-so a candidate fails if the anomaly comes back in `k` of `n` tries, and the answer says how often it did. Each try is
-saved at once. The search itself is deterministic, so an interrupted one finds its saved tries and continues.
+Everything after the anomaly goes first, since it cannot have caused it. Then the faults are shrunk by delta debugging.
+A real cluster is not deterministic, so a candidate fails if the anomaly comes back in `k` of `n` tries, and the answer
+says how often it did. Each try is saved at once, so no candidate is tried in vain twice. The search itself is
+deterministic, so an interrupted one finds its saved tries and continues.
 """
 
 from __future__ import annotations
@@ -11,17 +11,19 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.trial import Trial
+from capsize.checker.explain.smallest import fewest
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.nemesis.trigger import ANY, After, Failpoint
+from capsize.nemesis.trigger import Failpoint
 from capsize.report.plain import count
 from capsize.run.interrupts import EndedEarly
 from capsize.run.progress import ProgressListener
@@ -33,6 +35,8 @@ LEAD_S = 1.0
 TAIL_S = 3.0
 """Load after the last fault of a shrunk run."""
 SHORTEST_S = 4.0
+LOAD, SETTINGS = "time_limit_s", "options"
+"""The options of a trial for the length of the load, and for the system's drawn settings, if its testbed has them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +46,39 @@ class Candidate:
     schedule: Schedule
     time_limit_s: float
     settings: Mapping[str, str] = field(default_factory=dict[str, str])
+    others: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """Further options of a simulated trial, such as the requests to send."""
+
+    @classmethod
+    def of(cls, trial: Trial, *, simulated: bool = False) -> Candidate:
+        """Return what can be shrunk of a trial."""
+        others = {name: value for name, value in trial.options.items() if simulated and name not in (LOAD, SETTINGS)}
+        return cls(trial.schedule, float(trial.options.get(LOAD, 0.0)), trial.options.get(SETTINGS, {}), others)
+
+    def applied_to(self, trial: Trial) -> Trial:
+        """Return the trial, shrunk to this."""
+        own = {LOAD: self.time_limit_s, SETTINGS: self.settings}
+        options = {name: own.get(name, value) for name, value in trial.options.items()}
+        return replace(trial, options={**options, **self.others}, schedule=self.schedule)
+
+    def only(self, steps: Sequence[Step]) -> Candidate:
+        """Return the candidate with these faults."""
+        return replace(self, schedule=self.schedule.only(steps))
+
+    def until(self, seen_at_s: float, limit_s: float) -> Candidate:
+        """Return the candidate without the faults after an anomaly, and with a load of `limit_s`."""
+        before = self.only([step for step in self.schedule.steps if step.at_s <= seen_at_s])
+        return replace(before, time_limit_s=limit_s)
+
+    def having(self, **others: Any) -> Candidate:
+        """Return the candidate with these further options."""
+        return replace(self, others={**self.others, **others})
 
     @property
     def digest(self) -> str:
         """Key of its saved tries: equal candidates share them."""
-        settings = json.dumps(self.settings, sort_keys=True) if self.settings else ""
-        text = f"{self.time_limit_s:.3f} {self.schedule.to_text()}{settings}"
+        options = "".join(json.dumps(part, sort_keys=True) for part in (self.settings, self.others) if part)
+        text = f"{self.time_limit_s:.3f} {self.schedule.to_text()}{options}"
         return hashlib.sha256(text.encode()).hexdigest()[:16]
 
     def __str__(self) -> str:
@@ -149,7 +180,7 @@ class Shrinker:
         Raises UsageError if the original itself does not fail in k of n tries.
         """
         if seen_at_s is not None:
-            early = until(original, seen_at_s)
+            early = original.until(seen_at_s, max(SHORTEST_S, round(seen_at_s + TAIL_S, 1)))  # a try may be slower
             if early.time_limit_s < original.time_limit_s and self.fails(early):
                 return self._smallest_of(early)
         tally = self.tally(original)
@@ -161,24 +192,17 @@ class Shrinker:
         return self._smallest_of(original)
 
     def _smallest_of(self, failing: Candidate) -> tuple[Candidate, Tally]:
-        small = self._shorten(self._drop_settings(self._drop_faults(failing)))
+        small = self._shorten(self.drop_settings(self.drop_faults(failing)))
         return small, self.tally(small, all_tries=True)
 
-    def _drop_faults(self, candidate: Candidate) -> Candidate:
-        size = max(1, len(candidate.schedule.steps) // 2)
-        while candidate.schedule.steps:
-            smaller = next(filter(self.fails, without_chunks(candidate, size)), None)
-            if smaller is not None:
-                self._say(f"down to   {smaller}")
-                candidate = smaller
-                size = max(1, min(size, len(candidate.schedule.steps) // 2))
-            elif size == 1:
-                break
-            else:
-                size //= 2
-        return candidate
+    def drop_faults(self, candidate: Candidate) -> Candidate:
+        """Return a failing candidate without the faults that it does not need."""
+        smaller = candidate.only(fewest(candidate.schedule.steps, lambda steps: self.fails(candidate.only(steps))))
+        self._say(f"down to   {smaller}")
+        return smaller
 
-    def _drop_settings(self, candidate: Candidate) -> Candidate:
+    def drop_settings(self, candidate: Candidate) -> Candidate:
+        """Return a failing candidate without the settings that it does not need."""
         for name in candidate.settings:
             left = {other: value for other, value in candidate.settings.items() if other != name}
             plainer = replace(candidate, settings=left)
@@ -192,13 +216,6 @@ class Shrinker:
             if proposed.time_limit_s < candidate.time_limit_s and self.fails(proposed):
                 candidate = proposed
         return candidate
-
-
-def until(candidate: Candidate, seen_at_s: float) -> Candidate:
-    """Return the candidate cut soon after the anomaly was complete; a repetition may be a little slower."""
-    kept = [step for step in candidate.schedule.steps if step.at_s <= seen_at_s]
-    limit_s = max(SHORTEST_S, round(seen_at_s + TAIL_S, 1))
-    return replace(_with(candidate, kept), time_limit_s=min(candidate.time_limit_s, limit_s))
 
 
 def seen_at_s(folder: Path) -> float | None:
@@ -275,34 +292,6 @@ def shrink(
     return Shrunk(original, smallest, tally, shrinker.tried, memory.count, anomalies, path, repeat)
 
 
-def without_chunks(candidate: Candidate, size: int) -> Iterator[Candidate]:
-    """Yield the candidate without its first `size` faults, without the next `size`, and so on."""
-    steps = candidate.schedule.steps
-    for begin in range(0, len(steps), size):
-        yield _with(candidate, [*steps[:begin], *steps[begin + size :]])
-
-
-def _with(candidate: Candidate, steps: Sequence[Step]) -> Candidate:
-    """Return the candidate with these steps, without those that would wait for a missing step.
-
-    A step that would end with a missing one lasts its full duration instead.
-    """
-    kept = list(steps)
-    while True:
-        names = {step.name for step in kept if step.name}
-        left = [
-            step for step in kept
-            if not isinstance(step.when, After) or step.when.step == ANY or step.when.step in names
-        ]  # fmt: skip
-        if len(left) == len(kept):
-            kept = [
-                replace(step, until=None) if isinstance(step.until, After) and step.until.step not in names | {ANY}
-                else step for step in kept
-            ]  # fmt: skip
-            return replace(candidate, schedule=replace(candidate.schedule, steps=tuple(kept)))
-        kept = left
-
-
 def _end_s(candidate: Candidate) -> float:
     return max((step.at_s + step.duration_s for step in candidate.schedule.steps), default=0.0)
 
@@ -311,7 +300,7 @@ def _packed(candidate: Candidate) -> Candidate:
     """Return the candidate with its faults moved to the beginning, ending soon after the last one."""
     steps = candidate.schedule.steps
     ahead_s = max(0.0, min((step.at_s for step in steps), default=0.0) - LEAD_S)
-    moved = _with(candidate, [replace(step, at_s=round(step.at_s - ahead_s, 3)) for step in steps])
+    moved = candidate.only([replace(step, at_s=round(step.at_s - ahead_s, 3)) for step in steps])
     return _without_tail(moved)
 
 
@@ -338,8 +327,7 @@ def resolved(schedule: Schedule, history: Path) -> Schedule:
                 hit[int(value["id"])] = tuple(value["targets"])
             elif value.get("phase") == "skip":
                 hit.pop(int(value["id"]), None)
-    steps = [_aimed(step, hit[number]) for number, step in enumerate(schedule.steps, start=1) if number in hit]
-    return _with(Candidate(replace(schedule, steps=tuple(steps)), 0.0), steps).schedule
+    return schedule.only([_aimed(step, hit[number]) for number, step in enumerate(schedule.steps, 1) if number in hit])
 
 
 def _aimed(step: Step, nodes: tuple[str, ...]) -> Step:

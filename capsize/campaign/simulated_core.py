@@ -22,6 +22,8 @@ from typing import Any
 
 from capsize.campaign.earlier_trials import is_earlier, translated
 from capsize.campaign.real_nodes import anomaly_names
+from capsize.campaign.shrink import Candidate
+from capsize.campaign.simulated_shrink import Failing, SimulatedShrinker
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE, explained
 from capsize.checker.models import MODELS
@@ -40,7 +42,6 @@ from capsize.simulator.repeatable import carry_out_twice
 from capsize.simulator.run import Run
 from capsize.simulator.script import parse
 from capsize.simulator.scripted import Scripted
-from capsize.simulator.shrinking import Failing, Shrinker
 
 CHECKED_SEEDS = (1, 2)
 """The runs that are carried out twice before anything is judged. Always the same: they show the kinds of messages."""
@@ -188,20 +189,19 @@ class SimulatedCore:
             trial = self.fixing(translated(trial)[0])
         alike = {name, NOT_LINEARIZABLE}  # with fewer requests, the explanation may give it another name
 
-        def attempt(options: Mapping[str, Any], schedule: Any) -> Failing | None:
-            tried = replace(trial, options=options, schedule=schedule)
-            (run,) = driver(self.core).carry_out([self.start(tried, record=True)])
+        def attempt(candidate: Candidate) -> Failing | None:
+            (run,) = driver(self.core).carry_out([self.start(candidate.applied_to(trial), record=True)])
             verdict = judge(run)
-            if alike.isdisjoint(anomaly_names(verdict)):
-                return None
-            return Failing(options, schedule, run, *_evidence(verdict, alike))
+            return None if alike.isdisjoint(anomaly_names(verdict)) else Failing(run, *_evidence(verdict, alike))
 
-        began, whole = time.monotonic(), attempt(trial.options, trial.schedule)
-        if whole is None:
+        began, whole = time.monotonic(), Candidate.of(trial, simulated=True)
+        failing = attempt(whole)
+        if failing is None:
             return None
-        found = Shrinker(attempt, whole).smallest()
-        small = replace(trial, options=found.options, schedule=found.schedule)
-        return _result(small, found.run, judge(found.run), time.monotonic() - began)
+        shrinker = SimulatedShrinker(attempt, whole, failing)
+        shrinker.shrink()
+        run = shrinker.failing.run
+        return _result(shrinker.best.applied_to(trial), run, judge(run), time.monotonic() - began)
 
     def check(self, trials: Sequence[Trial]) -> tuple[str, ...]:
         """Carry out these trials twice; return the kinds of messages that the core sent.

@@ -1,4 +1,4 @@
-"""Delta debugging of an impossible history, and the budget of all searches for one explanation.
+"""Delta debugging, for impossible histories and failing runs, and the budget of all searches for one explanation.
 
 The checker has no clock, so the budget counts steps: configurations that an engine visits, and operations that are
 processed. When it runs out, the smallest part found so far counts.
@@ -64,16 +64,17 @@ class Allowance:
         return isinstance(outcome, Illegal)
 
 
-def smallest(items: list[T], attempt: Callable[[list[T]], list[T] | None]) -> list[T]:
+def smallest(items: list[T], attempt: Callable[[list[T]], list[T] | None], *, size: int = 0) -> list[T]:
     """Return a part of `items` from which nothing can be left out: delta debugging, from halves to single items.
 
     `attempt` gets `items` without some of them. It returns the items that are still needed, or None if the rest is not
-    enough.
+    enough. `size` is how many to leave out at first, half of them by default (Zeller & Hildebrandt, "Simplifying and
+    Isolating Failure-Inducing Input", 2002).
 
     >>> smallest([1, 2, 3, 4, 5], lambda some: some if {2, 5} <= set(some) else None)
     [2, 5]
     """
-    size = max(1, len(items) // 2)
+    size = size or max(1, len(items) // 2)
     while size:
         position = 0
         while position < len(items):
@@ -84,3 +85,22 @@ def smallest(items: list[T], attempt: Callable[[list[T]], list[T] | None]) -> li
                 position += size
         size //= 2
     return items
+
+
+def fewest(items: Sequence[T], fails: Callable[[list[T]], bool]) -> list[T]:
+    """Return few of `items` with which a run still fails.
+
+    Without one item a run takes another course, in which an item that was needed may not be. So single items are tried
+    until none can be left out.
+
+    >>> fewest([1, 2, 3, 4, 5, 6, 7, 8], lambda some: {3, 6} <= set(some))
+    [3, 6]
+    """
+
+    def attempt(some: list[T]) -> list[T] | None:
+        return some if fails(some) else None
+
+    kept = smallest(list(items), attempt)
+    while len(fewer := smallest(kept, attempt, size=1)) < len(kept):
+        kept = fewer
+    return kept

@@ -146,6 +146,14 @@ def test_a_fault_that_waits_for_another_goes_with_it() -> None:
     assert [step.fault.target for step in small.schedule.steps] == ["n3"]
 
 
+def test_a_fault_that_waits_for_any_other_stays() -> None:
+    text = """{"steps": [
+      {"at_s": 1, "duration_s": 1, "fault": {"fault": "kill"}},
+      {"when": {"healed": "any"}, "duration_s": 1, "fault": {"fault": "kill"}}]}"""
+    schedule = parse(text, where="test")
+    assert schedule.only(schedule.steps) == schedule
+
+
 def test_a_fault_that_another_one_ends_lasts_its_time_without_it() -> None:
     text = """{"steps": [
       {"at_s": 1, "duration_s": 9, "until": {"injected": "a"}, "fault": {"fault": "kill", "target": "n2"}},

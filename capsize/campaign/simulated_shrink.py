@@ -1,0 +1,82 @@
+"""Shrinks a failing simulated run: its faults and settings like those of a real run, then requests and messages.
+
+A simulated run repeats exactly, so one try decides. Faults that disturb many messages at random are replaced by a list
+of the messages that they disturbed, and that list is shrunk, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from capsize.campaign.shrink import Candidate, Shrinker
+from capsize.checker.explain.smallest import fewest
+from capsize.simulator.run import Run
+
+TRIES_MOST = 150
+TAIL_S = 0.3
+"""Load after the anomaly."""
+WEATHER = ("messages", "shape")
+
+
+@dataclass(frozen=True, slots=True)
+class Failing:
+    """A finished run that shows the anomaly."""
+
+    run: Run
+    keys: frozenset[str] = frozenset()
+    """The keys of the operations that contradict each other."""
+    seen_at_s: float | None = None
+    """When the anomaly was complete."""
+
+
+class SimulatedShrinker:
+    """Makes a failing run smaller. `attempt` carries out a run, and returns None if it does not show the anomaly."""
+
+    def __init__(self, attempt: Callable[[Candidate], Failing | None], whole: Candidate, failing: Failing) -> None:
+        self._attempt = attempt
+        self._shrinker = Shrinker(self._try, k=1, n=1)
+        self._fails = self._shrinker.fails
+        self.best, self.failing = whole, failing
+        """The latest candidate that failed, which is the smallest, and its run."""
+
+    def shrink(self) -> None:
+        """Make `best` as small as possible."""
+        self._shorten()
+        self._shrinker.drop_settings(self._shrinker.drop_faults(self.best))
+        for name in ("spare", "echoes", "voters"):
+            if self.best.others.get(name):
+                self._fails(self.best.having(**{name: 0}))
+        self._drop_requests()
+        self._drop_messages()
+        self._shrinker.drop_faults(self.best)
+        self._shorten()
+
+    def _try(self, candidate: Candidate) -> bool:
+        failing = self._attempt(candidate) if self._shrinker.tried <= TRIES_MOST else None
+        if failing is not None:
+            self.best, self.failing = candidate, failing
+        return failing is not None
+
+    def _shorten(self) -> None:
+        """End the load soon after the anomaly."""
+        seen_s = self.failing.seen_at_s
+        if seen_s is not None and seen_s + TAIL_S < self.best.time_limit_s:
+            self._fails(self.best.until(seen_s, round(seen_s + TAIL_S, 3)))
+
+    def _drop_requests(self) -> None:
+        """Send only the requests that are needed, first those to the keys of the anomaly."""
+
+        def fails(ids: list[str]) -> bool:
+            return self._fails(self.best.having(load={**self.best.others.get("load", {}), "only": ids}))
+
+        sent = self.failing.run.clients.sent
+        ids = [id for id, key in sent.items() if key in self.failing.keys]
+        fewest(ids if ids and fails(ids) else list(sent), fails)
+
+    def _drop_messages(self) -> None:
+        """Replace random disturbances of messages by a list of them, and shrink the list."""
+        calm = self.best.only([step for step in self.best.schedule.steps if step.fault.word not in WEATHER])
+        recorded = [list(item) for item in self.failing.run.network.recorded or []]
+        if (calm != self.best or calm.others.get("echoes")) and self._fails(calm.having(disturbed=recorded)):
+            fewest(recorded, lambda disturbed: self._fails(calm.having(disturbed=disturbed)))
