@@ -1,10 +1,13 @@
-"""Reads the settings for a host from ~/.ssh/config and /etc/ssh/ssh_config."""
+"""Reads the settings for a host from ~/.ssh/config and /etc/ssh/ssh_config; `ssh -G` resolves them, if it exists."""
 
 from __future__ import annotations
 
-import glob
 import logging
-import re
+import os
+import pwd
+import shutil
+import subprocess
+import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,9 +20,9 @@ from capsize.errors import BackendError, UsageError
 log = logging.getLogger(__name__)
 
 SYSTEM = Path("/etc/ssh/ssh_config")
-DEPTH = 16
-"""How deep files may include each other, as in OpenSSH."""
-LINE = re.compile(r"^\s*(\w+)\s*(?:=|\s)\s*(.*?)\s*$")
+KNOWN_HOSTS = {"userknownhostsfile": "~/.ssh/known_hosts", "globalknownhostsfile": "/etc/ssh/ssh_known_hosts"}
+RESOLVED_WITHIN_S = 30.0
+"""`Match exec` runs the user's commands."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +49,8 @@ class HostSettings:
 def settings_of(name: str) -> HostSettings:
     """Return the settings for the host `name`; raises BackendError for an invalid configuration."""
     user = Path("~/.ssh/config").expanduser()
-    usual = str(user.with_name("known_hosts"))
     try:
-        text = "\n".join(["Host *", *_lines(user, user.parent), "Host *", *_lines(SYSTEM, SYSTEM.parent)])
-        entries = paramiko.SSHConfig.from_text(text).lookup(name)
+        entries = paramiko.SSHConfig.from_text(_configuration(name, (user, SYSTEM))).lookup(name)
         jumps = str(entries.get("proxyjump", "none"))
         return HostSettings(
             entries["hostname"],
@@ -57,39 +58,37 @@ def settings_of(name: str) -> HostSettings:
             int(entries["port"]) if "port" in entries else None,
             tuple(_files(entries.get("identityfile", []))),
             entries.get("identitiesonly") == "yes",
-            tuple(_files(entries.get("userknownhostsfile", usual).split())),
+            tuple(_files([word for key, usual in KNOWN_HOSTS.items() for word in entries.get(key, usual).split()])),
             entries.get("hostkeyalias"),
-            entries.get("stricthostkeychecking") in ("no", "off", "accept-new"),
+            entries.get("stricthostkeychecking") in ("no", "off", "false", "accept-new"),
             () if jumps == "none" else tuple(_jump(word.strip()) for word in jumps.split(",")),
             entries.get("proxycommand"),
         )
-    except (paramiko.SSHException, UsageError, ValueError) as error:
+    except (paramiko.SSHException, subprocess.TimeoutExpired, UsageError, ValueError) as error:
         raise BackendError(f"ssh: {user}, host {name}: {error}") from None
     except ImportError:  # paramiko needs another library for `Match exec`
-        log.warning("ssh: ignoring %s: it uses `Match exec`, which needs `pip install invoke`", user)
-        return HostSettings(name, known_hosts=tuple(_files([usual])))
+        log.warning("ssh: ignoring %s: it uses `Match exec`, which needs the program ssh", user)
+        return HostSettings(name, known_hosts=tuple(_files(list(KNOWN_HOSTS.values()))))
 
 
-def _lines(path: Path, folder: Path, depth: int = 0) -> Iterator[str]:
-    """Yield the lines of a file and of all files that it includes, because paramiko ignores `Include`."""
-    try:
-        lines = path.read_text(errors="replace").splitlines()
-    except OSError:  # like ssh, ignore a missing file
-        return
-    block = "Host *"
-    for line in lines:
-        match = LINE.match(line)
-        word, value = (match[1].lower(), match[2]) if match else ("", "")
-        if word != "include":
-            block = line if word in ("host", "match") else block
-            yield line
-            continue
-        if depth == DEPTH:
-            raise BackendError(f"ssh: {path} includes files {DEPTH} deep; do two of them include each other?")
-        for pattern in value.replace('"', "").split():
-            for name in sorted(glob.glob(str(folder / Path(pattern).expanduser()))):  # noqa: PTH207 (patterns may be absolute)
-                yield from _lines(Path(name), folder, depth + 1)
-                yield block
+def _configuration(name: str, files: Sequence[Path]) -> str:
+    """Return the text of a configuration for the host `name`. Without the program ssh, `Include` has no effect."""
+    files = [path for path in files if os.access(path, os.R_OK)]
+    if not shutil.which("ssh"):
+        return "".join(f"Host *\n{path.read_text(errors='replace')}\n" for path in files)
+    # ssh would look in the home folder of the account, not in $HOME.
+    with tempfile.NamedTemporaryFile("w") as both:
+        both.writelines(f'Include "{path}"\n' for path in files)
+        both.flush()
+        done = subprocess.run(
+            ["ssh", "-G", "-T", "-F", both.name, "--", name], stdin=subprocess.DEVNULL, capture_output=True, text=True,
+            errors="replace", timeout=RESOLVED_WITHIN_S, check=False,
+        )  # fmt: skip
+    if done.returncode:
+        raise ValueError(done.stderr.strip().partition("\n")[0].strip())
+    home = os.path.join(pwd.getpwuid(os.getuid()).pw_dir, ".ssh/")  # noqa: PTH118 (keeps the slash)
+    lines = [line for line in done.stdout.splitlines() if not line.startswith(("host ", "canonical"))]
+    return "\n".join(line.replace(f" {home}", " ~/.ssh/") if "knownhosts" in line else line for line in lines)
 
 
 def hosts_before(name: str, settings: HostSettings, seen: frozenset[str] = frozenset()) -> tuple[Host, ...]:

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import base64
+import contextlib
 import getpass
 import logging
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 import paramiko
+from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 from paramiko.pkey import UnknownKeyType
 
 from capsize.cluster.agent.archive import ARCHIVE, agent_archive
@@ -27,6 +31,21 @@ TRIES = 3
 KEEPALIVE_S = 5.0
 
 
+class NamedKeys(paramiko.Agent):
+    """Those keys of ssh-agent whose public part is in one of the files, or in the `.pub` file beside it."""
+
+    def __init__(self, identities: Sequence[Path]) -> None:
+        super().__init__()
+        self._public = b""
+        for path in (*identities, *(Path(f"{path}.pub") for path in identities)):
+            with contextlib.suppress(OSError, ValueError, IndexError):
+                text = path.read_text()  # a private key of OpenSSH has its public part unencrypted
+                self._public += base64.b64decode(text.split("-----")[2] if "-----" in text else text.split()[1])
+
+    def get_keys(self) -> tuple[paramiko.AgentKey, ...]:
+        return tuple(key for key in super().get_keys() if key.asbytes() in self._public)
+
+
 class Connection(paramiko.SSHClient):
     """An ssh connection that also closes the connection to its jump host."""
 
@@ -34,6 +53,10 @@ class Connection(paramiko.SSHClient):
     address = ""
     """The name or address to which it connected."""
     direct = True
+
+    def offer_only(self, identities: Sequence[Path]) -> None:
+        """Offer no other keys of ssh-agent than these: a host ends the connection after a few wrong ones."""
+        self._agent = NamedKeys(identities)
 
     def close(self) -> None:
         super().close()
@@ -90,6 +113,8 @@ class Connector:
             time.sleep(0.3 * attempt)
             client = self._new_client(settings, port)
             try:
+                if settings.only_these_keys and settings.keys and key is None:
+                    client.offer_only(settings.keys)
                 client.connect(
                     settings.address, port, user, timeout=CONNECT_S, banner_timeout=CONNECT_S, auth_timeout=CONNECT_S,
                     channel_timeout=CONNECT_S, sock=_way_to(settings, port, through), **keys,
@@ -130,19 +155,32 @@ class Connector:
 
     def _new_client(self, settings: HostSettings, port: int) -> Connection:
         client = Connection()
+        known = client.get_host_keys()
         for path in settings.known_hosts:
-            try:
-                client.load_host_keys(str(path))
-            except OSError as error:
-                raise BackendError(f"ssh: cannot read {path}: {error.strerror}") from None
+            _load(known, path)
         if settings.known_as:
-            known = client.get_host_keys()
             name = settings.address if port == SSH_PORT else f"[{settings.address}]:{port}"
             for kind, key in (known.lookup(settings.known_as) or {}).items():
                 known.add(name, kind, key)
         strict = self.strict and not settings.any_host_key
         client.set_missing_host_key_policy(paramiko.RejectPolicy() if strict else paramiko.WarningPolicy())
         return client
+
+
+def _load(known: paramiko.HostKeys, path: Path) -> None:
+    """Add the keys of a known_hosts file. Lines such as `@cert-authority`, at which paramiko gives up, are skipped."""
+    try:
+        lines = path.read_text(errors="replace").splitlines()
+    except OSError as error:
+        raise BackendError(f"ssh: cannot read {path}: {error.strerror}") from None
+    for line in lines:
+        with contextlib.suppress(paramiko.SSHException, InvalidHostKey, ValueError):
+            entry = None if line.lstrip().startswith(("#", "@")) else HostKeyEntry.from_line(line.strip())
+            if entry is None:
+                continue
+            for name in entry.hostnames:
+                if entry.key.get_name() not in (known.lookup(name) or {}):
+                    known.add(name, entry.key.get_name(), entry.key)
 
 
 Way = paramiko.Channel | paramiko.ProxyCommand | None

@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Iterator
@@ -23,6 +24,7 @@ from capsize.cluster.backends import ssh
 from capsize.cluster.backends.choose import choose_backend
 from capsize.cluster.backends.nodes_file import Host, read_nodes_file
 from capsize.cluster.backends.ssh import SshBackend
+from capsize.cluster.backends.ssh_connection import Connector, run_on
 from capsize.cluster.node import Command
 from capsize.errors import BackendError, UsageError
 
@@ -295,6 +297,33 @@ def test_an_alias_is_reached_as_the_users_ssh_configuration_says_through_other_h
     finally:
         assert not place.destroy()
     eventually_clean(hosts)
+
+
+@pytest.mark.docker
+@pytest.mark.program("ssh-agent")
+def test_with_identities_only_the_other_keys_of_the_agent_are_not_offered(
+    hosts: Hosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """sshd gives up after six wrong keys. The right one is only in the agent; known_hosts names an authority, too."""
+    (tmp_path / ".ssh").mkdir()
+    (tmp_path / "lab.pub").write_bytes(subprocess.check_output(["ssh-keygen", "-y", "-f", hosts.key]))
+    (tmp_path / ".ssh" / "config").write_text("User root\nIdentitiesOnly yes\nIdentityFile ~/lab.pub\n")
+    (tmp_path / ".ssh" / "known_hosts").write_text(f"@cert-authority * ssh-rsa AAAA\n{hosts.known_hosts.read_text()}")
+    monkeypatch.setenv("HOME", str(tmp_path))
+    wrong = [tmp_path / f"key{number}" for number in range(7)]
+    for key in wrong:
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+    with tempfile.TemporaryDirectory() as short, subprocess.Popen(
+        ["ssh-agent", "-D", "-a", f"{short}/agent"], stdout=subprocess.PIPE
+    ) as agent:  # fmt: skip
+        try:
+            agent.stdout.readline()
+            monkeypatch.setenv("SSH_AUTH_SOCK", f"{short}/agent")
+            subprocess.run(["ssh-add", "-q", *wrong, hosts.key], check=True)
+            with Connector().connect("n1", hosts.hosts[0]) as connection:
+                assert run_on(connection, "id -un") == b"root\n"
+        finally:
+            agent.kill()
 
 
 @pytest.mark.docker

@@ -10,10 +10,15 @@ from capsize.cluster.backends.nodes_file import Host
 from capsize.cluster.backends.ssh_config import hosts_before, settings_of
 from capsize.errors import BackendError
 
+WITH_SSH = pytest.mark.parametrize("folder", ["ssh"], indirect=True)
+pytestmark = pytest.mark.program("ssh")
 
-@pytest.fixture
-def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+
+@pytest.fixture(params=["ssh", "no ssh"])
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Path:
     """The ~/.ssh of a user, with a key and known hosts."""
+    if request.param == "no ssh":
+        monkeypatch.setenv("PATH", "")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setattr("capsize.cluster.backends.ssh_config.SYSTEM", tmp_path / "ssh_config")
     ssh = tmp_path / ".ssh"
@@ -30,16 +35,23 @@ def test_an_alias_has_its_address_user_port_and_key(folder: Path) -> None:
     )
     said = settings_of("raft1")
     assert (said.address, said.user, said.port, said.keys) == ("10.0.0.7", "ops", 2222, (folder / "lab",))
-    assert (said.only_these_keys, said.known_as, said.known_hosts) == (True, "lab", (folder / "known_lab",))
+    assert (said.only_these_keys, said.known_as, said.known_hosts[0]) == (True, "lab", folder / "known_lab")
     assert not said.any_host_key
 
 
 def test_a_host_without_an_entry_and_a_user_without_a_file_have_the_defaults(folder: Path) -> None:
     said = settings_of("10.0.0.9")
-    assert (said.address, said.user, said.port, said.keys, said.jumps) == ("10.0.0.9", None, None, (), ())
-    assert said.known_hosts == (folder / "known_hosts",)
+    assert (said.address, said.port or 22, said.keys, said.jumps, said.command) == ("10.0.0.9", 22, (), (), None)
+    assert said.known_hosts[0] == folder / "known_hosts"
 
 
+def test_the_known_hosts_of_the_machine_count_and_tokens_are_replaced(folder: Path) -> None:
+    (folder / "config").write_text(f"GlobalKnownHostsFile {folder}/known_lab\nProxyCommand nc %h %p\nPort 2200\n")
+    assert settings_of("one").known_hosts == (folder / "known_hosts", folder / "known_lab")
+    assert settings_of("one").command == "nc one 2200"
+
+
+@WITH_SSH
 def test_included_files_count_and_the_users_own_word_goes_before_the_systems(folder: Path) -> None:
     (folder / "lab.d").mkdir()
     (folder / "lab.d" / "one.conf").write_text("Host one\n  HostName 10.0.0.1\n")
@@ -63,12 +75,13 @@ def test_the_way_through_other_hosts_has_all_of_them_the_nearest_first(folder: P
     assert way == (Host("gate"), Host("middle", "ops", 2222), Host("near"))
 
 
+@WITH_SSH
 @pytest.mark.parametrize(
     ("config", "problem"),
     [
-        ("Host *\n  ProxyJump gate\n", "the ProxyJump settings form a cycle"),
-        ("Host one\n  Port many\n", "host one: invalid literal .*'many'"),
-        ("Include config\n", "do two of them include each other"),
+        ("Host *\n  ProxyJump gate\n", "loop via gate|form a cycle"),
+        ("Host one\n  Port many\n", "host one: .*line 2: Bad port 'many'"),
+        ("Include config\n", "Too many recursive"),
     ],
 )
 def test_what_ssh_would_refuse_is_one_line(folder: Path, config: str, problem: str) -> None:
