@@ -14,6 +14,7 @@ from capsize.history import History
 from capsize.history.formats import read_history
 from capsize.history.operation import Operation
 
+# Histories of other projects with known verdicts. They are not in this repository; without them the tests are skipped.
 SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))
 DATA = SHARED / "data"
 STRONGEST = {
