@@ -11,10 +11,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-from capsize.checker.active_faults import intended_faults
+from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "alarms"
 LOSE_DATA = ("power-loss", "dead-disk", "full-disk", "fail-fsync")
@@ -26,7 +27,7 @@ def judge_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], h
 
     Cost: linear in the logs.
     """
-    if any(fault.may("damages") or fault.name.startswith(LOSE_DATA) for fault in intended_faults(history.faults)):
+    if any(fault.may("damages") or fault.name.startswith(LOSE_DATA) for fault in Timeline.of(history).intended()):
         return Verdict(NAME, {})
     patterns = {re.compile(pattern): says for pattern, says in alarms.items()}
     found: dict[str, dict[str, str]] = {}
@@ -36,10 +37,7 @@ def judge_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], h
                 if pattern.search(line):
                     found.setdefault(says, {}).setdefault(node, line.strip()[:LINE_MOST])
     anomalies = tuple(_anomaly(says, lines) for says, lines in found.items())
-    if not anomalies:
-        return Verdict(NAME, {})
-    because = tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies)
-    return Verdict(NAME, {Axis.SAFETY: Finding(False, because)}, anomalies)
+    return safety_verdict(NAME, anomalies) if anomalies else Verdict(NAME, {})
 
 
 def _anomaly(says: str, lines: Mapping[str, str]) -> Anomaly:

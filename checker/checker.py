@@ -6,7 +6,7 @@ A function takes the history and yields an `Anomaly` for everything wrong in it,
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Protocol
 
@@ -106,6 +106,12 @@ def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool
         if refuses and isinstance(error, CapsizeError):
             raise
         return broken(checker.name, error)
+
+
+def safety_verdict(name: str, anomalies: Sequence[Anomaly], figures: Mapping[str, Any] | None = None) -> Verdict:
+    """Return the verdict on safety alone: invalid because of these anomalies, valid if there are none."""
+    because = tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies)
+    return Verdict(name, {Axis.SAFETY: Finding(not anomalies, because)}, tuple(anomalies), figures or {})
 
 
 def broken(name: str, error: Exception) -> Verdict:

@@ -10,16 +10,17 @@ memory ran out, or from a person); its host lacked a resource; or it exited with
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 import numpy as np
 
-from capsize.checker.active_faults import ActiveFault, at, faults_between, intended_faults
+from capsize.checker.active_faults import ActiveFault, at, faults_between
 from capsize.checker.budget import Budget
+from capsize.checker.checker import safety_verdict
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import Line, Timeline
 from capsize.history.columns import INFO, History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
@@ -44,25 +45,21 @@ class Crashed:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Judge the `crash` lines of a recording."""
         del budget
-        lines = [
-            event for event in history.faults if event.get("f") == "crash" and isinstance(event.get("value"), Mapping)
-        ]
-        if not lines:
-            return Verdict(NAME, {}, figures={"ended": []})
-        faults = intended_faults(history.faults)
-        alike: dict[str, list[Mapping[str, Any]]] = {}
+        timeline = Timeline.of(history)
+        crashes, faults = timeline.lines("crash"), timeline.intended()
+        alike: dict[str, list[Line]] = {}
         unknown: dict[Axis, list[str]] = {}
-        for event in lines:
-            doubt = _doubt(event, faults)
+        for line in crashes:
+            doubt = _doubt(line, faults)
             if doubt is None:
-                alike.setdefault(signature(str(event["value"].get("last_words", ""))), []).append(event)
+                alike.setdefault(signature(str(line.value.get("last_words", ""))), []).append(line)
             elif doubt[1]:
-                unknown.setdefault(doubt[0], []).append(f"the process of {event['value'].get('node')} ended {doubt[1]}")
-        anomalies = tuple(_anomaly(words, events, faults, history) for words, events in alike.items())
+                unknown.setdefault(doubt[0], []).append(f"the process of {line.value.get('node')} ended {doubt[1]}")
+        anomalies = tuple(_anomaly(words, lines, faults, history) for words, lines in alike.items())
         axes = {axis: Finding("unknown", tuple(dict.fromkeys(because))) for axis, because in unknown.items()}
         if anomalies:
-            axes[Axis.SAFETY] = Finding(False, tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies))
-        return Verdict(NAME, axes, anomalies, {"ended": [dict(event["value"]) for event in lines]})
+            axes |= safety_verdict(NAME, anomalies).axes
+        return Verdict(NAME, axes, anomalies, {"ended": [dict(line.value) for line in crashes]})
 
 
 def signature(words: str) -> str:
@@ -74,14 +71,12 @@ def signature(words: str) -> str:
     return VARIABLE.sub("#", words)
 
 
-def _doubt(event: Mapping[str, Any], faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None:
+def _doubt(line: Line, faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None:
     """Return why this end does not prove a crash, "" if a fault explains it; None if the server crashed."""
-    crash, when = event["value"], int(event.get("time_ns", 0))
-    code, words = crash.get("code"), str(crash.get("last_words", ""))
-    met = [
-        fault for fault in faults if crash.get("node") in fault.targets and fault.start_ns <= when and fault.may("ends")
-    ]
-    met = [fault for fault in met if not _over(fault, str(crash.get("node")), when, faults)]
+    when, _, crash = line
+    node, code, words = str(crash.get("node")), crash.get("code"), str(crash.get("last_words", ""))
+    met = [fault for fault in faults if node in fault.targets and fault.start_ns <= when and fault.may("ends")]
+    met = [fault for fault in met if not _over(fault, node, when, faults)]
     if any(fault.does is not None for fault in met):
         return Axis.SAFETY, ""
     if met:
@@ -111,16 +106,13 @@ def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault
     )  # fmt: skip
 
 
-def _anomaly(
-    words: str, events: Sequence[Mapping[str, Any]], faults: Sequence[ActiveFault], history: History
-) -> Anomaly:
-    first = events[0]
-    when, crash = int(first["time_ns"]), first["value"]
-    nodes = joined([f"{event['value'].get('node')} at {at(int(event['time_ns']))}" for event in events])
-    last = str(crash.get("last_words", ""))
+def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault], history: History) -> Anomaly:
+    when, _, crash = crashes[0]
+    node, last = str(crash.get("node")), str(crash.get("last_words", ""))
+    ends = [(str(line.value.get("node")), at(line.time_ns)) for line in crashes]
+    nodes = joined([f"{name} at {time}" for name, time in ends])
     because = [sentence(f"the process of {nodes} ended by itself (code {crash.get('code')}){last and f': {last}'}")]
-    because += _unanswered(str(crash.get("node")), when, history)
-    node = str(crash.get("node"))
+    because += _unanswered(node, when, history)
     restarted = {
         fault.name: fault for fault in faults
         if node in fault.targets and fault.start_ns <= when and fault.does is not None and "restarts" in fault.does
@@ -132,14 +124,11 @@ def _anomaly(
     around = [fault for fault in faults_between(faults, when, when) if fault not in restarted.values()]
     if around:
         because.append(f"Active faults, none of which ends a process: {'; '.join(map(str, around))}.")
-    shown = [
-        {"node": event["value"].get("node"), "ev": f"ended by itself at {at(int(event['time_ns']))}"}
-        for event in events
-    ]
+    shown = [{"node": name, "ev": f"ended by itself at {time}"} for name, time in ends]
     lines = str(crash.get("last_lines") or last)
     details = {
         "signature": words, "deed": f"crashed: {last}" if last else "ended by itself", "at_s": round(when / 1e9, 3),
-        "nodes": sorted({str(event["value"].get("node")) for event in events}), "last_lines": lines,
+        "nodes": sorted({name for name, _ in ends}), "last_lines": lines,
     }  # fmt: skip
     return Anomaly("crashed", tuple(because), events=tuple(shown), details=details)
 

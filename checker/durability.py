@@ -18,11 +18,13 @@ import numpy.typing as npt
 
 from capsize.checker.active_faults import at
 from capsize.checker.budget import Budget
+from capsize.checker.checker import safety_verdict
 from capsize.checker.invariants.trace import TraceEvent
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "durability"
 VOTES = "votes-on-disk"
@@ -90,13 +92,11 @@ class Durability:
         on_disk = np.sum([disk.since(calls, returns) for disk in self.disks.values()], axis=0)
         early = np.flatnonzero(on_disk < len(self.disks) // 2 + 1)
         figures = {"acknowledged": len(writes), "before_durable": len(early)}
-        resized = any(event.get("f") in FEWER_MEMBERS for event in history.faults)
+        resized = any(fault.name in FEWER_MEMBERS for fault in Timeline.of(history).faults.values())
         if not len(early) or not self.promised or resized:
             return Verdict(NAME, {}, figures=figures)
         worst = early[np.argmin(on_disk[early])]
-        anomaly = self._anomaly(writes[worst], int(on_disk[worst]), figures)
-        finding = Finding(False, (f"{anomaly.name}: {anomaly.because[0]}",))
-        return Verdict(NAME, {Axis.SAFETY: finding}, (anomaly,), figures)
+        return safety_verdict(NAME, [self._anomaly(writes[worst], int(on_disk[worst]), figures)], figures)
 
     def _anomaly(self, write: Operation, count: int, figures: Mapping[str, int]) -> Anomaly:
         assert write.return_ns is not None
@@ -154,4 +154,4 @@ def judge_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Sync
     )
     details = {"nodes": sorted({vote.node for vote, _ in early}), "deed": "gave a vote before it was on its disk"}
     anomaly = Anomaly("vote-before-durable", because, events=(vote.to_json(), receipt.to_json()), details=details)
-    return Verdict(VOTES, {Axis.SAFETY: Finding(False, (f"{anomaly.name}: {because[0]}",))}, (anomaly,), figures)
+    return safety_verdict(VOTES, [anomaly], figures)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -22,27 +22,12 @@ from capsize.checker.failures import why_failed
 from capsize.checker.models.model import Model, typed
 from capsize.checker.probed import fact, in_a_sentence
 from capsize.checker.readmission import refusals
+from capsize.checker.timeline import Line, RecordedFault, Timeline
 from capsize.history.columns import OK, History
-from capsize.history.verdict import Axis, Finding, Validity, Verdict
+from capsize.history.verdict import Axis, Finding, Verdict
 
 TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
-
-
-@dataclass(slots=True)
-class FaultOutcome:
-    """The result of one fault."""
-
-    kind: str
-    intended: bool = False
-    skipped: str = ""
-    probed: bool = False
-    landed: bool = False
-    healed: bool = True
-    seen: str = ""
-    """What the probe saw of a fault that did not land."""
-    errors: list[str] = field(default_factory=list[str])
-    targets: tuple[str, ...] = ()
 
 
 class Health:
@@ -72,15 +57,17 @@ class Health:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Return the verdict on coverage, liveness and harness. Cost: linear in the length of the history."""
         del budget
-        phases = phase_times(history)
-        faults = fault_outcomes(history)
+        timeline = Timeline.of(history)
+        by_kind: dict[str, list[RecordedFault]] = {kind: [] for kind in self.kinds}
+        for fault in timeline.faults.values():
+            by_kind.setdefault(fault.name, []).append(fault)
         final = final_reads(history, self.nodes)
-        served_s = [when for when in final.served_ns.values() if when is not None]
-        recovery_ns = max(served_s) - phases["recover"] if "recover" in phases and served_s else None
-        harness = self._harness(history, phases, faults, final)
+        recover_ns = timeline.began_ns("recover")
+        recovery_ns = max(final.served_ns) - recover_ns if recover_ns is not None and final.served_ns else None
+        harness = _harness(history, timeline, final)
         axes = {
-            Axis.LIVENESS: self._liveness(history, phases, final, harness),
-            Axis.COVERAGE: self._coverage(history, phases, faults, final),
+            Axis.LIVENESS: _liveness(timeline, final, harness),
+            Axis.COVERAGE: self._coverage(history, timeline, by_kind, final),
             Axis.HARNESS: harness,
         }
         figures = {
@@ -88,19 +75,19 @@ class Health:
             "keys": len(history.split()),
             "outcomes": outcomes(history),
             "failures": why_failed(history),
-            "faults": fault_counts(faults.values(), self.kinds),
-            "skipped_because": skipped_because(faults.values()),
-            "missed_because": missed_because(faults.values()),
+            "faults": {kind: _counts(faults) for kind, faults in by_kind.items()},
+            "skipped_because": {kind: why for kind, faults in by_kind.items() if (why := _why_skipped(faults))},
+            "missed_because": {kind: why for kind, faults in by_kind.items() if (why := _why_missed(faults))},
             "final_reads": {"asked": final.asked, "answered": final.answered, "refused": final.refused},
-            "rate": {"wanted": self.rate or None, "asked": asked_rate(history, phases)},
-            "longest_gap_s": longest_gap_s(history, phases),
+            "rate": {"wanted": self.rate or None, "asked": asked_rate(history)},
+            "longest_gap_s": longest_gap_s(history),
             "recovery_s": None if recovery_ns is None else round(recovery_ns / 1e9, 3),
-            "leaders": sum(1 for event in history.faults if event.get("f") == "leader" and _value(event).get("leader")),
+            "leaders": sum(leader.node is not None for leader in timeline.leaders),
         }
         return Verdict(self.name, axes, figures=figures)
 
     def _coverage(
-        self, history: History, phases: Mapping[str, int], faults: Mapping[int, FaultOutcome], final: FinalReads
+        self, history: History, timeline: Timeline, by_kind: Mapping[str, Sequence[RecordedFault]], final: FinalReads
     ) -> Finding:
         because: list[str] = []
         counts = outcomes(history)
@@ -111,77 +98,73 @@ class Health:
         for f, by in counts.items():
             if not by.get("ok") and sum(by.values()) >= TRIES_THAT_SHOULD_DO:
                 because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}")
-        for kind in dict.fromkeys((*self.kinds, *(fault.kind for fault in faults.values() if fault.probed))):
-            mine = [fault for fault in faults.values() if fault.kind == kind]
-            probed, landed = sum(fault.probed for fault in mine), sum(fault.landed for fault in mine)
-            if not landed:
-                because.append(f"{kind} never landed: {_why_not(mine)}")
-            elif 2 * landed < probed:
-                missed = next(fault for fault in mine if fault.probed and not fault.landed)
-                because.append(f"{kind} landed in only {landed} of {probed} tries: {_why(missed)}")
-        for fault in faults.values():
-            if not fault.healed and not fault.errors:  # else it is the tool's: see harness
-                because.append(f"{fault.kind} on {', '.join(fault.targets)} was not undone: no leader could do it")
-        interruption = next((_value(e) for e in history.faults if _value(e).get("phase") == "interrupted"), None)
-        if interruption is not None:
-            because.append(f"the run was interrupted ({interruption.get('by', 'signal')})")
-        stopped = next((_value(e) for e in history.faults if _value(e).get("phase") == "stopped"), None)
-        if stopped is not None:
-            where = f"operation {stopped.get('operation', '?')}, at {stopped.get('at_s', '?')} s"
+        for kind, faults in by_kind.items():
+            landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
+            if not landed and (missed or kind in self.kinds):
+                why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"
+                because.append(f"{kind} never landed: {why}")
+            elif landed < len(missed):
+                because.append(f"{kind} landed in only {landed} of {landed + len(missed)} tries: {_why(missed[0])}")
+        for fault in timeline.faults.values():
+            if fault.healed is False and not fault.errors:  # else it is the tool's: see harness
+                because.append(f"{fault.name} on {', '.join(fault.targets)} was not undone: no leader could do it")
+        if interrupted := timeline.phases.get("interrupted"):
+            because.append(f"the run was interrupted ({interrupted.value.get('by', 'signal')})")
+        if stopped := timeline.phases.get("stopped"):
+            where = f"operation {stopped.value.get('operation', '?')}, at {stopped.value.get('at_s', '?')} s"
             because.append(f"the run was stopped at its first anomaly ({where}), as --stop-at-anomaly asks")
-        if "final" not in phases:
+        if "final" not in timeline.phases:
             because.append("there were no final reads")
         else:
             for node, missing in final.missing.items():
                 if missing:
                     because.append(f"{missing} of {final.keys} keys were not read on {node} in the end")
-        return _finding(because, "unknown")
+        return Finding("unknown", tuple(because)) if because else Finding(True)
 
-    def _liveness(self, history: History, phases: Mapping[str, int], final: FinalReads, harness: Finding) -> Finding:
-        """Return the finding; False only if a sound tool asked in time and the system did not answer."""
-        if "final" not in phases:
-            return Finding("unknown", ("no final reads: it is open whether the system recovered from the faults",))
-        if final.answered:
-            return Finding(True)
-        if "interrupted" in phases:
-            return Finding("unknown", ("the run was interrupted before a final read was answered",))
-        if not final.sent:
-            return Finding("unknown", ("no final read was asked",))
-        if harness.valid is not True:
-            return Finding("unknown", ("no final read was answered, but the tool itself had a problem (see harness)",))
-        waited = next((_value(e) for e in history.faults if _value(e).get("phase") == "not-recovered"), None)
-        if waited is not None:
-            return Finding(
-                False, (f"no node answered within {waited.get('within_s', '?')} s after everything was healed",)
-            )
-        return Finding(False, ("no final read was answered although everything was healed",))
 
-    def _harness(
-        self, history: History, phases: Mapping[str, int], faults: Mapping[int, FaultOutcome], final: FinalReads
-    ) -> Finding:
-        refused = refusals(history)  # a member that the system refuses is no mistake of the tool
-        because = [
-            f"fault {outcome.kind} on {', '.join(outcome.targets)}: {error}" if outcome.targets else error
-            for outcome in faults.values()
-            for error in outcome.errors
-            if not refused or not {*outcome.targets} & refused.keys()
-        ]
-        if because:
-            return Finding(False, tuple(dict.fromkeys(because)))
-        if history.truncated or "done" not in phases:
-            return Finding("unknown", ("the recording ends before the run did: the tool was killed or broke",))
-        if final.broke:
-            return Finding("unknown", (f"the adapter's client broke in every final read: {final.broke}",))
-        still = [event for event in history.faults if event.get("f") == "stood-still"]
-        still = [event for event in still if int(event.get("time_ns", 0)) >= phases.get("recover", 0)]
-        if still and any(final.missing.values()):
-            reason = f"the tool stood still for {_value(still[0]).get('for_s', '?')} s while the system had to answer"
-            return Finding("unknown", (f"{reason}: the tool or its machine was paused",))
-        starved = next((_value(event) for event in history.faults if event.get("f") == "starved"), None)
-        if starved and not final.answered:
-            share = f"a process on {starved.get('node')}'s machine got only {starved.get('cpus')} of a processor"
-            return Finding("unknown", (f"{share}: too little to blame the system for missing answers",))
+def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Finding:
+    """Return the finding; False only if a sound tool asked in time and the system did not answer."""
+    if "final" not in timeline.phases:
+        return Finding("unknown", ("no final reads: it is open whether the system recovered from the faults",))
+    if final.answered:
         return Finding(True)
+    if "interrupted" in timeline.phases:
+        return Finding("unknown", ("the run was interrupted before a final read was answered",))
+    if not final.sent:
+        return Finding("unknown", ("no final read was asked",))
+    if harness.valid is not True:
+        return Finding("unknown", ("no final read was answered, but the tool itself had a problem (see harness)",))
+    if waited := timeline.phases.get("not-recovered"):
+        within_s = waited.value.get("within_s", "?")
+        return Finding(False, (f"no node answered within {within_s} s after everything was healed",))
+    return Finding(False, ("no final read was answered although everything was healed",))
+
+
+def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding:
+    refused = refusals(timeline)  # a member that the system refuses is no mistake of the tool
+    because = [
+        f"fault {fault.name} on {', '.join(fault.targets)}: {_error(line)}" if fault.targets else _error(line)
+        for fault in timeline.faults.values()
+        for line in fault.errors
+        if refused.keys().isdisjoint(fault.targets)
+    ]
+    because += map(_error, timeline.lines("nemesis"))
+    if because:
+        return Finding(False, tuple(dict.fromkeys(because)))
+    if history.truncated or "done" not in timeline.phases:
+        return Finding("unknown", ("the recording ends before the run did: the tool was killed or broke",))
+    if final.broke:
+        return Finding("unknown", (f"the adapter's client broke in every final read: {final.broke}",))
+    recover_ns = timeline.began_ns("recover") or 0
+    still = [line.value for line in timeline.lines("stood-still") if line.time_ns >= recover_ns]
+    if still and any(final.missing.values()):
+        reason = f"the tool stood still for {still[0].get('for_s', '?')} s while the system had to answer"
+        return Finding("unknown", (f"{reason}: the tool or its machine was paused",))
+    if timeline.lines("starved") and not final.answered:
+        starved = timeline.lines("starved")[0].value
+        share = f"a process on {starved.get('node')}'s machine got only {starved.get('cpus')} of a processor"
+        return Finding("unknown", (f"{share}: too little to blame the system for missing answers",))
+    return Finding(True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,16 +182,16 @@ class FinalReads:
     """The error that the adapter's client raised in every final read; "" if any read reached the system."""
     missing: Mapping[str, int]
     """Node -> keys that it neither answered nor refused."""
-    served_ns: Mapping[str, int | None]
-    """Node -> when it first answered a final read."""
+    served_ns: Collection[int]
+    """When each node first answered a final read."""
 
 
 def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     """Count the reads that are marked final, on `nodes` or else on every node that appears in them."""
-    began = phase_times(history).get("final")
+    began = Timeline.of(history).began_ns("final")
     answered: dict[str, set[Any]] = defaultdict(set)
     refused: dict[str, set[Any]] = defaultdict(set)
-    served: dict[str, int | None] = dict.fromkeys(nodes)
+    served: dict[str, int] = {}
     everything = set(map(typed, history.keys()))
     if "txn" in history.words:  # a transaction has no key of its own; its final reads name their keys
         everything.discard(None)
@@ -224,8 +207,7 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
             keys = everything if op.key is None else {typed(op.key)}  # without a key it read everything
             if op.outcome == "ok" and op.return_ns is not None:
                 answered[op.node] |= keys
-                if served.get(op.node) is None:
-                    served[op.node] = op.return_ns
+                served.setdefault(op.node, op.return_ns)
             elif op.meta.get("refused"):
                 refused[op.node] |= keys
     where = list(nodes) or sorted({node for node, _ in asked})
@@ -233,83 +215,51 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     excused = {node: (refused[node] & anywhere) - answered[node] for node in where}
     missing = {node: len(everything) - len(answered[node]) - len(excused[node]) for node in where}
     counts = sum(len(answered[node]) for node in where), sum(map(len, excused.values())), len(asked)
-    return FinalReads(
-        len(everything), len(everything) * len(where), *counts, "" if "" in broke else "; ".join(broke), missing, served
-    )
+    error = "" if "" in broke else "; ".join(broke)
+    return FinalReads(len(everything), len(everything) * len(where), *counts, error, missing, served.values())
 
 
 def phase_times(history: History) -> dict[str, int]:
-    """Return the start of each phase of the run: "load", "recover", "final", "done" -> nanoseconds."""
-    times: dict[str, int] = {}
-    for event in history.faults:
-        if event.get("f") == "phase":
-            times.setdefault(str(_value(event).get("phase")), int(event.get("time_ns", 0)))
-    return times
+    """Return the start of each phase of the run."""
+    return {phase: line.time_ns for phase, line in Timeline.of(history).phases.items()}
 
 
-def fault_outcomes(history: History) -> dict[int, FaultOutcome]:
-    """Return the result of every fault of the run, by its number; number -1 is the nemesis itself."""
-    by_id: dict[int, FaultOutcome] = {}
-    for event in history.faults:
-        value = _value(event)
-        if event.get("f") in ("phase", "leader", "crash") or "id" not in value:
-            continue
-        outcome = by_id.setdefault(int(value["id"]), FaultOutcome(str(value.get("kind", event.get("f")))))
-        outcome.targets = tuple(value.get("targets") or outcome.targets)
-        detail = value.get("detail") or {}
-        match value.get("phase"):
-            case "intend":
-                outcome.intended = True
-            case "skip":
-                outcome.skipped = str(detail.get("reason", "no target"))
-            case "probe":
-                outcome.probed, outcome.landed = True, value.get("landed") is True
-                outcome.seen = "" if outcome.landed else in_a_sentence(detail)
-            case "heal-probe":
-                outcome.healed = value.get("landed") is True
-            case "error":
-                context = {str(key): value for key, value in detail.items()}
-                error = str(context.pop("error", "something went wrong"))
-                outcome.errors.append(error + "".join(f"; {key}: {fact(value)}" for key, value in context.items()))
-            case _:
-                pass
-    return by_id
-
-
-def fault_counts(faults: Iterable[FaultOutcome], kinds: Sequence[str] = ()) -> dict[str, dict[str, int]]:
-    """Return how many faults of each kind were intended, landed, skipped and failed; the chosen kinds always appear.
+def _counts(faults: Sequence[RecordedFault]) -> dict[str, int]:
+    """Return how many of the faults were intended, landed, were skipped and failed.
 
     A fault that was intended, but then found no target or was declined by the system, counts only as skipped.
     """
-    counts = {kind: {"intended": 0, "landed": 0, "skipped": 0, "failed": 0} for kind in kinds}
-    for outcome in faults:
-        by = counts.setdefault(outcome.kind, {"intended": 0, "landed": 0, "skipped": 0, "failed": 0})
-        skipped = bool(outcome.skipped) and not outcome.landed
-        by["intended"] += outcome.intended and not skipped
-        by["landed"] += outcome.landed
-        by["skipped"] += skipped
-        by["failed"] += bool(outcome.errors)
-    counts.pop("nemesis", None)
-    return counts
+    return {
+        "intended": sum("intend" in fault.last and not fault.skipped for fault in faults),
+        "landed": sum(fault.landed is True for fault in faults),
+        "skipped": sum(bool(fault.skipped) for fault in faults),
+        "failed": sum(bool(fault.errors) for fault in faults),
+    }
 
 
-def skipped_because(faults: Iterable[FaultOutcome]) -> dict[str, list[str]]:
-    """Return why faults of each kind were skipped, each reason once."""
-    reasons: dict[str, list[str]] = {}
-    for outcome in faults:
-        if outcome.skipped and not outcome.landed and outcome.skipped not in reasons.setdefault(outcome.kind, []):
-            reasons[outcome.kind].append(outcome.skipped)
-    return reasons
+def _why_skipped(faults: Iterable[RecordedFault]) -> list[str]:
+    """Return why faults were skipped, each reason once."""
+    return list(dict.fromkeys(fault.skipped for fault in faults if fault.skipped))
 
 
-def missed_because(faults: Iterable[FaultOutcome]) -> dict[str, list[str]]:
-    """Return for each kind what the probes saw of the faults that did not land."""
-    missed: dict[str, list[str]] = {}
-    for outcome in faults:
-        if outcome.probed and not outcome.landed:
-            seen = f": {outcome.seen}" if outcome.seen else ""
-            missed.setdefault(outcome.kind, []).append(f"on {', '.join(outcome.targets)}{seen}")
-    return missed
+def _why_missed(faults: Iterable[RecordedFault]) -> list[str]:
+    """Return what the probes saw of the faults that did not land."""
+    missed = ((fault.targets, in_a_sentence(fault.detail("probe"))) for fault in faults if fault.landed is False)
+    return [f"on {', '.join(targets)}{seen and f': {seen}'}" for targets, seen in missed]
+
+
+def _why(fault: RecordedFault) -> str:
+    """Return why a fault did not land."""
+    if fault.skipped or fault.errors:
+        return fault.skipped or _error(fault.errors[0])
+    if fault.landed is False:
+        return in_a_sentence(fault.detail("probe")) or "its probe saw nothing"
+    return "it was injected, and the run ended before it was probed"
+
+
+def _error(line: Line) -> str:
+    facts = (f"; {key}: {fact(value)}" for key, value in line.detail.items() if key != "error")
+    return str(line.detail.get("error", "something went wrong")) + "".join(facts)
 
 
 def outcomes(history: History) -> dict[str, dict[str, int]]:
@@ -327,11 +277,11 @@ def _usual_error(history: History, f: str) -> str:
     return f": {' '.join(errors.most_common(1)[0][0].split())}" if errors else ""
 
 
-def longest_gap_s(history: History, phases: Mapping[str, int]) -> float | None:
+def longest_gap_s(history: History) -> float | None:
     """Return the longest time without a success during the load, in seconds; None without a load phase."""
-    if "load" not in phases:
+    begin, end = _load(Timeline.of(history))
+    if begin is None:
         return None
-    begin, end = phases["load"], _load_end(phases)
     ok = history.columns.outcome == OK
     times = np.sort(history.columns.return_ns[ok])
     last = int(times[-1]) if len(times) else begin
@@ -341,42 +291,22 @@ def longest_gap_s(history: History, phases: Mapping[str, int]) -> float | None:
     return round(float(np.diff(marks).max()) / 1e9, 3)
 
 
-def asked_rate(history: History, phases: Mapping[str, int]) -> float | None:
+def asked_rate(history: History) -> float | None:
     """Return the operations a second during the load; None for a test by hand, or if the load's ends are not recorded.
 
     The last operation ends the measurement, because the run may still wait for its last faults.
     """
-    end = _load_end(phases)
-    if "load" not in phases or "by-hand" in phases or end is None:
+    timeline = Timeline.of(history)
+    begin, end = _load(timeline)
+    if begin is None or end is None or "by-hand" in timeline.phases:
         return None
     calls = history.columns.call_ns
-    asked = calls[(calls >= phases["load"]) & (calls < end)]
+    asked = calls[(calls >= begin) & (calls < end)]
     last = int(asked.max(initial=0))
-    return round(len(asked) * 1e9 / (last - phases["load"]), 1) if last > phases["load"] else None
+    return round(len(asked) * 1e9 / (last - begin), 1) if last > begin else None
 
 
-def _load_end(phases: Mapping[str, int]) -> int | None:
-    return phases.get("stopped", phases.get("recover", phases.get("interrupted")))
-
-
-def _value(event: Mapping[str, Any]) -> Mapping[str, Any]:
-    value = event.get("value")
-    return value if isinstance(value, Mapping) else {}
-
-
-def _why_not(mine: Sequence[FaultOutcome]) -> str:
-    if not mine:
-        return "it was never tried"
-    return "; ".join(dict.fromkeys(_why(outcome) for outcome in mine))
-
-
-def _why(outcome: FaultOutcome) -> str:
-    if outcome.skipped or outcome.errors:
-        return outcome.skipped or outcome.errors[0]
-    if outcome.probed:
-        return outcome.seen or "its probe saw nothing"
-    return "it was injected, and the run ended before it was probed"
-
-
-def _finding(because: Sequence[str], otherwise: Validity) -> Finding:
-    return Finding(otherwise, tuple(because)) if because else Finding(True)
+def _load(timeline: Timeline) -> tuple[int | None, int | None]:
+    """Return when the load began and when it ended."""
+    ends = map(timeline.began_ns, ("stopped", "recover", "interrupted"))
+    return timeline.began_ns("load"), next((end for end in ends if end is not None), None)

@@ -12,10 +12,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from capsize.checker.active_faults import at, faults_between, intended_faults
+from capsize.checker.active_faults import at, may_have
 from capsize.checker.budget import Budget
+from capsize.checker.checker import safety_verdict
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "promises"
 
@@ -42,27 +44,19 @@ class Promises:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Judge the files that the adapter has named."""
         del budget
-        faults = intended_faults(history.faults)
-        crashes = [event for event in history.faults if event.get("f") == "crash"]
+        timeline = Timeline.of(history)
+        faults = timeline.intended()
 
         def may_have_restarted(change: Unsynced) -> bool:
-            crashed = any(
-                change.written_ns <= int(event.get("time_ns", 0)) and event.get("value", {}).get("node") == change.node
-                for event in crashes
-            )
-            around = faults_between(faults, change.written_ns, change.seen_ns)
-            return crashed or any(change.node in fault.targets and fault.may("restarts") for fault in around)
+            crashed = any(change.written_ns <= when for when in timeline.crashes_ns(change.node))
+            return crashed or may_have(faults, "restarts", change.node, change.written_ns, change.seen_ns)
 
         broken: dict[str, tuple[Unsynced, str]] = {}
         for change in sorted(self.unsynced, key=lambda change: change.written_ns):
             what = next((what for pattern, what in self.must.items() if fnmatchcase(change.file, pattern)), "")
             if what and change.node not in broken and not may_have_restarted(change):
                 broken[change.node] = change, what
-        if not broken:
-            return Verdict(NAME, {})
-        anomaly = _anomaly(list(broken.values()))
-        finding = Finding(False, (f"{anomaly.name}: {anomaly.because[0]}",))
-        return Verdict(NAME, {Axis.SAFETY: finding}, (anomaly,))
+        return safety_verdict(NAME, [_anomaly(list(broken.values()))]) if broken else Verdict(NAME, {})
 
 
 def _anomaly(broken: Sequence[tuple[Unsynced, str]]) -> Anomaly:

@@ -14,7 +14,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.checker.budget import Budget
+from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
@@ -31,29 +33,27 @@ class Readmission:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Judge the `member-refused` lines of a recording."""
         del budget
-        lines = refusals(history)
+        timeline = Timeline.of(history)
+        lines = refusals(timeline)
         if not lines:
             return Verdict(NAME, {})
-        starved = any(event.get("f") == "starved" for event in history.faults)
-        excuses = [_excuse(line, starved=starved) for line in lines.values()]
+        excuses = [_excuse(line, starved=bool(timeline.lines("starved"))) for line in lines.values()]
         figures = {"refused": {node: str(line.get("error", "")) for node, line in lines.items()}}
         anomalies = tuple(_anomaly(line) for line, excuse in zip(lines.values(), excuses, strict=True) if not excuse)
         if anomalies:
-            because = tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies)
-            return Verdict(NAME, {Axis.SAFETY: Finding(False, because)}, anomalies, figures)
+            return safety_verdict(NAME, anomalies, figures)
         return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", tuple(dict.fromkeys(excuses)))}, figures=figures)
 
 
-def refusals(history: History) -> dict[str, Mapping[str, Any]]:
+def refusals(timeline: Timeline) -> dict[str, Mapping[str, Any]]:
     """Return what the history says about each removed node that the system refused to add again."""
-    lines = (event["value"] for event in history.faults if event.get("f") == LINE)
-    return {str(line["node"]): line for line in lines if isinstance(line, Mapping) and "node" in line}
+    return {str(line.value["node"]): line.value for line in timeline.lines(LINE) if "node" in line.value}
 
 
 def _excuse(line: Mapping[str, Any], *, starved: bool) -> str:
     """Return why a sound system might refuse this node; "" if there is no reason."""
     refused = f"the system did not take {line['node']} back"
-    if down := [str(node) for node in line.get("down", ())]:
+    if down := names(line.get("down")):
         return f"{refused}, but {joined(down)} {'was' if len(down) == 1 else 'were'} down"
     return f"{refused}, but its machine had hardly any free processor time" if starved else ""
 

@@ -5,11 +5,11 @@ Only such reads show whether a leader answers from its own data although another
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping
 
 import numpy as np
 
+from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import OK, History
 
 
@@ -20,7 +20,7 @@ def was_asked(history: History, reads: Collection[str]) -> bool:
     """
     columns = history.columns
     reading = np.isin(columns.f, [code for code, word in enumerate(history.words) if word in reads])
-    for leader, others, start_ns, end_ns in _cuts(history.faults):
+    for leader, others, start_ns, end_ns in _cuts(Timeline.of(history)):
         inside = (columns.call_ns >= start_ns) & (columns.call_ns < end_ns)
         elsewhere = np.isin(columns.node, [code for code, node in enumerate(history.nodes) if node in others])
         here = np.isin(columns.node, [code for code, node in enumerate(history.nodes) if node == leader])
@@ -34,18 +34,12 @@ def was_asked(history: History, reads: Collection[str]) -> bool:
     return False
 
 
-def _cuts(lines: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, frozenset[str], int, int]]:
+def _cuts(timeline: Timeline) -> Iterator[tuple[str, frozenset[str], int, int]]:
     """Yield (leader, nodes that it could not reach, start, end) for each time a leader was cut off from a majority."""
-    begun: dict[Any, tuple[str, frozenset[str], int]] = {}
-    for line in lines:
-        value, when = line.get("value"), line.get("time_ns")
-        if not isinstance(value, Mapping) or not isinstance(when, int):
-            continue
-        detail, number = value.get("detail"), value.get("id")
-        if value.get("phase") == "intend" and isinstance(detail, Mapping) and isinstance(detail.get("cuts"), Mapping):
-            cuts, leader = detail["cuts"], str(detail.get("leader"))
-            others = frozenset(map(str, cuts.get(leader) or ()))
+    for fault in timeline.faults.values():
+        intent, end_ns = fault.detail("intend"), fault.time_ns("heal")
+        cuts, leader = intent.get("cuts"), str(intent.get("leader"))
+        if isinstance(cuts, Mapping) and end_ns is not None:
+            others = frozenset(names(cuts.get(leader)))
             if 2 * len(others) >= len(cuts):
-                begun[number] = leader, others, when
-        elif value.get("phase") == "heal" and number in begun:
-            yield *begun.pop(number), when
+                yield leader, others, fault.last["intend"].time_ns, end_ns

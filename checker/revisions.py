@@ -10,9 +10,10 @@ from __future__ import annotations
 
 from capsize.checker.active_faults import at
 from capsize.checker.budget import Budget
+from capsize.checker.checker import safety_verdict
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Verdict
 
 
 class Revisions:
@@ -36,11 +37,7 @@ class Revisions:
                 count += 1
             if op.key in newest and _revision(op) < _revision(newest[op.key]):
                 old.append((newest[op.key], op))
-        if not old:
-            return Verdict(self.name, {})
-        anomaly = _anomaly(*old[0], len(old) - 1)
-        finding = Finding(False, (f"{anomaly.name}: {anomaly.because[0]}",))
-        return Verdict(self.name, {Axis.SAFETY: finding}, (anomaly,))
+        return safety_verdict(self.name, [_anomaly(*old[0], len(old) - 1)]) if old else Verdict(self.name, {})
 
 
 def _revision(op: Operation) -> int:

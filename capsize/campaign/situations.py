@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from capsize.checker.timeline import Leader, RecordedFault, Timeline
 from capsize.history import store
 
 NEW_LEADER_S = 1.0
@@ -26,46 +27,42 @@ def situations(history: Path) -> tuple[str, ...]:
 
 
 def _sentences(history: Path) -> Iterator[str]:
-    leader: str | None = None
-    since_ns, changes = 0, 0
-    lasting: dict[int, str] = {}
+    timeline = Timeline()
     waiting: list[tuple[int, str]] = []
     errors: set[str] = set()
     with store.explained(history, "read the history"), history.open("rb") as lines:
         events: list[Mapping[str, Any]] = [json.loads(line) for line in lines if line.endswith(b"}\n")]
     for event in events[1:]:
-        at_ns, value = event["time_ns"], event.get("value")
         if event["process"] != "nemesis":
             if event["type"] == "ok":
                 for struck_ns, kind in waiting:
-                    yield f"after {kind} clients waited {_bucket((at_ns - struck_ns) / 1e9)}"
+                    yield f"after {kind} clients waited {_bucket((event['time_ns'] - struck_ns) / 1e9)}"
                 waiting.clear()
             elif event.get("error") and len(errors) < ERRORS_MOST:
                 errors.add(words := _masked(str(event["error"])))
                 yield f"a client was told: {words}"
-        elif event["f"] == "leader":
-            leader, since_ns, changes = value["leader"], at_ns, changes + (value["leader"] is not None)  # type: ignore[index]
-        elif isinstance(value, Mapping) and value.get("phase") == "intend":
-            state = "nobody leads" if leader is None else "one leads"
-            if leader is not None and at_ns - since_ns < NEW_LEADER_S * 1e9:
-                state = "a new one leads"
-            state += ", another fault lasts" if lasting else ""
-            lasting[value["id"]] = value["kind"]
-            yield f"{value['kind']} of {_target(value, leader)} while {state}"
-        elif isinstance(value, Mapping) and value.get("phase") == "probe" and value.get("landed"):
-            if len(lasting) == 1:  # with several faults it is unclear which one clients wait for
-                waiting.append((at_ns, value["kind"]))
-        elif isinstance(value, Mapping) and value.get("phase") in ("heal-probe", "skip"):
-            lasting.pop(value["id"], None)
-    if changes:
+        elif (line := timeline.add(event)) and line.fault_id is not None:
+            fault = timeline.faults[line.fault_id]
+            alone = all(other is fault or other.over_ns is not None for other in timeline.faults.values())
+            if line.value["phase"] == "intend":
+                leader, others = timeline.leader, "" if alone else ", another fault lasts"
+                yield f"{fault.name} of {_target(fault, leader)} while {_state(leader, line.time_ns)}{others}"
+            elif line.value["phase"] == "probe" and fault.landed and alone:  # else it is unclear what clients wait for
+                waiting.append((line.time_ns, fault.name))
+    if changes := sum(leader.node is not None for leader in timeline.leaders):
         yield f"leaders were elected {('once', 'twice', 'several times')[min(changes, 3) - 1]}"
 
 
-def _target(value: Mapping[str, Any], leader: str | None) -> str:
-    targets: Sequence[str] = value["targets"]
-    if value.get("detail", {}).get("cuts") and len(targets) > 2:
+def _state(leader: Leader, at_ns: int) -> str:
+    if leader.node is None:
+        return "nobody leads"
+    return "a new one leads" if at_ns - leader.time_ns < NEW_LEADER_S * 1e9 else "one leads"
+
+
+def _target(fault: RecordedFault, leader: Leader) -> str:
+    if fault.detail("intend").get("cuts") and len(fault.targets) > 2:
         return "all"
-    return "the leader" if leader in targets else "others"
+    return "the leader" if leader.node in fault.targets else "others"
 
 
 def _bucket(seconds: float) -> str:

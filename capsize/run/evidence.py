@@ -9,15 +9,19 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.active_faults import ActiveFault, intended_faults
+from capsize.checker.active_faults import ActiveFault
 from capsize.checker.alarms import judge_alarms
 from capsize.checker.budget import Budget
 from capsize.checker.checker import broken, checked
 from capsize.checker.durability import Durability, Synced, judge_votes
+from capsize.checker.invariants import RaftInvariants, dumped
 from capsize.checker.invariants.clock_offsets import ClockOffset, on_one_clock, one_way_delays
+from capsize.checker.invariants.election_log import RULES, election_traces, read_log
 from capsize.checker.invariants.trace import TraceEvent, parse_trace
+from capsize.checker.origin import one_clock, recorded_origin_ns
 from capsize.checker.promises import Promises, Unsynced
 from capsize.checker.revisions import Revisions
+from capsize.checker.timeline import Timeline
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.system import System
 from capsize.errors import HistoryError, in_words
@@ -63,9 +67,7 @@ class Evidence:
     @property
     def origin_ns(self) -> int | None:
         """The start of the run on the nodes' clock; None if it is unknown, or if each host has its own clock."""
-        origin_ns = self.run.get("origin_ns")
-        known = self._on_one_host and isinstance(origin_ns, int) and not isinstance(origin_ns, bool)
-        return origin_ns if known else None
+        return recorded_origin_ns(self.run)
 
     def verdicts(self, history: History, budget: Budget) -> list[Verdict]:
         """Return a verdict for each kind of evidence that the run has."""
@@ -93,16 +95,14 @@ class Evidence:
     def traces_on_one_clock(self) -> list[TraceFile]:
         """Return the traces with the offsets between the hosts' clocks taken out."""
         traces = self.traces()
-        if self._on_one_host:
+        if one_clock(self.run):
             return traces
         shifts = one_way_delays(chain(*traces)).offsets()
         return [TraceFile(trace.path, shifts) for trace in traces]
 
-    @property
-    def _on_one_host(self) -> bool:
-        """Whether all nodes shared the controller's clock; over ssh every host has its own."""
-        backend = self.run.get("backend")
-        return not (isinstance(backend, Mapping) and backend.get("name") == "ssh")
+    def _files(self, name: str) -> dict[str, Path]:
+        """Return the file of this name of each node that has one."""
+        return {node: path for node in self.nodes if (path := self.folder / "nodes" / node / name).is_file()}
 
     def _named_traces(self) -> list[tuple[str, list[str]]]:
         """Return each node with the names of the traces that it should have written."""
@@ -112,8 +112,6 @@ class Evidence:
 
     def _judge_traces(self, history: History, budget: Budget) -> list[Verdict]:
         """Return the verdict on Raft's invariants, or nothing if there is no trace."""
-        from capsize.checker.invariants import RaftInvariants
-
         traces = self.traces()
         if not traces:
             return []
@@ -130,13 +128,9 @@ class Evidence:
         """Return the verdicts on the elections that the nodes' own logs show, or nothing if they show none."""
         # Before run.json had the name of this log, only etcd had one.
         known = "node.log" if self.run.get("config", {}).get("system") == "etcd" else ""
-        name, faults = str(self.run.get("election_log", known)), intended_faults(history.faults)
-        paths = {node: path for node in self.nodes if (path := self.folder / "nodes" / node / name).is_file()}
+        paths, faults = self._files(str(self.run.get("election_log", known))), Timeline.of(history).intended()
         if not paths or any(fault.may("damages") for fault in faults):  # a damaged disk may forget a vote
             return []
-        from capsize.checker.invariants import RaftInvariants
-        from capsize.checker.invariants.election_log import RULES, election_traces, read_log
-
         offset_ns, origin_ns = self._wall_offset_ns(faults), self.origin_ns
         try:
             logs = [read_log(node, _lines(path)) for node, path in paths.items()]
@@ -154,31 +148,26 @@ class Evidence:
     def _wall_offset_ns(self, faults: Iterable[ActiveFault]) -> int | None:
         """Return how far the nodes' wall clock was ahead of the monotonic one; None if there was not one such value."""
         offsets: list[int] = self.run.get("wall_offsets_ns") or []
-        if len(offsets) < 2 or max(offsets) - min(offsets) > SET_NS or not self._on_one_host:
+        if len(offsets) < 2 or max(offsets) - min(offsets) > SET_NS or not one_clock(self.run):
             return None
         return None if any(fault.name.startswith(("clock", "time")) for fault in faults) else offsets[0]
 
     def _judge_dumped_logs(self) -> list[Verdict]:
         """Return the verdict on the logs that were dumped after the nodes had stopped, or nothing if there are none."""
-        from capsize.checker.invariants.dumped import NAME, judge_logs
-
-        paths = {node: self.folder / "nodes" / node / RAFT_LOG for node in self.nodes}
         try:
             logs = {
                 node: [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
-                for node, path in paths.items()
-                if path.is_file()
+                for node, path in self._files(RAFT_LOG).items()
             }
-            return [judge_logs(logs)] if logs else []
+            return [dumped.judge_logs(logs)] if logs else []
         except (ValueError, LookupError, TypeError, OSError) as error:
             reason = f"the nodes' dumped logs could not be read: {in_words(error)}"
-            return [Verdict(NAME, {Axis.HARNESS: Finding("unknown", (reason,))})]
+            return [Verdict(dumped.NAME, {Axis.HARNESS: Finding("unknown", (reason,))})]
 
     def _disks(self) -> dict[str, Synced]:
         """Return when each node's disk synced data, in times of the run; nothing if the log of any disk is missing."""
-        logs = {node: self.folder / "nodes" / node / DISK_LOG for node in self.nodes}
-        origin_ns = self.origin_ns
-        if origin_ns is None or not all(path.is_file() for path in logs.values()):
+        logs, origin_ns = self._files(DISK_LOG), self.origin_ns
+        if origin_ns is None or logs.keys() != set(self.nodes):
             return {}
         return {
             node: Synced.of([
@@ -190,12 +179,12 @@ class Evidence:
 
     def _unsynced(self) -> list[Unsynced]:
         """Return the files that stayed unsynced while their node went on, in times of the run."""
-        origin_ns, paths = self.origin_ns, {node: self.folder / "nodes" / node / DISK_LOG for node in self.nodes}
+        origin_ns = self.origin_ns
         if origin_ns is None:
             return []
         return [
             Unsynced(node, str(line["file"]), line["unsynced_ns"] - origin_ns, line["at_ns"] - origin_ns)
-            for node, path in paths.items() if path.is_file()
+            for node, path in self._files(DISK_LOG).items()
             for line in _json_lines(path) if "unsynced_ns" in line
         ]  # fmt: skip
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from capsize.checker.eventual import NOT_MARKED
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 
@@ -18,7 +19,7 @@ def with_final_reads(history: History) -> History:
     its final reads.
     """
     operations = list(history)
-    if any(op.meta.get("final") for op in operations) or any(event.get("f") == "phase" for event in history.faults):
+    if any(op.meta.get("final") for op in operations) or Timeline.of(history).phases:
         return history
     writes = [op.call if op.ret is None else op.ret for op in operations if op.f != "read"]
     last: dict[object, Operation] = {}

@@ -56,13 +56,13 @@ def judge(
     If the history ends in an incomplete line because capsize was killed, the rest is judged.
     Raises StoreError or HistoryError if the files cannot be read.
     """
-    from capsize.checker.active_faults import landed_faults
     from capsize.checker.crashed import Crashed
     from capsize.checker.health import Health
     from capsize.checker.invariants.digests import ReplicaDigests
     from capsize.checker.invariants.polled import PolledState
     from capsize.checker.readmission import Readmission
     from capsize.checker.replaced_leaders import was_asked
+    from capsize.checker.timeline import Timeline
     from capsize.config import RunConfig
     from capsize.history import load_history
     from capsize.run import library
@@ -90,7 +90,7 @@ def judge(
     last = evidence.verdicts(history, limit)
     landed = [kind for kind, by in first[0].figures["faults"].items() if by["landed"]]
     replaced = not reads & history.asked or was_asked(history, reads)
-    powerless = most_lost_power(landed_faults(history.faults), len(evidence.nodes))
+    powerless = most_lost_power(Timeline.of(history).landed(), len(evidence.nodes))
     last.append(library.judged(folder))
     simulated = library.tested(last[-1].figures)
     last.append(untested(run, landed, replaced=replaced, powerless=powerless, simulated=simulated))

@@ -1,33 +1,29 @@
-"""What surrounds an anomaly: the faults that were active, and what the nodes' traces say about a log entry.
-
-The operations connect the nodes' clock with the run's: an operation that was answered with a term and a log index was
-first applied, by some node, between its call and its answer.
-"""
+"""What surrounds an anomaly: the faults that were active, and what the nodes' traces say about a log entry."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from capsize.checker.active_faults import ActiveFault, landed_faults, moment
+from capsize.checker.active_faults import ActiveFault, moment
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.origin import MOST_PLACED, computed_origin_ns
+from capsize.checker.origin import place_of as place_of
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.operation import Operation, Value
+from capsize.history.operation import Value
 
 if TYPE_CHECKING:
     from capsize.checker.invariants.trace import TraceEvent
-
-MOST_PLACED = 2_000
-"""Operations that connect the two clocks."""
 
 
 @dataclass(frozen=True, slots=True)
 class Context:
     """The faults that landed, and the nodes' events by their time.
 
-    `placed` connects the nodes' clock with the run's: see `origin_ns`.
+    `placed` is the start of the run on the nodes' clock, and its greatest error.
     """
 
     faults: tuple[ActiveFault, ...] = ()
@@ -53,17 +49,24 @@ class Context:
             if event.ev in _KEPT
             and (indices is None or event.ev not in _OF_ENTRIES or any(item["i"] in indices for item in event.e))
         ]
-        placed = (origin, 0) if origin is not None else origin_ns(history, events) if events else None
+        placed = (origin, 0) if origin is not None else computed_origin_ns(history, _applied(events))
         in_time = tuple(sorted(events, key=lambda event: event.mono))
-        return cls(landed_faults(history.faults), in_time, placed, _outvoted(history))
+        timeline = Timeline.of(history)
+        return cls(tuple(timeline.landed()), in_time, placed, _outvoted(timeline))
 
 
-def _outvoted(history: History) -> frozenset[str]:
-    if not history.faults:
+def _applied(events: Iterable[TraceEvent]) -> Iterator[tuple[tuple[int, int], int]]:
+    for event in events:
+        if event.ev == "apply" and event.mono:
+            yield from (((entry.index, entry.term), event.mono) for entry in event.entries())
+
+
+def _outvoted(timeline: Timeline) -> frozenset[str]:
+    if not timeline.lines("replicas"):
         return frozenset()
     from capsize.checker.invariants.digests import outvoted  # imports numpy, which small files do without
 
-    return outvoted(history.faults)
+    return outvoted(timeline)
 
 
 _OF_ENTRIES = frozenset({"append", "apply"})
@@ -80,39 +83,6 @@ def _indices(history: History, keys: Iterable[Value], *, placed: bool) -> set[in
         named = (place[0] for op in history if (place := place_of(op)) is not None)
         indices.update(islice(named, 2 * MOST_PLACED))
     return indices
-
-
-def place_of(op: Operation) -> tuple[int, int] | None:
-    """Return (index, term) of the log entry that an answer names."""
-    index, term = op.meta.get("log_index"), op.meta.get("term")
-    if isinstance(index, int) and isinstance(term, int) and index > 0 and op.outcome == "ok":
-        return index, term
-    return None
-
-
-def origin_ns(history: History, traces: Sequence[TraceEvent]) -> tuple[int, int] | None:
-    """Return the start of the run on the traces' monotonic clock and its greatest error; None if no answer shows it."""
-    applied: dict[tuple[int, int], int] = {}
-    for event in traces:
-        if event.ev == "apply" and event.mono:
-            for entry in event.entries():
-                place = (entry.index, entry.term)
-                applied[place] = min(event.mono, applied.get(place, event.mono))
-    bounds: list[tuple[int, int]] = []
-    for op in history:
-        named = place_of(op)
-        if named in applied and op.return_ns is not None and op.value is not None:
-            bounds.append((applied[named] - op.return_ns, applied[named] - op.call_ns))
-            if len(bounds) >= MOST_PLACED:
-                break
-    if not bounds:
-        return None
-    low, high = max(low for low, _ in bounds), min(high for _, high in bounds)
-    if low <= high:
-        return (low + high) // 2, (high - low) // 2 + 1_000_000
-    from statistics import median
-
-    return int(median((low + high) / 2 for low, high in bounds)), low - high
 
 
 def fate_of(place: tuple[int, int], acknowledged_ns: int, until_ns: int | None, context: Context) -> list[str]:

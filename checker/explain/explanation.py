@@ -17,6 +17,7 @@ from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.explain.smallest import Allowance
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -60,7 +61,7 @@ def explained(
         return verdict
     keys = [anomaly.key for anomaly in verdict.anomalies[:MOST_EXPLAINED]]
     context = Context.of(history, chain(*traces), origin, keys)
-    roles = RoleHistory.of(history.faults, chain(*traces), context.placed)
+    roles = RoleHistory.of(Timeline.of(history), chain(*traces), context.placed)
     left = 4 * STEPS
     pairs: list[tuple[Anomaly, Anomaly]] = []
     for number, old in enumerate(verdict.anomalies):

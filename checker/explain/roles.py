@@ -8,11 +8,13 @@ twice. Otherwise the sentence names its last report and the age of that.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.active_faults import at
 from capsize.checker.explain.forwarding import Messages, rivals_of
+from capsize.checker.status import LETTERS, Role, Status, proven_roles
+from capsize.checker.timeline import Timeline
 from capsize.history.operation import Operation
 
 if TYPE_CHECKING:
@@ -21,79 +23,56 @@ if TYPE_CHECKING:
 MARGIN_NS = 5_000_000
 """A role must hold this much longer than the operation, because the clocks of several hosts are aligned by messages."""
 ROLES = {"L": "leader", "F": "a follower", "C": "a candidate", "P": "a pre-candidate"}
-POLLED = {"leader": "leader", "follower": "a follower", "candidate": "a candidate"}
-LETTERS = {"leader": "L", "follower": "F", "candidate": "C"}
 MOST = 4
-
-
-@dataclass(slots=True)
-class Role:
-    """A node kept one role and term from `start` to `until`, in one boot; in nanoseconds."""
-
-    inc: int
-    role: str | None
-    term: int
-    start: int
-    until: int
 
 
 @dataclass(frozen=True, slots=True)
 class RoleHistory:
-    """The roles of every node by its trace, and those it reported when it was polled: (time of the run, role, term).
+    """The roles of every node: `traced` on the traces' clock, `reported` in times of the run."""
 
-    The term is -1 if the system reports none. `reported` has the roles that equal reports enclose, in times of the run.
-    """
-
-    traced: Mapping[str, Sequence[Role]] = field(default_factory=dict[str, Sequence[Role]])
-    polled: Mapping[str, Sequence[tuple[int, str, int]]] = field(
-        default_factory=dict[str, Sequence[tuple[int, str, int]]]
-    )
-    placed: tuple[int, int] | None = None
-    reported: Mapping[str, Sequence[Role]] = field(default_factory=dict[str, Sequence[Role]])
-    messages: Messages = field(default_factory=Messages)
+    traced: Mapping[str, Sequence[Role]]
+    reported: Mapping[str, Sequence[Role]]
+    statuses: Sequence[Status]
+    placed: tuple[int, int] | None
+    messages: Messages
 
     @classmethod
-    def of(
-        cls, lines: Iterable[Mapping[str, Any]], traces: Iterable[TraceEvent], placed: tuple[int, int] | None
-    ) -> RoleHistory:
+    def of(cls, timeline: Timeline, traces: Iterable[TraceEvent], placed: tuple[int, int] | None) -> RoleHistory:
         """Gather the roles in linear time. `placed` is the start of the run on the traces' clock, and its error."""
         traced: dict[str, list[Role]] = {}
+        boots: dict[str, int] = {}
         messages = Messages()
-        lines = list(lines)
         for event in traces:
             messages.add(event)
-            known = traced.setdefault(event.node, [])
-            last, state = known[-1] if known else None, event.state
-            if last is not None and last.inc == event.inc and last.until <= event.mono:
-                last.until = event.mono
-                if (last.role, last.term) == (state.role, state.term):
+            known, state = traced.setdefault(event.node, []), event.state
+            if boots.get(event.node) == event.inc and known[-1].until_ns <= event.mono:
+                known[-1].until_ns = event.mono
+                if (known[-1].role, known[-1].term) == (state.role, state.term):
                     continue
-            known.append(Role(event.inc, state.role, state.term, event.mono, event.mono))
-        return cls(traced, _polled(lines), placed, _reported(lines), messages)
+            boots[event.node] = event.inc
+            known.append(Role(state.role, state.term, event.mono, event.mono))
+        return cls(traced, proven_roles(timeline.statuses), timeline.statuses, placed, messages)
 
     def during(self, node: str, start_ns: int, end_ns: int) -> tuple[str, int] | None:
         """Return (role, term) if the node's trace or reports prove that it kept them between these times of the run."""
-        if node not in self.traced:
-            kept = (role for role in self.reported.get(node, ()) if role.start <= start_ns and end_ns <= role.until)
-            return next(((str(role.role), role.term) for role in kept), None)
-        if self.placed is None:
-            return None
-        origin, slack = self.placed
-        start, end = origin + start_ns - slack - MARGIN_NS, origin + end_ns + slack + MARGIN_NS
-        for role in self.traced.get(node, ()):
-            if role.start <= start and end <= role.until and role.role in ROLES:
+        if node in self.traced:
+            if self.placed is None:
+                return None
+            origin, slack = self.placed
+            start_ns, end_ns = origin + start_ns - slack - MARGIN_NS, origin + end_ns + slack + MARGIN_NS
+        for role in self.traced.get(node) or self.reported.get(node, ()):
+            if role.start_ns <= start_ns and end_ns <= role.until_ns and role.role in ROLES:
                 return role.role, role.term
         return None
 
-    def last_polled(self, node: str, start_ns: int, end_ns: int) -> tuple[int, str, int] | None:
-        """Return the last report (when, role, term) of a node without a trace; None if it changed meanwhile."""
-        if node in self.traced:
+    def last_polled(self, node: str, start_ns: int, end_ns: int) -> Status | None:
+        """Return the last report of a node without a trace before `start_ns`; None if it changed until `end_ns`."""
+        mine = [status for status in self.statuses if status.node == node and status.time_ns <= end_ns]
+        last = next((status for status in reversed(mine) if status.time_ns <= start_ns), None)
+        if node in self.traced or last is None or last.role not in LETTERS:
             return None
-        before = [answer for answer in self.polled.get(node, ()) if answer[0] <= start_ns]
-        since = [answer for answer in self.polled.get(node, ()) if start_ns < answer[0] <= end_ns]
-        if not before or before[-1][1] not in POLLED or any(answer[1:] != before[-1][1:] for answer in since):
-            return None
-        return before[-1]
+        since = {(status.role, status.term) for status in mine if status.time_ns > start_ns}
+        return last if since <= {(last.role, last.term)} else None
 
     def sentences(self, operations: Sequence[tuple[Operation, str]]) -> list[str]:
         """Return what is known about the nodes that answered these operations, each given with its number."""
@@ -106,7 +85,6 @@ class RoleHistory:
                 continue
             by = self._answered_by(op, node)
             was = self.during(by or node, op.call_ns, op.return_ns)
-            polled = self.last_polled(node, op.call_ns, op.return_ns)
             if was is not None:
                 verb = (
                     f"{node} received {number}"
@@ -116,10 +94,10 @@ class RoleHistory:
                 verb = verb if by in (None, node) else f"{node} passed {number} on to {by}, which answered it"
                 known = traced if (by or node) in self.traced else reported
                 known.append(f"{verb} as {ROLES[was[0]]} of term {was[1]}{self._led(by or node, op, was)}")
-            elif polled is not None:
-                when, role, term = polled
-                age = at(op.call_ns - when)
-                claims.append(f"{node} reported being {POLLED[role]}{_of(term)}, {age} before {number} was called.")
+            elif polled := self.last_polled(node, op.call_ns, op.return_ns):
+                role = ROLES[LETTERS[str(polled.role)]] + ("" if polled.term is None else f" of term {polled.term}")
+                age = at(op.call_ns - polled.time_ns)
+                claims.append(f"{node} reported being {role}, {age} before {number} was called.")
         sentences = [f"According to the traces, {'; '.join(traced[-MOST:])}."] if traced else []
         sentences += [f"According to the nodes' status, {'; '.join(reported[-MOST:])}."] if reported else []
         return sentences + claims[-MOST:]
@@ -163,44 +141,3 @@ class RoleHistory:
             if its is not None and its[0] == "L" and its[1] > was[1]:
                 leaders.append((its[1], other))
         return max(leaders, default=None)
-
-
-def _of(term: int) -> str:
-    return f" of term {term}" if term >= 0 else ""
-
-
-def _reported(lines: Iterable[Mapping[str, Any]]) -> dict[str, list[Role]]:
-    """Return the roles and terms that each node reported at least twice in a row, from the first to the last report."""
-    kept: dict[str, list[Role]] = {}
-    for line in lines:
-        status = line.get("value")
-        if line.get("f") != "status" or not isinstance(status, Mapping) or not isinstance(status.get("node"), str):
-            continue
-        role, term, call_ns, return_ns = (status.get(word) for word in ("role", "term", "call_ns", "return_ns"))
-        mine = kept.setdefault(status["node"], [])
-        if not isinstance(call_ns, int) or not isinstance(return_ns, int):
-            continue
-        if mine and (mine[-1].role, mine[-1].term) == (LETTERS.get(str(role)), term):
-            mine[-1].until = call_ns
-            continue
-        if mine and isinstance(before := status.get("last_call_ns"), int):  # equal answers are not always recorded
-            mine[-1].until = max(mine[-1].until, before)
-        known = isinstance(term, int) and not status.get("term_lags")  # such a term may be older than the role
-        mine.append(
-            Role(0, LETTERS.get(str(role)) if known else None, term if isinstance(term, int) else -1, return_ns, 0)
-        )
-    return {node: [role for role in mine if role.role is not None] for node, mine in kept.items()}
-
-
-def _polled(lines: Iterable[Mapping[str, Any]]) -> dict[str, list[tuple[int, str, int]]]:
-    answers: dict[str, list[tuple[int, str, int]]] = {}
-    for line in lines:
-        status, when = line.get("value"), line.get("time_ns")
-        if line.get("f") != "status" or not isinstance(status, Mapping) or not isinstance(when, int):
-            continue
-        answered = status.get("return_ns")  # the line may have been written long after it
-        when = answered if isinstance(answered, int) else when
-        node, role, term = status.get("node"), status.get("role"), status.get("term")
-        if isinstance(node, str):  # a report without a role ends the one before
-            answers.setdefault(node, []).append((when, str(role), term if isinstance(term, int) else -1))
-    return answers

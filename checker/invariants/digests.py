@@ -10,14 +10,16 @@ counts as left behind only if the system answered, the node's own faults were he
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.health import fault_outcomes, final_reads, phase_times
+from capsize.checker.checker import safety_verdict
+from capsize.checker.health import final_reads
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import typed
 from capsize.checker.readmission import refusals
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import freeze
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -37,49 +39,41 @@ class ReplicaDigests:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Judge the last `replicas` line."""
         del budget
-        lines = [
-            event for event in history.faults if event.get("f") == NAME and isinstance(event.get("value"), Mapping)
-        ]
+        timeline = Timeline.of(history)
+        lines = timeline.lines(NAME)
         if not lines:
             return Verdict(NAME, {}, figures={"compared": 0})
-        answers: Mapping[str, Any] = lines[-1]["value"]
+        answers = lines[-1].value
         where = _by_digest(answers)
         differing = ((at, list(groups.values())) for at, groups in sorted(where.items()) if len(groups) > 1)
-        anomalies = tuple(_diverged(at, groups, lines[-1]) for at, groups in differing)
-        left, starved = _left_behind(answers, history), _starved(history)
+        anomalies = tuple(_diverged(at, groups, answers) for at, groups in differing)
+        left, starved = _left_behind(answers, history), timeline.lines("starved")
         if left and not starved:
-            anomalies += (_behind(left, lines[-1]),)
+            anomalies += (_behind(left, answers),)
         compared = sum(len(alike) for groups in where.values() for alike in groups.values())
         figures = {
             "compared": compared, "points": len(where), "failed": dict(answers.get("failed", {})),
             "behind": dict(answers.get("behind", {})),
         }  # fmt: skip
-        because = tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies)
         if left and starved and not anomalies:
-            reason = f"{joined(list(left))} lacked entries in the end, but {starved} had hardly any free processor time"
+            machine = f"the machine of {starved[0].value.get('node')}"
+            reason = f"{joined(list(left))} lacked entries in the end, but {machine} had hardly any free processor time"
             return Verdict(NAME, {Axis.SAFETY: Finding("unknown", (reason,))}, figures=figures)
-        return Verdict(NAME, {Axis.SAFETY: Finding(not anomalies, because)}, anomalies, figures)
+        return safety_verdict(NAME, anomalies, figures)
 
 
 def _left_behind(answers: Mapping[str, Any], history: History) -> dict[str, Mapping[str, Any]]:
     """Return the nodes that lack entries for good, and what the `replicas` line says about each."""
+    timeline = Timeline.of(history)
     stuck = {str(name): each for name, each in answers.get("behind", {}).items() if each["still_s"] >= STILL_S}
-    if not stuck or "not-recovered" in phase_times(history) or not final_reads(history, ()).answered:
+    if not stuck or "not-recovered" in timeline.phases or not final_reads(history, ()).answered:
         return {}  # without a leader no replica can catch up: that is another finding
-    unhealed = {
-        node for fault in fault_outcomes(history).values() if fault.errors or not fault.healed for node in fault.targets
-    }
-    return {name: each for name, each in stuck.items() if name not in unhealed | refusals(history).keys()}
+    unhealed = (fault for fault in timeline.faults.values() if fault.errors or fault.healed is False)
+    excused = {node for fault in unhealed for node in fault.targets} | refusals(timeline).keys()
+    return {name: each for name, each in stuck.items() if name not in excused}
 
 
-def _starved(history: History) -> str:
-    """Return the machine that had hardly any free processor time at the end; "" if all had some."""
-    lines = (event.get("value") for event in history.faults if event.get("f") == "starved")
-    return next((f"the machine of {line.get('node')}" for line in lines if isinstance(line, Mapping)), "")
-
-
-def _behind(left: Mapping[str, Mapping[str, Any]], line: Mapping[str, Any]) -> Anomaly:
-    answers = line["value"]
+def _behind(left: Mapping[str, Mapping[str, Any]], answers: Mapping[str, Any]) -> Anomaly:
     farthest = answers["farthest"]
     ahead = sorted(str(node) for node, (at, _) in answers["states"].items() if at >= farthest)
     ends = joined([f"{node} at {each['at']}" for node, each in left.items()])
@@ -94,10 +88,10 @@ def _behind(left: Mapping[str, Mapping[str, Any]], line: Mapping[str, Any]) -> A
     return Anomaly("replica-left-behind", because, events=tuple(events), details={"told": dict(answers)})
 
 
-def outvoted(faults: Iterable[Mapping[str, Any]]) -> frozenset[str]:
+def outvoted(timeline: Timeline) -> frozenset[str]:
     """Return the nodes whose data differed in the end from that of most replicas."""
-    lines = [event for event in faults if event.get("f") == NAME and isinstance(event.get("value"), Mapping)]
-    groups = _by_digest(lines[-1]["value"]) if lines else {}
+    lines = timeline.lines(NAME)
+    groups = _by_digest(lines[-1].value) if lines else {}
     return frozenset(node for alike in groups.values() for node in _minority(list(alike.values())))
 
 
@@ -117,7 +111,7 @@ def _minority(groups: Sequence[Sequence[NodeDigest]]) -> list[str]:
     return sorted(node for alike in groups if alike is not most for node, _ in alike)
 
 
-def _diverged(at: int, groups: Sequence[Sequence[NodeDigest]], line: Mapping[str, Any]) -> Anomaly:
+def _diverged(at: int, groups: Sequence[Sequence[NodeDigest]], answers: Mapping[str, Any]) -> Anomaly:
     first = f"replicas that had applied the same entries (position {at}) hold different states"
     if wrong := _minority(groups):
         rest = [node for alike in groups for node, _ in alike if node not in wrong]
@@ -129,4 +123,4 @@ def _diverged(at: int, groups: Sequence[Sequence[NodeDigest]], line: Mapping[str
         "Their digests were taken after all faults were healed and the final reads were answered.",
     )
     events = [{"node": node, "ev": f"holds {digest} at {at}"} for alike in groups for node, digest in alike]
-    return Anomaly("diverged-replicas", because, events=tuple(events), details={"told": dict(line.get("value", {}))})
+    return Anomaly("diverged-replicas", because, events=tuple(events), details={"told": dict(answers)})

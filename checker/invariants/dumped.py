@@ -15,9 +15,10 @@ import itertools
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from capsize.checker.checker import safety_verdict
 from capsize.checker.models.model import same
 from capsize.history.operation import freeze
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "dumped-logs"
 Entry = Mapping[str, Any]
@@ -34,8 +35,7 @@ def judge_logs(logs: Mapping[str, Sequence[Entry]]) -> Verdict:
         if unlike is not None:
             anomalies.append(unlike)
     figures = {"logs": len(held), "entries": sum(len(entries) for entries in held.values())}
-    because = tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies)
-    return Verdict(NAME, {Axis.SAFETY: Finding(not anomalies, because)}, tuple(anomalies), figures)
+    return safety_verdict(NAME, anomalies, figures)
 
 
 def _fell(node: str, entries: Sequence[Entry]) -> Anomaly | None:

@@ -30,9 +30,12 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.active_faults import ActiveFault, at, faults_between, intended_faults
+from capsize.checker.active_faults import ActiveFault, at, faults_between, may_have
 from capsize.checker.budget import Budget
+from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.status import Status, proven_roles
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
@@ -40,46 +43,12 @@ NAME = "polled-state"
 CONFIRMED = 2
 
 
-@dataclass(frozen=True, slots=True)
-class PolledStatus:
-    """One answer of one node."""
-
-    node: str
-    call_ns: int
-    """When it was asked; 0, the beginning, where that was not recorded."""
-    time_ns: int
-    """When it had answered."""
-    role: str | None
-    term: int | None
-    before: Mapping[str, int]
-    """The previous values of indexes that have decreased since the last poll."""
-    seen: int
-    last_call_ns: int
-    """When it had been asked before; 0 where that was not recorded."""
-    line: Mapping[str, Any]
-
-    @property
-    def leads(self) -> bool:
-        return self.role == "leader" and self.term is not None and self.seen >= CONFIRMED
-
-    @property
-    def event(self) -> Mapping[str, Any]:
-        """The answer as a node event, for the report."""
-        state = {"role": str(self.role or "?")[:1].upper(), "term": self.term, "vote": self.line.get("vote")}
-        state |= {"commit": self.line.get("commit_index"), "applied": self.line.get("applied_index")}
-        known = {word: value for word, value in state.items() if value is not None}
-        return {"node": self.node, "ev": f"was polled at {at(self.time_ns)}", "st": known}
-
-    def __str__(self) -> str:
-        return f"{self.node} reported at {at(self.time_ns)} that it {_role(self.role)} in term {self.term}"
-
-
 @dataclass(slots=True)
 class Known:
     """What one node has reported since it was last wiped or added."""
 
-    last: PolledStatus | None = None
-    led: PolledStatus | None = None
+    last: Status | None = None
+    led: Status | None = None
     """The latest term it led in."""
     lowest_since: dict[int, int] = field(default_factory=dict[int, int])
     """The lowest term it was in, by the time at which the highest term so far was first seen to have a leader."""
@@ -93,16 +62,15 @@ class PolledState:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Judge the `status` lines of a recording. Cost: linear in them."""
         del budget
-        polls = [status for event in history.faults if (status := _status(event)) is not None]
+        timeline = Timeline.of(history)
+        polls = timeline.statuses
         if not polls:
             return Verdict(NAME, {}, figures={"polls": 0})
-        faults = intended_faults(history.faults)
-        judge = _Judge(faults, _crashes(history.faults), Leaders(history, polls)).process_all(polls)
+        faults = timeline.intended()
+        judge = _Judge(faults, timeline, Leaders(history, polls)).process_all(polls)
         if any(fault.does is None for fault in faults):
             harmless = [replace(fault, does=fault.does or frozenset()) for fault in faults]
-            for which, anomaly in (
-                _Judge(harmless, judge.crashes, judge.took_writes).process_all(polls).anomalies.items()
-            ):
+            for which, anomaly in _Judge(harmless, timeline, judge.took_writes).process_all(polls).anomalies.items():
                 word = f"{anomaly.name}, unless it was caused by a fault whose effects are not recorded"
                 judge.unproven.setdefault(which, f"{word}: {anomaly.because[0]}")
         told: dict[tuple[str, str], Anomaly] = {}
@@ -117,34 +85,23 @@ class PolledState:
             "highest_term": max((status.term for status in polls if status.term is not None), default=None),
             "terms_lower_after_restart": judge.lower,
         }
-        because = tuple(f"{anomaly.name}: {anomaly.because[0]}" for anomaly in anomalies)
         if judge.unproven and not anomalies:
             return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(judge.unproven.values()))}, figures=figures)
-        return Verdict(NAME, {Axis.SAFETY: Finding(not anomalies, because)}, anomalies, figures)
+        return safety_verdict(NAME, anomalies, figures)
 
 
 class Leaders:
     """Finds writes that a node accepted while it reported itself leader: they confirm the adapter's `status()`."""
 
-    def __init__(self, history: History, polls: Iterable[PolledStatus]) -> None:
+    def __init__(self, history: History, polls: Iterable[Status]) -> None:
         self._history = history
-        self._spans: dict[tuple[str, int], list[tuple[int, int]]] = {}
-        last: dict[str, PolledStatus] = {}
-        for status in polls:
-            before = last.get(status.node)
-            if before is not None and before.role == "leader" and before.term is not None:
-                end_ns = (
-                    status.call_ns if (status.role, status.term) == (before.role, before.term) else status.last_call_ns
-                )
-                self._spans.setdefault((status.node, before.term), []).append((before.time_ns, end_ns))
-            last[status.node] = status
+        self._roles = proven_roles(polls)
 
-    def proven(self, status: PolledStatus) -> bool:
+    def proven(self, status: Status) -> bool:
         """Return whether a write on the node was called and answered between two answers that it leads in that term."""
-        spans = self._spans.get((status.node, status.term or 0), ())
-        return any(
-            node == status.node and any(a <= call and end <= b for a, b in spans) for node, call, end in self._writes
-        )
+        led = [role for role in self._roles[status.node] if (role.role, role.term) == ("L", status.term)]
+        mine = ((call_ns, return_ns) for node, call_ns, return_ns in self._writes if node == status.node)
+        return any(role.start_ns <= call_ns and end_ns <= role.until_ns for call_ns, end_ns in mine for role in led)
 
     @cached_property
     def _writes(self) -> list[tuple[str | None, int, int]]:
@@ -154,26 +111,26 @@ class Leaders:
 
 
 class _Judge:
-    def __init__(self, faults: Sequence[ActiveFault], crashes: Mapping[str, Sequence[int]], leaders: Leaders) -> None:
+    def __init__(self, faults: Sequence[ActiveFault], timeline: Timeline, leaders: Leaders) -> None:
         self.faults = faults
-        self.crashes = crashes
+        self.timeline = timeline
         self.took_writes = leaders
         self.unproven: dict[tuple[str, str], str] = {}
         """Anomalies that depend on an unconfirmed leader, or on a fault with unrecorded effects."""
         self.nodes: dict[str, Known] = {}
-        self.leaders: dict[int, PolledStatus] = {}
-        self.highest: PolledStatus | None = None
+        self.leaders: dict[int, Status] = {}
+        self.highest: Status | None = None
         """The leader of the highest term so far."""
         self.lower = 0
         self.anomalies: dict[tuple[str, str], Anomaly] = {}
 
-    def process_all(self, polls: Iterable[PolledStatus]) -> _Judge:
+    def process_all(self, polls: Iterable[Status]) -> _Judge:
         """Process all polls in order; return self."""
         for status in polls:
             self.process(status)
         return self
 
-    def process(self, status: PolledStatus) -> None:
+    def process(self, status: Status) -> None:
         known = self.nodes.setdefault(status.node, Known())
         if known.last is not None and self._is_new(status.node, known.last.call_ns, status.time_ns):
             known = self.nodes[status.node] = Known()
@@ -181,37 +138,37 @@ class _Judge:
         self._in_term(known, known.last, status.last_call_ns)  # an answer like the last one is not always recorded
         if not status.line.get("term_lags"):
             self._term(known, status)
-            if status.leads:
+            if status.role == "leader" and status.term is not None and status.seen >= CONFIRMED:
                 self._leads(known, status)
         self._in_term(known, status, status.call_ns)
         known.last = status
 
-    def _in_term(self, known: Known, status: PolledStatus | None, call_ns: int) -> None:
+    def _in_term(self, known: Known, status: Status | None, call_ns: int) -> None:
         """Note that a node which was asked at `call_ns` was in the term that `status` names."""
         since = self.highest.time_ns if self.highest is not None else None
         if status is None or status.term is None or status.seen < CONFIRMED or since is None or call_ns < since:
             return
         known.lowest_since[since] = min(known.lowest_since.get(since, status.term), status.term)
 
-    def _term(self, known: Known, status: PolledStatus) -> None:
+    def _term(self, known: Known, status: Status) -> None:
         last = known.last
         if last is None or last.term is None or status.term is None or status.term >= last.term:
             return
         self.lower += 1
         led = known.led
         if led is not None and led.term is not None and status.term < led.term:
-            reasons = [f"{led}; {status}."]
+            reasons = [f"{_report(led)}; {_report(status)}."]
             reasons.append(
                 f"The leader of term {led.term} voted for itself in that term, and a candidate must have its term and "
                 "vote on stable storage before it asks for votes (Raft paper, Figure 2: currentTerm and votedFor)."
             )
             self._anomaly("term-forgotten", status.node, reasons, (led, last, status))
 
-    def _indexes(self, known: Known, status: PolledStatus) -> None:
+    def _indexes(self, known: Known, status: Status) -> None:
         last = known.last
         if last is None or self._may_have_restarted(status.node, status.last_call_ns or last.call_ns, status.time_ns):
             return
-        for word, before in status.before.items():
+        for word, before in (status.line.get("before") or {}).items():  # indexes that decreased since the last poll
             after = status.line.get(word)
             reasons = [
                 f"{status.node} reported at {at(status.time_ns)} that its {word.replace('_', ' ')} is {after}, after "
@@ -219,12 +176,13 @@ class _Judge:
             ]
             self._anomaly("commit-went-back", status.node, reasons, (last, status))
 
-    def _leads(self, known: Known, status: PolledStatus) -> None:
+    def _leads(self, known: Known, status: Status) -> None:
         assert status.term is not None
         other = self.leaders.setdefault(status.term, status)
         damaged = self._damaged(status.time_ns)
         if other.node != status.node and not damaged:
-            reasons = [f"{other}; {status}.", "Raft elects at most one leader per term (Raft paper §5.2)."]
+            reasons = [f"{_report(other)}; {_report(status)}."]
+            reasons.append("Raft elects at most one leader per term (Raft paper §5.2).")
             self._two_leaders("two-leaders-in-a-term", str(status.term), reasons, (other, status))
         highest = self.highest
         if highest is not None and highest.term is not None and status.term < highest.term:
@@ -232,7 +190,8 @@ class _Judge:
             since = known.lowest_since.get(highest.time_ns)
             if since is not None and since < status.term and not damaged:
                 reasons = [
-                    f"{highest}; {status}, a term that it entered only after {highest.node} was already leader.",
+                    f"{_report(highest)}; {_report(status)}, a term that it entered only after {highest.node} was "
+                    "already leader.",
                     f"Any two majorities share a server, so at least one server voted in term {highest.term} and "
                     f"afterwards in the earlier term {status.term}.",
                 ]
@@ -242,9 +201,7 @@ class _Judge:
         if known.led is None or known.led.term is None or status.term >= known.led.term:
             known.led = status
 
-    def _two_leaders(
-        self, name: str, which: str, reasons: list[str], leaders: tuple[PolledStatus, PolledStatus]
-    ) -> None:
+    def _two_leaders(self, name: str, which: str, reasons: list[str], leaders: tuple[Status, Status]) -> None:
         """Report an anomaly if both leaders accepted writes; otherwise note it as unproven."""
         doubtful = [status.node for status in leaders if not self.took_writes.proven(status)]
         if not doubtful:
@@ -255,7 +212,7 @@ class _Judge:
         )
         self.unproven.setdefault((name, which), f"{word}: {reasons[0]}")
 
-    def _anomaly(self, name: str, which: str, reasons: list[str], lines: Iterable[PolledStatus]) -> None:
+    def _anomaly(self, name: str, which: str, reasons: list[str], lines: Iterable[Status]) -> None:
         """Keep the first of its kind for each node or term."""
         if (name, which) in self.anomalies:
             return
@@ -263,56 +220,35 @@ class _Judge:
         around = faults_between(self.faults, seen[0].time_ns, seen[-1].time_ns)
         if around:
             reasons = [*reasons, f"Faults in between: {'; '.join(str(fault) for fault in around)}."]
-        self.anomalies[name, which] = Anomaly(name, tuple(reasons), events=tuple(status.event for status in seen))
+        self.anomalies[name, which] = Anomaly(name, tuple(reasons), events=tuple(map(_event, seen)))
 
     def _is_new(self, node: str, since_ns: int, until_ns: int) -> bool:
-        mine = (fault for fault in faults_between(self.faults, since_ns, until_ns) if node in fault.targets)
-        return any(fault.may("forgets") or fault.may("damages") for fault in mine)
+        return any(may_have(self.faults, harm, node, since_ns, until_ns) for harm in ("forgets", "damages"))
 
     def _damaged(self, until_ns: int) -> bool:
         """Return whether a fault had damaged some node's storage by then."""
         return any(fault.may("damages") for fault in self.faults if fault.start_ns <= until_ns)
 
     def _may_have_restarted(self, node: str, since_ns: int, until_ns: int) -> bool:
-        mine = [fault for fault in faults_between(self.faults, since_ns, until_ns) if node in fault.targets]
-        crashed = any(since_ns <= when <= until_ns for when in self.crashes.get(node, ()))
-        return crashed or any(fault.may("restarts") for fault in mine)
+        crashed = any(since_ns <= when <= until_ns for when in self.timeline.crashes_ns(node))
+        return crashed or may_have(self.faults, "restarts", node, since_ns, until_ns)
 
 
-def _told(status: PolledStatus) -> Anomaly:
+def _told(status: Status) -> Anomaly:
     """Return the anomaly that the adapter itself saw."""
     name, _, sentence = str(status.line["wrong"]).partition(": ")
-    return Anomaly(name, (f"{sentence} That was seen at {at(status.time_ns)}.",), events=(status.event,))
+    return Anomaly(name, (f"{sentence} That was seen at {at(status.time_ns)}.",), events=(_event(status),))
 
 
-def _status(event: Mapping[str, Any]) -> PolledStatus | None:
-    value = event.get("value")
-    if event.get("f") != "status" or not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
-        return None
-
-    def number(word: str) -> int | None:
-        index = value.get(word)
-        return index if isinstance(index, int) and not isinstance(index, bool) else None
-
-    role, time_ns = value.get("role"), int(event.get("time_ns", 0))
-    return PolledStatus(
-        value["node"], number("call_ns") or 0, number("return_ns") or time_ns,
-        role if isinstance(role, str) else None, number("term"),
-        {str(word): int(old) for word, old in (value.get("before") or {}).items()}, number("seen") or 1,
-        number("last_call_ns") or 0,
-        {"node": value["node"], "time_ns": event.get("time_ns"), **value},
-    )  # fmt: skip
+def _event(status: Status) -> Mapping[str, Any]:
+    """Return the answer as a node event, for the report."""
+    state = {"role": str(status.role or "?")[:1].upper(), "term": status.term, "vote": status.line.get("vote")}
+    state |= {"commit": status.line.get("commit_index"), "applied": status.line.get("applied_index")}
+    known = {word: value for word, value in state.items() if value is not None}
+    return {"node": status.node, "ev": f"was polled at {at(status.time_ns)}", "st": known}
 
 
-def _crashes(lines: Iterable[Mapping[str, Any]]) -> dict[str, list[int]]:
-    """Return the times at which each node's process was found to have exited by itself."""
-    times: dict[str, list[int]] = {}
-    for event in lines:
-        value = event.get("value")
-        if event.get("f") == "crash" and isinstance(value, Mapping):
-            times.setdefault(str(value.get("node")), []).append(int(event.get("time_ns", 0)))
-    return times
-
-
-def _role(role: str | None) -> str:
-    return {"leader": "leads", "follower": "follows", "candidate": "stands for election"}.get(str(role), f"is {role}")
+def _report(status: Status) -> str:
+    verbs = {"leader": "leads", "follower": "follows", "candidate": "stands for election"}
+    does = verbs.get(str(status.role), f"is {status.role}")
+    return f"{status.node} reported at {at(status.time_ns)} that it {does} in term {status.term}"

@@ -8,10 +8,9 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.active_faults import landed_faults
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explain, explained
-from capsize.checker.explain.context import Context, origin_ns
+from capsize.checker.explain.context import Context
 from capsize.checker.explain.shrinking import shrunk
 from capsize.checker.explain.smallest import Allowance
 from capsize.checker.invariants.trace import NodeState, TraceEvent
@@ -19,6 +18,7 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS, Queue
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Axis
@@ -231,7 +231,7 @@ def test_faults_that_landed_are_named_and_others_are_not() -> None:
                 {**about, "time_ns": when * MS, "value": value | ({"landed": landed} if phase == "probe" else {})}
             )
     history = History.from_events(sorted(events, key=lambda event: event["time_ns"]))
-    assert [fault.name for fault in landed_faults(history.faults)] == ["partition-1"]
+    assert [fault.name for fault in Timeline.of(history).landed()] == ["partition-1"]
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS)
     assert told.because[-1] == "Active faults: partition-1 of n2 (from 0.015 s until 0.060 s)."
 
@@ -254,7 +254,7 @@ def test_the_nodes_own_events_say_where_the_entry_was_and_how_it_went() -> None:
             op(3, "read", None, 30, 31, 17, meta={"term": 5, "log_index": 93, "served_by": "n3"}),
         ]
     )
-    placed = origin_ns(history, traces)
+    placed = Context.of(history, traces).placed
     assert placed is not None
     assert abs(placed[0] - base) <= placed[1] + MS
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces))

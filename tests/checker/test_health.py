@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.health import Health, lack_of_evidence, longest_gap_s, phase_times
+from capsize.checker.health import Health, lack_of_evidence, longest_gap_s
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict, merge
@@ -270,7 +270,7 @@ def test_the_rate_of_asking_is_that_of_the_load_alone() -> None:
 
 def test_the_longest_silence_of_the_load_is_measured_between_its_ends() -> None:
     history = History.from_events([*LOAD, *op(1, "read", 4.5, "ok", result=5), *FINAL, *DONE])
-    assert longest_gap_s(history, phase_times(history)) == pytest.approx(2.5, abs=0.01)
+    assert longest_gap_s(history) == pytest.approx(2.5, abs=0.01)
 
 
 def test_what_a_node_refuses_is_compared_with_the_very_same_key() -> None:

@@ -9,6 +9,7 @@ from capsize.checker.explain.roles import MARGIN_NS, RoleHistory
 from capsize.checker.invariants.trace import NodeState, TraceEvent
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 
@@ -25,7 +26,11 @@ def read(call: int, ret: int, node: str = "n1", **meta: Any) -> Operation:
 
 
 def traced(*events: TraceEvent) -> RoleHistory:
-    return RoleHistory.of((), events, (BASE, 0))
+    return RoleHistory.of(Timeline(), events, (BASE, 0))
+
+
+def reported(lines: list[dict[str, Any]]) -> RoleHistory:
+    return RoleHistory.of(Timeline(lines), (), None)
 
 
 def said(*told: tuple[int, str, int | None]) -> RoleHistory:
@@ -33,7 +38,7 @@ def said(*told: tuple[int, str, int | None]) -> RoleHistory:
         {"f": "status", "time_ns": ms * MS, "value": {"node": "n1", "role": role, "term": term}}
         for ms, role, term in told
     ]
-    return RoleHistory.of(lines, (), None)
+    return reported(lines)
 
 
 def test_a_node_that_was_the_same_before_and_after_is_named_with_its_role_and_term() -> None:
@@ -70,9 +75,9 @@ def test_a_change_right_beside_the_operation_leaves_open_what_the_node_was() -> 
 
 def test_clocks_that_are_placed_roughly_prove_less() -> None:
     events = [event("n1", 10, "L", 5), event("n1", 100, "L", 5)]
-    assert RoleHistory.of((), events, (BASE, 20 * MS)).during("n1", 40 * MS, 60 * MS) == ("L", 5)
-    assert RoleHistory.of((), events, (BASE, 50 * MS)).during("n1", 40 * MS, 60 * MS) is None
-    assert RoleHistory.of((), events, None).during("n1", 40 * MS, 60 * MS) is None
+    assert RoleHistory.of(Timeline(), events, (BASE, 20 * MS)).during("n1", 40 * MS, 60 * MS) == ("L", 5)
+    assert RoleHistory.of(Timeline(), events, (BASE, 50 * MS)).during("n1", 40 * MS, 60 * MS) is None
+    assert RoleHistory.of(Timeline(), events, None).during("n1", 40 * MS, 60 * MS) is None
 
 
 def test_what_a_polled_node_said_is_told_as_its_word_and_with_its_age() -> None:
@@ -96,7 +101,7 @@ def polled(node: str, role: str, term: int, first: int, last: int, **more: Any) 
 
 def test_equal_reports_before_and_after_prove_a_replaced_leader() -> None:
     lines = [*polled("n1", "leader", 4, 100, 900), *polled("n2", "leader", 5, 300, 800)]
-    roles = RoleHistory.of(lines, (), None)
+    roles = reported(lines)
     assert roles.answered(read(500, 510)) == {"role": "L", "term": 4, "leader": "n2", "led": 5}
     assert roles.sentences([(read(500, 510), "#9")]) == [
         "According to the nodes' status, n1 received #9 as leader of term 4, while n2 was leader of term 5."
@@ -108,16 +113,16 @@ def test_equal_reports_before_and_after_prove_a_replaced_leader() -> None:
 def test_a_change_proves_the_role_only_until_the_last_equal_report() -> None:
     first, _ = polled("n1", "leader", 4, 100, 900)
     changed, _ = polled("n1", "follower", 5, 700, 900, last_call_ns=400 * MS)
-    roles = RoleHistory.of([first, changed], (), None)
+    roles = reported([first, changed])
     assert roles.answered(read(300, 310)) == {"role": "L", "term": 4}
     assert roles.answered(read(500, 510)) == {}
 
 
 def test_reports_accuse_no_follower_and_no_leader_whose_term_may_be_old() -> None:
-    assert RoleHistory.of(polled("n1", "follower", 4, 100, 900), (), None).answered(read(500, 510)) == {}, (
+    assert reported(polled("n1", "follower", 4, 100, 900)).answered(read(500, 510)) == {}, (
         "it may have passed the request on"
     )
-    assert RoleHistory.of(polled("n1", "leader", 4, 100, 900, term_lags=True), (), None).answered(read(500, 510)) == {}
+    assert reported(polled("n1", "leader", 4, 100, 900, term_lags=True)).answered(read(500, 510)) == {}
 
 
 def test_of_two_contradicting_reads_the_one_that_a_replaced_leader_answered_is_named() -> None:
@@ -135,7 +140,7 @@ def test_of_two_contradicting_reads_the_one_that_a_replaced_leader_answered_is_n
     open_ = explain(anomaly, recorded, MODELS["register"]())
     assert "one of the two reads is stale" in open_.because[0]
     assert "wrong" not in open_.details
-    told = explain(anomaly, recorded, MODELS["register"](), roles=RoleHistory.of(lines, (), None))
+    told = explain(anomaly, recorded, MODELS["register"](), roles=reported(lines))
     assert told.because[0] == "Client p3 on n1 read 5 at 0.510 s, but n1 was leader of term 4 while n2 led term 5."
     assert not any("one of the two" in line for line in told.because)
     assert told.details["wrong"]["process"] == 3

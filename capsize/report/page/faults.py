@@ -6,30 +6,34 @@ first ok answer of an operation called after it, for all clients and for the cli
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
 import numpy as np
 
+from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
 from capsize.report.plain import visible
+
+RECORDED = "recorded"
+"""Another tool's history names the fault; no probe checked that it landed."""
 
 
 @dataclass(slots=True)
 class FaultRow:
     """One fault; times in microseconds of the run, None where nothing was recorded."""
 
-    id: str
     name: str
-    targets: list[str] = field(default_factory=list[str])
-    state: str = "intended"
-    intended_us: int | None = None
-    injected_us: int | None = None
-    healed_us: int | None = None
-    plan: dict[str, Any] = field(default_factory=dict[str, Any])
-    details: list[tuple[str, Any]] = field(default_factory=list[tuple[str, Any]])
+    targets: list[str]
+    state: str
+    landed: bool
+    intended_us: int
+    start_us: int
+    healed_us: int | None
+    plan: Mapping[str, Any]
+    details: list[tuple[str, Any]]
     called: int = 0
     """Operations called during the fault."""
     answered: int = 0
@@ -40,84 +44,46 @@ class FaultRow:
     target_recovery_us: int | None = None
     leader_after_us: int | None = None
 
-    @property
-    def start_us(self) -> int:
-        return next((time for time in (self.injected_us, self.intended_us) if time is not None), 0)
 
-    @property
-    def landed(self) -> bool:
-        return self.state in ("landed", "healed", "heal not proven", RECORDED)
-
-    @property
-    def ended(self) -> list[str]:
-        """The targets whose process the fault ended: its probe saw that, or another tool recorded a kill."""
-        if self.state == RECORDED:
-            return self.targets if "kill" in self.name else []
-        seen = next((detail for phase, detail in self.details if phase == "probe" and isinstance(detail, dict)), {})
-        processes = seen.get("processes", seen)
-        states = {name: processes.get(name) for name in self.targets if self.landed}
-        return [name for name, state in states.items() if isinstance(state, dict) and state.get("alive") is False]
-
-
-RECORDED = "recorded"
-"""Another tool's history names the fault; no probe checked that it landed."""
-
-STATES = ("landed", "healed", "heal not proven", "skipped", RECORDED, "did not land", "not proven", "error", "intended")
-
-
-def nemesis_events(history: History) -> Iterator[tuple[int, str, dict[str, Any]]]:
-    """Yield (µs, word, value) of the nemesis' events; malformed ones are skipped."""
-    for event in history.faults:
-        time_ns, value = event.get("time_ns"), event.get("value")
-        if isinstance(time_ns, int) and isinstance(value, dict):
-            yield time_ns // 1000, str(event.get("f", "fault")), value
+def nemesis_events(history: History) -> Iterator[tuple[int, str, Mapping[str, Any]]]:
+    """Yield (µs, word, value) of the phases of the run and of the nemesis' own errors."""
+    timeline = Timeline.of(history)
+    for line in (*timeline.lines("phase"), *timeline.lines("nemesis")):
+        yield line.time_ns // 1000, line.word, line.value
 
 
 def fault_rows(history: History) -> list[FaultRow]:
     """Return the faults that the nemesis recorded, in order of their start."""
-    rows: dict[str, FaultRow] = {}
-    for time_us, word, value in nemesis_events(history):
-        if "phase" in value and word not in ("phase", "leader", "nemesis"):
-            name = visible(word)
-            row = rows.setdefault(str(value.get("id", f"{name}?")), FaultRow(str(value.get("id", "")), name))
-            _apply(row, value, time_us)
-    faults = sorted(rows.values(), key=lambda row: row.start_us)
-    _measure_effects(faults, history)
-    return faults
+    rows = sorted(map(_row, Timeline.of(history).faults.values()), key=lambda row: row.start_us)
+    _measure_effects(rows, history)
+    return rows
 
 
-def _apply(row: FaultRow, fault: dict[str, Any], time_us: int) -> None:
-    """Update `row` with one recorded phase of its fault."""
-    phase, landed = fault.get("phase"), fault.get("landed")
-    targets = fault.get("targets")
-    if isinstance(targets, list) and targets:
-        row.targets = [visible(str(target)) for target in targets]
-    if isinstance(fault.get("fault"), dict):
-        row.plan = fault["fault"]
-    if fault.get("detail"):
-        row.details.append((visible(str(phase)), fault["detail"]))
-    match phase:
-        case "intend":
-            row.intended_us = time_us
-        case "inject":
-            row.injected_us = time_us
-            row.state = "did not land" if landed is False else "landed" if landed else "not proven"
-            row.state = RECORDED if fault.get("proof") == RECORDED else row.state
-        case "probe":
-            row.state = "landed" if landed else "did not land" if landed is False else row.state
-        case "heal":
-            row.healed_us = time_us
-            row.state = "healed" if row.state == "landed" else row.state
-        case "heal-probe":
-            if landed is False and row.landed:
-                row.state = "heal not proven"
-        case "skip":
-            row.state = "skipped"
-            row.intended_us = time_us if row.intended_us is None else row.intended_us
-        case "error":
-            row.state = "heal not proven" if row.landed else "error"
-        case _:
-            pass
+def _row(fault: RecordedFault) -> FaultRow:
+    healed_us = fault.last["heal"].time_ns // 1000 if "heal" in fault.last else None
+    details = [(visible(str(value["phase"])), value["detail"]) for _, _, value in fault.lines if value.get("detail")]
+    return FaultRow(
+        visible(fault.name), [visible(target) for target in fault.targets], _state(fault),
+        fault.landed or fault.recorded, fault.lines[0].time_ns // 1000, fault.start_ns // 1000, healed_us, fault.plan,
+        details,
+    )  # fmt: skip
+
+
+def _state(fault: RecordedFault) -> str:
+    """Return how far a fault got, in the words of the report."""
+    if fault.landed and (fault.errors or fault.healed is False):
+        return "heal not proven"
+    if fault.landed:
+        return "healed" if "heal" in fault.last else "landed"
+    if fault.recorded:
+        return RECORDED
+    if fault.errors:
+        return "error"
+    if fault.skipped:
+        return "skipped"
+    if fault.landed is False:
+        return "did not land"
+    return "not proven" if "inject" in fault.last else "intended"
 
 
 def _measure_effects(faults: list[FaultRow], history: History) -> None:
@@ -126,7 +92,7 @@ def _measure_effects(faults: list[FaultRow], history: History) -> None:
     calls, ends, ok = columns.call_ns // 1000, columns.return_ns // 1000, columns.outcome == OK
     answered = np.flatnonzero(ok)
     answered = answered[np.argsort(ends[answered], kind="stable")]
-    leaders = [at for at, word, value in nemesis_events(history) if word == "leader" and value.get("leader")]
+    leaders = [leader.time_ns // 1000 for leader in Timeline.of(history).leaders if leader.node]
     for fault in faults:
         if not fault.landed:
             continue

@@ -8,12 +8,16 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+from capsize.checker.origin import one_clock
+from capsize.checker.status import Status
+from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.columns import History
-from capsize.report.page.faults import FaultRow, nemesis_events
-from capsize.report.page.traces import host_shifts, one_clock, origin_ns, read_changes, trace_files
+from capsize.report.page.faults import FaultRow
+from capsize.report.page.traces import host_shifts, origin_ns, read_changes, trace_files
 from capsize.report.plain import count, visible
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate"}
@@ -21,7 +25,7 @@ MOST_EVENTS = 3_000_000
 MOST_POINTS = 4_000
 SILENT_US = 1_500_000
 """A node whose trace ends this long before the run's end was down from then on."""
-SILENT_POLLED_US = 5_000_000
+SILENT_POLLED_NS = 5_000_000_000
 """After this long without an answer to a poll, a node's role is unknown."""
 
 MARKS = {
@@ -46,6 +50,11 @@ class NodeLane:
     commits: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
     marks: list[tuple[int, str, str]] = field(default_factory=list[tuple[int, str, str]])
     source: str = "none"
+
+    def commit(self, at_us: int, index: Any) -> None:
+        """Add a commit index if it is known and has changed."""
+        if _number(index) >= 0 and (not self.commits or self.commits[-1][1] != index):
+            self.commits.append((at_us, index))
 
 
 def natural(name: str) -> list[tuple[int, int | str]]:
@@ -78,7 +87,8 @@ def node_lanes(
     if not one_clock(run) and not shifts:  # times of several clocks cannot be compared
         origin = None
     if not any(lane.source == "trace" for lane in lanes.values()):
-        _from_recording(lanes, history, faults)
+        for lane in lanes.values():
+            _from_timeline(lane, Timeline.of(history), history.last_ns // 1000)
     return list(lanes.values()), origin, shifts
 
 
@@ -129,9 +139,7 @@ def _read_trace(paths: list[Path], lane: NodeLane, origin: int, last_us: int, no
         elif (role, term) != opened[1:]:
             lane.spans.append((opened[0], now, opened[1], opened[2]))
             opened = (now, role, term)
-        commit = _number(state.get("commit"))
-        if commit >= 0 and (not lane.commits or lane.commits[-1][1] != commit):
-            lane.commits.append((now, commit))
+        lane.commit(now, state.get("commit"))
         if word in MARKS:
             lane.marks.append((now, word, _mark_text(word, event, state)))
     if opened is not None:
@@ -169,42 +177,52 @@ def _term(term: int) -> str:
     return f", term {term}" if term >= 0 else ""
 
 
-def _from_polls(lanes: dict[str, NodeLane], history: History) -> None:
-    """Fill in role, term and commit index from the polled statuses; only changes are kept."""
-    last_us = history.last_ns // 1000
-    answers: dict[str, list[tuple[int, str, int]]] = {}
-    for at, event, value in nemesis_events(history):
-        lane = lanes.get(str(value.get("node")))
-        if event != "status" or lane is None:
-            continue
-        role, term = visible(str(value.get("role") or "unknown"), 30), _number(value.get("term"))
-        known = answers.setdefault(lane.name, [])
-        before = known[-1][1:] if known else None
-        silent_since = _silent_since(value)
-        if known and silent_since is not None:
-            known.append((max(silent_since, known[-1][0]), "unknown", -1))
-        if not known or known[-1][1:] != (role, term):
-            known.append((at, role, term))
-        if before != (role, term) and role in ("leader", "candidate"):
+def _from_timeline(lane: NodeLane, timeline: Timeline, last_us: int) -> None:
+    """Fill in downtimes from the faults that ended the process, and roles from the polls or else from the leaders."""
+    down = [
+        (fault.start_ns // 1000, (fault.time_ns("heal") or 1000 * last_us) // 1000, "down", -1)
+        for fault in timeline.faults.values()
+        if _ended(fault, lane.name)
+    ]
+    statuses = [status for status in timeline.statuses if status.node == lane.name]
+    if statuses:
+        for (start, role, term), (end, _, _) in pairwise([*_read_polls(lane, statuses), (last_us, "", 0)]):
+            lane.spans += _around(start, end, role, term, down)
+    else:
+        leaders = [(at_ns // 1000, node, _number(term)) for at_ns, node, term in timeline.leaders]
+        for (start, node, term), (end, _, _) in pairwise([*leaders, (last_us, None, 0)]):
+            if node == lane.name:
+                lane.spans.append((start, end, "leader", term))
+                lane.marks.append((start, "become_leader", f"seen as the leader{_term(term)}"))
+    lane.spans = sorted(lane.spans + down)
+    if lane.spans:
+        lane.source = "recording"
+
+
+def _ended(fault: RecordedFault, node: str) -> bool:
+    """Return whether the fault ended the node's process: its probe saw that, or another tool recorded a kill."""
+    if node not in fault.targets:
+        return False
+    if fault.recorded:
+        return "kill" in fault.name
+    processes = fault.detail("probe").get("processes", fault.detail("probe"))
+    state = processes.get(node) if fault.landed and isinstance(processes, dict) else None
+    return isinstance(state, dict) and state.get("alive") is False
+
+
+def _read_polls(lane: NodeLane, statuses: list[Status]) -> list[tuple[int, str, int]]:
+    """Fill in marks and commit indexes from a node's statuses; return each change of its (time, role, term)."""
+    changes: list[tuple[int, str, int]] = []
+    for status in statuses:
+        at, role, term = status.time_ns // 1000, visible(status.role or "unknown", 30), _number(status.term)
+        if role in ("leader", "candidate") and (not changes or changes[-1][1:] != (role, term)):
             lane.marks.append((at, f"become_{role}", f"reported role {role}{_term(term)}"))
-        commit = _number(value.get("commit_index"))
-        if commit >= 0 and (not lane.commits or lane.commits[-1][1] != commit):
-            lane.commits.append((at, commit))
-    for name, known in answers.items():
-        lane = lanes[name]
-        down = [span for span in lane.spans if span[2] == "down"]
-        lane.marks = [mark for mark in lane.marks if not mark[2].startswith("seen as")]
-        lane.spans = down
-        for (start, role, term), after in zip(known, [*known[1:], (last_us, "", 0)], strict=True):
-            lane.spans += _around(start, after[0], role, term, down)
-
-
-def _silent_since(status: dict[str, Any]) -> int | None:
-    """Return when the node last answered before this status, if that is too long ago to know its role since."""
-    last_ns, call_ns = status.get("last_call_ns"), status.get("call_ns")
-    if not isinstance(last_ns, int) or not isinstance(call_ns, int) or call_ns - last_ns < 1000 * SILENT_POLLED_US:
-        return None
-    return last_ns // 1000
+        if changes and status.last_call_ns and status.call_ns - status.last_call_ns >= SILENT_POLLED_NS:
+            changes.append((max(status.last_call_ns // 1000, changes[-1][0]), "unknown", -1))
+        if not changes or changes[-1][1:] != (role, term):
+            changes.append((at, role, term))
+        lane.commit(at, status.line.get("commit_index"))
+    return changes
 
 
 def _around(
@@ -219,28 +237,3 @@ def _around(
             parts.append((start, from_, role, term))
         start, role, term = max(start, until), "unknown", -1
     return [*parts, (start, end, role, term)] if start < end else parts
-
-
-def _from_recording(lanes: dict[str, NodeLane], history: History, faults: list[FaultRow]) -> None:
-    """Fill in leaders from the "leader" events, and downtimes from the faults that ended a process."""
-    last_us = history.last_ns // 1000
-    leaders = [
-        (at, str(value.get("leader")), _number(value.get("term")))
-        for at, event, value in nemesis_events(history)
-        if event == "leader"
-    ]
-    for (start, leader, term), after in zip(leaders, [*leaders[1:], (last_us, "", 0)], strict=False):
-        if leader in lanes:
-            lanes[leader].spans.append((start, after[0], "leader", term))
-            lanes[leader].marks.append((start, "become_leader", f"seen as the leader{_term(term)}"))
-    for fault in faults:
-        if fault.injected_us is not None:
-            for target in fault.ended:
-                if target in lanes:
-                    end = fault.healed_us if fault.healed_us is not None else last_us
-                    lanes[target].spans.append((fault.injected_us, end, "down", -1))
-    _from_polls(lanes, history)
-    for lane in lanes.values():
-        lane.spans.sort()
-        if lane.spans:
-            lane.source = "recording"

@@ -1,8 +1,4 @@
-"""Read the nodes' traces, and find the time on their clock at which the run began (the origin).
-
-`run.json` has it as `origin_ns` if all nodes ran on the recorder's host. Otherwise it is computed: an entry was first
-applied between the call and the answer of its operation, so every such operation bounds the origin from both sides.
-Together they fix it within a fraction of the fastest answer.
+"""Read the nodes' traces, and find the time on their clock at which the run began (`checker/origin.py`).
 
 Over ssh, each host has its own clock. Messages between hosts give the shifts to one clock
 (`checker/invariants/clock_offsets.py`); a host without messages is placed by its own answers.
@@ -15,11 +11,11 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
-from statistics import median
 from typing import Any, BinaryIO, cast
 
 from capsize.checker.invariants.clock_offsets import OneWayDelays
 from capsize.checker.invariants.trace import events_of
+from capsize.checker.origin import computed_origin_ns, one_clock, recorded_origin_ns
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_object
 
@@ -47,38 +43,35 @@ def trace_files(folder: Path, run: dict[str, Any], nodes: Iterable[str]) -> dict
 
 
 def read_events(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]:
-    """Yield the events of one node's trace files, and an empty one for each unreadable line.
-
-    With `words`, only events whose `ev` is one of them; other lines are not parsed.
-    """
+    """Yield those events of one node's trace files whose `ev` is one of `words`; other lines are not parsed."""
     marks = [f'"{word}"'.encode() for word in words]
-    for path in paths:
-        try:
-            with path.open("rb") as file:
-                for line in file:
-                    if line.strip() and (not marks or any(mark in line for mark in marks)):
-                        events = parse_events(line) or [{}]
-                        yield from (event for event in events if not words or event.get("ev") in words)
-        except OSError:
-            yield {}
+    for line in _lines(paths):
+        if any(mark in line for mark in marks):
+            yield from (event for event in parse_events(line) if event.get("ev") in words)
 
 
 def read_changes(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]:
-    """Yield as `read_events`, but only the time of a line whose events are none of `words` and change no state.
+    """Yield the events of one node's trace files, and an empty one for each unreadable line.
 
-    Most lines are like this, and parsing them would take most of the time.
+    Of a line whose events are none of `words` and change no state, only the time is read. Most lines are like this,
+    and parsing them would take most of the time.
     """
     marks = [b'"st"', *(f'"{word}"'.encode() for word in words)]
+    for line in _lines(paths):
+        if any(mark in line for mark in marks) or (at := _time(line)) is None or line[-2:] != b"}\n":
+            yield from parse_events(line) or [{}] if line.strip() else ()
+        else:
+            yield {"mono": at}
+
+
+def _lines(paths: Iterable[Path]) -> Iterator[bytes]:
+    """Yield the lines of the files; a file that cannot be read counts as one unreadable line."""
     for path in paths:
         try:
             with path.open("rb") as file:
-                for line in file:
-                    if any(mark in line for mark in marks) or (at := _time(line)) is None or line[-2:] != b"}\n":
-                        yield from parse_events(line) or [{}] if line.strip() else ()
-                    else:
-                        yield {"mono": at}
+                yield from file
         except OSError:
-            yield {}
+            yield b"?"
 
 
 def parse_events(line: bytes) -> list[dict[str, Any]]:
@@ -92,12 +85,6 @@ def parse_events(line: bytes) -> list[dict[str, Any]]:
 
 
 # -- clocks ------------------------------------------------------------------------------------------------------------
-
-
-def one_clock(run: dict[str, Any]) -> bool:
-    """Return whether all nodes used the recorder's monotonic clock: one host, with or without containers."""
-    backend = run.get("backend")
-    return not (isinstance(backend, dict) and backend.get("name") == "ssh")
 
 
 def host_shifts(run: dict[str, Any], traces: Mapping[str, Sequence[Path]]) -> dict[str, int]:
@@ -150,29 +137,16 @@ def origin_ns(
     `shifts` converts the clocks of several hosts to one. With `node`, only answers of that node count: the result is on
     its own clock.
     """
-    recorded = run.get("origin_ns")
-    if isinstance(recorded, int) and not isinstance(recorded, bool) and one_clock(run):
+    recorded = recorded_origin_ns(run)
+    if recorded is not None:
         return recorded
-    answered: dict[tuple[int, int], tuple[int, int]] = {}
-    for op in history if traces else ():
-        index, term = op.meta.get("log_index"), op.meta.get("term")
-        if op.return_ns is None or op.outcome != "ok" or op.value is None or node not in ("", op.meta.get("served_by")):
-            continue
-        if isinstance(index, int) and isinstance(term, int):
-            answered[index, term] = (op.call_ns, op.return_ns)
-    applied: dict[tuple[int, int], int] = {}
-    for name, paths in traces.items():
-        for place, applied_ns in _applied(paths).items():
-            if place in answered:
-                mono = applied_ns + shifts.get(name, 0)
-                applied[place] = min(mono, applied.get(place, mono))
-    if not applied:
-        return None
-    earliest = max(applied[place] - answered[place][1] for place in applied)
-    latest = min(applied[place] - answered[place][0] for place in applied)
-    if earliest <= latest:
-        return (earliest + latest) // 2
-    return int(median(applied[place] - sum(answered[place]) // 2 for place in applied))
+    applied = (
+        (place, applied_ns + shifts.get(name, 0))
+        for name, paths in traces.items()
+        for place, applied_ns in _applied(paths).items()
+    )
+    computed = computed_origin_ns((op for op in history if node in ("", op.meta.get("served_by"))), applied)
+    return None if computed is None else computed[0]
 
 
 def _applied(paths: Sequence[Path]) -> dict[tuple[int, int], int]:

@@ -10,9 +10,10 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
-from capsize.report.page.faults import FaultRow, nemesis_events
+from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.witness import ShownAnomaly, bar_of, linked, place
 from capsize.report.plain import count, seconds, visible
@@ -75,14 +76,9 @@ def _last_fault(history: History, faults: list[FaultRow]) -> str:
     last = max(landed, key=lambda fault: fault.healed_us if fault.healed_us is not None else history.last_ns // 1000)
     on = ", ".join(last.targets) or "the cluster"
     healed = "never confirmed as healed" if last.healed_us is None else f"healed at {seconds(last.healed_us * 1000)}"
-    recovering = [
-        at for at, word, value in nemesis_events(history) if word == "phase" and value.get("phase") == "recover"
-    ]
-    return (
-        f"The last fault was {last.name} of {on}, from {seconds(last.start_us * 1000)}, {healed}"
-        + (f"; all faults were healed by {seconds(recovering[0] * 1000)}" if recovering else "")
-        + "."
-    )
+    recover_ns = Timeline.of(history).began_ns("recover")
+    all_healed = "" if recover_ns is None else f"; all faults were healed by {seconds(recover_ns)}"
+    return f"The last fault was {last.name} of {on}, from {seconds(last.start_us * 1000)}, {healed}{all_healed}."
 
 
 def _nodes_at_the_end(nodes: list[NodeLane], history: History, since_us: int) -> list[str]:
@@ -90,12 +86,8 @@ def _nodes_at_the_end(nodes: list[NodeLane], history: History, since_us: int) ->
 
     A node's role comes with the number of times that it became candidate after the last answer.
     """
-    last_us = history.last_ns // 1000
-    applied = {
-        visible(str(value.get("node"))): value.get("applied_index")
-        for _, word, value in nemesis_events(history)
-        if word == "status"
-    }
+    last_us, timeline = history.last_ns // 1000, Timeline.of(history)
+    applied = {visible(status.node): status.line.get("applied_index") for status in timeline.statuses}
     roles: list[str] = []
     for node in nodes:
         if node.spans:
@@ -113,21 +105,18 @@ def _nodes_at_the_end(nodes: list[NodeLane], history: History, since_us: int) ->
         of_term = f" of term {term}" if term >= 0 else ""
         still = "still led" if until >= last_us - 1000 else f"led until {seconds(until * 1000)}"
         lines.append(f"{name}, the last leader{of_term}, {still}.")
-    return [*lines, *_members(history)]
+    return [*lines, *_members(timeline)]
 
 
-def _members(history: History) -> list[str]:
+def _members(timeline: Timeline) -> list[str]:
     """Return the last known members, and a change that was requested after them."""
-    events = [(at, value) for at, word, value in nemesis_events(history) if word == "members"]
-    known = [(at, value["members"]) for at, value in events if isinstance(value.get("members"), list)]
-    wanted = events[-1][1].get("wanted") if events else None
-    lines: list[str] = []
-    if known:
-        lines.append(f"The members since {seconds(known[-1][0] * 1000)} were {_listed(known[-1][1])}.")
-    if isinstance(wanted, list):
-        lines.append(f"A change to {_listed(wanted)} was requested later, but it was not completed.")
+    changes = timeline.lines("members")
+    known = [(line.time_ns, members) for line in changes if (members := _listed(line.value.get("members")))]
+    lines = [f"The members since {seconds(at_ns)} were {members}." for at_ns, members in known[-1:]]
+    if changes and (wanted := _listed(changes[-1].value.get("wanted"))):
+        lines.append(f"A change to {wanted} was requested later, but it was not completed.")
     return lines
 
 
-def _listed(names: list[Any]) -> str:
-    return joined([visible(str(name)) for name in names])
+def _listed(members: Any) -> str:
+    return joined([visible(name) for name in names(members)])

@@ -7,8 +7,9 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.checker.timeline import Line, RecordedFault, Timeline
 from capsize.history.formats.blocks import parse_object
-from capsize.history.operation import NEMESIS
+from capsize.history.operation import NEMESIS, OUTCOMES
 from capsize.history.store import HISTORY, LOG
 from capsize.report.plain import visible
 from capsize.report.serve.confined import Absent, Confined
@@ -17,8 +18,9 @@ CHUNK = 8 << 20
 SECONDS_KEPT = 180
 LATENCIES_KEPT = 2_000
 NEWS_KEPT = 12
+WINDOWS_SHOWN = 60
 LOG_TAIL = 64_000
-OUTCOMES = ("ok", "fail", "info")
+FAULT_NEWS = {"inject": " begins", "heal": " is healed", "skip": ": skipped", "error": ": failed"}
 
 
 @dataclass(slots=True)
@@ -29,17 +31,12 @@ class Tail:
     path: tuple[str, str]
     position: int = 0
     rest: bytes = b""
-    phase: str = "starting"
     last_ns: int = 0
     counts: Counter[str] = field(default_factory=Counter[str])
     seconds: dict[int, list[int]] = field(default_factory=dict[int, list[int]])
     calls: dict[int, int] = field(default_factory=dict[int, int])
     latencies_us: deque[int] = field(default_factory=lambda: deque[int](maxlen=LATENCIES_KEPT))
-    leader: str = ""
-    term: int | None = None
-    active: dict[str, dict[str, Any]] = field(default_factory=dict[str, dict[str, Any]])
-    landed: int = 0
-    windows: deque[dict[str, Any]] = field(default_factory=lambda: deque[dict[str, Any]](maxlen=60))
+    timeline: Timeline = field(default_factory=Timeline)
     news: deque[tuple[float, str]] = field(default_factory=lambda: deque[tuple[float, str]](maxlen=NEWS_KEPT))
 
     def advance(self) -> bool:
@@ -71,7 +68,8 @@ class Tail:
         self.last_ns = max(self.last_ns, time_ns)
         process, kind = event.get("process"), event.get("type")
         if process == NEMESIS:
-            self._nemesis(str(event.get("f")), event.get("value"), time_ns)
+            if (line := self.timeline.add(event)) and (text := self._news(line)):
+                self.news.append((round(time_ns / 1e9, 3), text))
         elif not isinstance(process, int):
             return
         elif kind == "invoke":
@@ -86,48 +84,22 @@ class Tail:
             if len(self.seconds) > SECONDS_KEPT:
                 del self.seconds[min(self.seconds)]
 
-    def _nemesis(self, word: str, value: Any, time_ns: int) -> None:
-        given = value if isinstance(value, dict) else {}
-        if word == "phase":
-            self.phase = visible(str(given.get("phase")), 40)
-            self._add_news(time_ns, f"phase: {self.phase}")
-        elif word == "leader":
-            self.leader = visible(str(given.get("leader") or ""), 60)
-            self.term = given["term"] if isinstance(given.get("term"), int) else None
-            term = "" if self.term is None else f", term {self.term}"
-            self._add_news(time_ns, f"{self.leader} leads{term}" if self.leader else "no leader")
-        elif word == "status":
-            return
-        elif "phase" in given:
-            self._fault(visible(word, 60), given, time_ns)
-        else:
-            self._add_news(time_ns, visible(word, 60))
+    def _news(self, line: Line) -> str:
+        """Return what the page says about the newest nemesis line; "" for nothing."""
+        if line.fault_id is not None:
+            fault, phase = self.timeline.faults[line.fault_id], str(line.value["phase"])
+            what = (" landed" if fault.landed else " did not land") if phase == "probe" else FAULT_NEWS.get(phase, "")
+            on = f" of {visible(', '.join(fault.targets))}" if fault.targets else ""
+            return what and f"{visible(fault.name, 60)}{on}{what}"
+        if line.word == "phase":
+            return f"phase: {self._phase()}"
+        if line.word == "leader":
+            _, leader, term = self.timeline.leader
+            return f"{visible(leader, 60)} leads{'' if term is None else f', term {term}'}" if leader else "no leader"
+        return "" if line.word == "status" else visible(line.word, 60)
 
-    def _fault(self, word: str, given: dict[str, Any], time_ns: int) -> None:
-        id_, phase = str(given.get("id")), given.get("phase")
-        targets = given.get("targets")
-        names = [visible(str(name), 60) for name in targets] if isinstance(targets, list) else []
-        on = f" of {', '.join(names)}" if names else ""
-        if phase == "inject":
-            self.active[id_] = {"name": word, "targets": names, "since_s": time_ns / 1e9, "landed": given.get("landed")}
-            self.windows.append({"id": id_, "name": word, "from_s": time_ns / 1e9, "to_s": None})
-            self._add_news(time_ns, f"{word}{on} begins")
-        elif phase == "probe" and id_ in self.active:
-            self.active[id_]["landed"] = given.get("landed")
-            self.landed += given.get("landed") is True
-            self._add_news(time_ns, f"{word}{on} {'landed' if given.get('landed') else 'did not land'}")
-        elif phase == "heal":
-            self.active.pop(id_, None)
-            for window in self.windows:
-                if window["id"] == id_ and window["to_s"] is None:
-                    window["to_s"] = time_ns / 1e9
-            self._add_news(time_ns, f"{word}{on} is healed")
-        elif phase in ("skip", "error"):
-            self.active.pop(id_, None)
-            self._add_news(time_ns, f"{word}{on}: {'skipped' if phase == 'skip' else 'failed'}")
-
-    def _add_news(self, time_ns: int, text: str) -> None:
-        self.news.append((round(time_ns / 1e9, 3), text))
+    def _phase(self) -> str:
+        return visible(next(reversed(self.timeline.phases), "starting"), 40)
 
     def log_tail(self) -> list[str]:
         """Return the last lines of capsize.log, without debug messages."""
@@ -147,20 +119,34 @@ class Tail:
         bins = [[second, *self.seconds.get(second, [0, 0, 0])] for second in range(max(0, latest - 119), latest + 1)]
         whole = bins[:-1][-5:]
         order = sorted(self.latencies_us)
+        injected = [fault for fault in self.timeline.faults.values() if "inject" in fault.last]
+        injected.sort(key=lambda fault: fault.start_ns)
         return {
-            "phase": self.phase,
+            "phase": self._phase(),
             "elapsed_s": round(self.last_ns / 1e9, 3),
             "counts": {word: self.counts[word] for word in OUTCOMES},
             "open": len(self.calls),
             "per_second": round(sum(sum(bin_[1:]) for bin_ in whole) / len(whole), 1) if whole else 0.0,
             "p50_us": order[len(order) // 2] if order else None,
             "p99_us": order[min(len(order) - 1, len(order) * 99 // 100)] if order else None,
-            "leader": self.leader,
-            "term": self.term,
-            "active": list(self.active.values()),
-            "landed": self.landed,
+            "leader": visible(self.timeline.leader.node or "", 60),
+            "term": self.timeline.leader.term,
+            "active": [_shown(fault) for fault in injected if "heal" not in fault.last and fault.over_ns is None],
+            "landed": sum(fault.landed is True for fault in injected),
             "news": list(self.news)[::-1],
             "seconds": bins,
-            "windows": [{word: window[word] for word in ("name", "from_s", "to_s")} for window in self.windows],
+            "windows": [_shown(fault) for fault in injected[-WINDOWS_SHOWN:]],
             "log": self.log_tail(),
         }
+
+
+def _shown(fault: RecordedFault) -> dict[str, Any]:
+    healed_ns = fault.time_ns("heal")
+    return {
+        "name": visible(fault.name, 60),
+        "targets": [visible(target, 60) for target in fault.targets],
+        "landed": fault.landed,
+        "since_s": fault.start_ns / 1e9,
+        "from_s": fault.start_ns / 1e9,
+        "to_s": None if healed_ns is None else healed_ns / 1e9,
+    }

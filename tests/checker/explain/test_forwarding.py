@@ -7,6 +7,7 @@ from typing import Any
 from capsize.checker.explain.forwarding import Messages, rivals_of
 from capsize.checker.explain.roles import RoleHistory
 from capsize.checker.invariants.trace import NodeState, TraceEvent
+from capsize.checker.timeline import Timeline
 from capsize.history.operation import Operation
 
 MS = 1_000_000
@@ -61,7 +62,7 @@ def test_a_server_that_names_the_term_of_its_answer_answered_itself() -> None:
 def test_a_forwarded_read_is_said_to_be_answered_by_the_leader() -> None:
     frame = [message(node, ms, True, "n2", "append_entries") for ms in (10, 200) for node in ("n0", "n1")]
     events = sorted([*frame, *FORWARDED], key=lambda event: event.mono)
-    roles = RoleHistory.of((), events, (0, 0))
+    roles = RoleHistory.of(Timeline(), events, (0, 0))
     assert roles.answered(read()) == {"node": "n1", "through": "n0", "role": "L", "term": 5}
     assert roles.sentences([(read(), "#9")]) == [
         "According to the traces, n0 passed #9 on to n1, which answered it as leader of term 5."
