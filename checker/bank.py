@@ -130,19 +130,15 @@ def _amounts(answer: Any) -> list[Amount] | None:
     if not isinstance(answer, tuple):
         return None
     items: tuple[Any, ...] = answer
-    for amounts in (items, _values(items)):
-        numbers = [_amount(item) for item in amounts or ()]
-        if amounts is not None and None not in numbers:
-            return [number for number in numbers if number is not None]
-    named = [value for key, value in items if key in BALANCES] if _values(items) is not None else []
+    pairs: tuple[Any, ...] = items if _is_map(items) else ()
+    numbers = [_amount(item) for item in [value for _, value in pairs] or items]
+    if None not in numbers:
+        return [number for number in numbers if number is not None]
+    named = [value for key, value in pairs if key in BALANCES]
     if named:
         return _amounts(named[0]) if len(named) == 1 else None
     rows = [dict(row).get("balance", ...) if _is_map(row) else ... for row in items]
     return None if ... in rows else _amounts(tuple(rows))
-
-
-def _values(items: tuple[Any, ...]) -> list[Any] | None:
-    return [item[1] for item in items] if all(isinstance(item, tuple) and len(item) == 2 for item in items) else None
 
 
 def _is_map(row: Any) -> bool:

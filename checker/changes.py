@@ -91,17 +91,11 @@ class _Log:
     def _revision(self, revision: int, changes: Changes, watch: Operation) -> Iterator[Anomaly]:
         writer: Operation | None = None
         for key, value in changes.items():
-            asked = self.deleters[key] if value is None else [self.writers[value]] if value in self.writers else []
-            asked = [op for op in asked if key in changes_of(op)]
             shown = f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_words({key: value})}."
-            if not asked:
-                yield Anomaly("garbage-read", (shown, "No client ever tried to write that."), (watch,))
+            if anomaly := self._never_written(key, value, shown, watch):
+                yield anomaly
                 return
-            if all(op.outcome == "fail" for op in asked):
-                because = f"{_client(asked[0])} tried to write that, but it failed at {_until(asked[0])}."
-                yield Anomaly("dirty-read", (shown, because), (*asked, watch))
-                return
-            writer = writer if value is None else asked[0]
+            writer = writer if value is None else self.writers[value]
         if writer is not None and changes != changes_of(writer):
             yield Anomaly("fractured-read", (
                 f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_words(changes)}.",
@@ -110,6 +104,17 @@ class _Log:
             ), (writer, watch))  # fmt: skip
             return
         yield from self._placed(revision, changes, writer, watch)
+
+    def _never_written(self, key: Value, value: Value, shown: str, op: Operation) -> Anomaly | None:
+        """Return the anomaly if no write can have made the change that `op` showed; `shown` is its first sentence."""
+        asked = self.deleters[key] if value is None else [self.writers[value]] if value in self.writers else []
+        asked = [write for write in asked if key in changes_of(write)]
+        if not asked:
+            return Anomaly("garbage-read", (shown, "No client ever tried to write that."), (op,))
+        if all(write.outcome == "fail" for write in asked):
+            because = f"{_client(asked[0])} tried to write that, but it failed at {_until(asked[0])}."
+            return Anomaly("dirty-read", (shown, because), (*asked, op))
+        return None
 
     def _placed(
         self, revision: int, changes: Changes, writer: Operation | None, source: Operation
@@ -160,14 +165,10 @@ class _Log:
             key, value, at_revision = read.key, read.result, read.meta.get("at")
             assert isinstance(at_revision, int)
             shown = f"Client {_client(read)} read revision {at_revision} at {_until(read)}: {_words({key: value})}."
-            writer = None if value is None else self.writers.get(value)
-            if value is not None and (writer is None or key not in changes_of(writer)):
-                yield Anomaly("garbage-read", (shown, "No client ever tried to write that."), (read,))
+            if value is not None and (anomaly := self._never_written(key, value, shown, read)):
+                yield anomaly
                 continue
-            if writer is not None and writer.outcome == "fail":
-                because = f"{_client(writer)} tried to write that, but it failed at {_until(writer)}."
-                yield Anomaly("dirty-read", (shown, because), (writer, read))
-                continue
+            writer = None if value is None else self.writers[value]
             placed = None if writer is None else self.places.get(writer.identity)
             if placed is not None and placed[1] > at_revision:
                 because = f"That is revision {placed[1]}, as {_client(placed[2])} learned at {_until(placed[2])}."

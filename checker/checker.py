@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Protocol
+from typing import Any, ParamSpec, Protocol
 
 from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words, line_of
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+
+P = ParamSpec("P")
 
 
 class Checker(Protocol):
@@ -106,6 +108,14 @@ def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool
         if refuses and isinstance(error, CapsizeError):
             raise
         return broken(checker.name, error)
+
+
+def guarded(judge: Callable[P, Verdict], *args: P.args, **kwargs: P.kwargs) -> Verdict:
+    """Return the verdict of a built-in function `judge_NAME`, which needs no budget; "unknown" if it raises."""
+    try:
+        return judge(*args, **kwargs)
+    except Exception as error:
+        return broken(judge.__name__.removeprefix("judge_"), error)
 
 
 def safety_verdict(name: str, anomalies: Sequence[Anomaly], figures: Mapping[str, Any] | None = None) -> Verdict:

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 
 from capsize.checker.active_faults import ActiveFault, at, faults_between
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
@@ -37,29 +36,23 @@ VARIABLE = re.compile(r"0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+", re.I)
 """Parts that differ between two crashes with the same cause: numbers, addresses, hashes."""
 
 
-class Crashed:
-    """The checker; without a crash its verdict has no axes."""
-
-    name = NAME
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge the `crash` lines of a recording."""
-        del budget
-        timeline = Timeline.of(history)
-        crashes, faults = timeline.lines("crash"), timeline.intended()
-        alike: dict[str, list[Line]] = {}
-        unknown: dict[Axis, list[str]] = {}
-        for line in crashes:
-            doubt = _doubt(line, faults)
-            if doubt is None:
-                alike.setdefault(signature(str(line.value.get("last_words", ""))), []).append(line)
-            elif doubt[1]:
-                unknown.setdefault(doubt[0], []).append(f"the process of {line.value.get('node')} ended {doubt[1]}")
-        anomalies = tuple(_anomaly(words, lines, faults, history) for words, lines in alike.items())
-        axes = {axis: Finding("unknown", tuple(dict.fromkeys(because))) for axis, because in unknown.items()}
-        if anomalies:
-            axes |= safety_verdict(NAME, anomalies).axes
-        return Verdict(NAME, axes, anomalies, {"ended": [dict(line.value) for line in crashes]})
+def judge_crashes(history: History) -> Verdict:
+    """Judge the `crash` lines of a recording; without any, the verdict has no axes."""
+    timeline = Timeline.of(history)
+    crashes, faults = timeline.lines("crash"), timeline.intended()
+    alike: dict[str, list[Line]] = {}
+    unknown: dict[Axis, list[str]] = {}
+    for line in crashes:
+        doubt = _doubt(line, faults)
+        if doubt is None:
+            alike.setdefault(signature(str(line.value.get("last_words", ""))), []).append(line)
+        elif doubt[1]:
+            unknown.setdefault(doubt[0], []).append(f"the process of {line.value.get('node')} ended {doubt[1]}")
+    anomalies = tuple(_anomaly(words, lines, faults, history) for words, lines in alike.items())
+    axes = {axis: Finding("unknown", tuple(dict.fromkeys(because))) for axis, because in unknown.items()}
+    if anomalies:
+        axes |= safety_verdict(NAME, anomalies).axes
+    return Verdict(NAME, axes, anomalies, {"ended": [dict(line.value) for line in crashes]})
 
 
 def signature(words: str) -> str:

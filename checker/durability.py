@@ -17,7 +17,6 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.active_faults import at
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.invariants.trace import TraceEvent
 from capsize.checker.linearizability.enumeration import joined
@@ -72,52 +71,43 @@ class Synced:
         return sorted(time for time in times if time >= 0)
 
 
-class Durability:
-    """The checker; `promised`: the system claims that acknowledged writes are on a majority's disks."""
+def judge_durability(history: History, disks: Mapping[str, Synced], *, promised: bool) -> Verdict:
+    """Judge the acknowledged writes; `promised`: the system claims that they are on a majority's disks."""
+    writes = [op for op in history if op.outcome == "ok" and op.return_ns is not None and changes(op)]
+    if not writes or not disks:
+        return Verdict(NAME, {})
+    calls = np.array([op.call_ns for op in writes], dtype=np.int64)
+    returns = np.array([op.return_ns for op in writes], dtype=np.int64)
+    on_disk = np.sum([disk.since(calls, returns) for disk in disks.values()], axis=0)
+    early = np.flatnonzero(on_disk < len(disks) // 2 + 1)
+    figures = {"acknowledged": len(writes), "before_durable": len(early)}
+    resized = not FEWER_MEMBERS.isdisjoint(Timeline.of(history).words)
+    if not len(early) or not promised or resized:
+        return Verdict(NAME, {}, figures=figures)
+    worst = early[np.argmin(on_disk[early])]
+    return safety_verdict(NAME, [_anomaly(writes[worst], int(on_disk[worst]), disks, figures)], figures)
 
-    name = NAME
 
-    def __init__(self, disks: Mapping[str, Synced], *, promised: bool) -> None:
-        self.disks = disks
-        self.promised = promised
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge the writes that were acknowledged."""
-        del budget
-        writes = [op for op in history if op.outcome == "ok" and op.return_ns is not None and changes(op)]
-        if not writes or not self.disks:
-            return Verdict(NAME, {})
-        calls = np.array([op.call_ns for op in writes], dtype=np.int64)
-        returns = np.array([op.return_ns for op in writes], dtype=np.int64)
-        on_disk = np.sum([disk.since(calls, returns) for disk in self.disks.values()], axis=0)
-        early = np.flatnonzero(on_disk < len(self.disks) // 2 + 1)
-        figures = {"acknowledged": len(writes), "before_durable": len(early)}
-        resized = any(fault.name in FEWER_MEMBERS for fault in Timeline.of(history).faults.values())
-        if not len(early) or not self.promised or resized:
-            return Verdict(NAME, {}, figures=figures)
-        worst = early[np.argmin(on_disk[early])]
-        return safety_verdict(NAME, [self._anomaly(writes[worst], int(on_disk[worst]), figures)], figures)
-
-    def _anomaly(self, write: Operation, count: int, figures: Mapping[str, int]) -> Anomaly:
-        assert write.return_ns is not None
-        events: list[dict[str, str]] = []
-        for node, disk in self.disks.items():
-            before = disk.at_ns[(disk.at_ns >= 0) & (disk.at_ns <= write.return_ns)]
-            last = f"had last synced at {at(int(before[-1]))}" if len(before) else "had synced nothing in this run"
-            events.append({"node": node, "ev": last})
-        disks = joined([f"{event['node']} {event['ev']}" for event in events])
-        synced = {node: disk.around(write.call_ns, write.return_ns) for node, disk in self.disks.items()}
-        some = any(time <= write.return_ns for times in synced.values() for time in times)
-        older = ", but only data from before the call" if some and not count else ""
-        client = f"p{write.process} on {write.node}" if write.node else f"p{write.process}"
-        because = (
-            f"Client {client} called {write.f} at {at(write.call_ns)} and got ok at {at(write.return_ns)}, but only "
-            f"{count} of {len(self.disks)} nodes had synced anything since the call.",
-            f"By then, {disks}{older}.",
-            f"The same holds for {figures['before_durable']:,} of {figures['acknowledged']:,} acknowledged writes: a "
-            "power failure at that moment loses them.",
-        )
-        return Anomaly("acknowledged-before-durable", because, (write,), tuple(events), write.key, {"synced": synced})
+def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures: Mapping[str, int]) -> Anomaly:
+    assert write.return_ns is not None
+    events: list[dict[str, str]] = []
+    for node, disk in disks.items():
+        before = disk.at_ns[(disk.at_ns >= 0) & (disk.at_ns <= write.return_ns)]
+        last = f"had last synced at {at(int(before[-1]))}" if len(before) else "had synced nothing in this run"
+        events.append({"node": node, "ev": last})
+    last_syncs = joined([f"{event['node']} {event['ev']}" for event in events])
+    synced = {node: disk.around(write.call_ns, write.return_ns) for node, disk in disks.items()}
+    some = any(time <= write.return_ns for times in synced.values() for time in times)
+    older = ", but only data from before the call" if some and not count else ""
+    client = f"p{write.process} on {write.node}" if write.node else f"p{write.process}"
+    because = (
+        f"Client {client} called {write.f} at {at(write.call_ns)} and got ok at {at(write.return_ns)}, but only "
+        f"{count} of {len(disks)} nodes had synced anything since the call.",
+        f"By then, {last_syncs}{older}.",
+        f"The same holds for {figures['before_durable']:,} of {figures['acknowledged']:,} acknowledged writes: a "
+        "power failure at that moment loses them.",
+    )
+    return Anomaly("acknowledged-before-durable", because, (write,), tuple(events), write.key, {"synced": synced})
 
 
 def judge_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Synced], origin_ns: int) -> Verdict:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model
+from capsize.checker.polls import are_parts, shows_a_message
 from capsize.history.columns import OK, History
 
 
@@ -40,6 +41,4 @@ def lack_of_evidence(history: History, model: Model[Any] | None) -> str:
 
 
 def _empty_poll(answer: Any) -> bool:
-    from capsize.checker.polls import are_parts, shows_a_message
-
     return are_parts(answer) and not shows_a_message(answer)

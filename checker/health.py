@@ -30,6 +30,7 @@ TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
 
 
+@dataclass(frozen=True, slots=True)
 class Health:
     """The checker. `kinds`: the fault words chosen for the run; `nodes`: the nodes that had to answer final reads.
 
@@ -37,22 +38,11 @@ class Health:
     that change nothing.
     """
 
-    name = "health"
-
-    def __init__(
-        self,
-        kinds: Sequence[str] = (),
-        nodes: Sequence[str] = (),
-        *,
-        rate: float = 0.0,
-        model: Model[Any] | None = None,
-        reads: Collection[str] = ("read", "get"),
-    ) -> None:
-        self.reads = frozenset(reads)
-        self.model = model
-        self.rate = rate
-        self.kinds = tuple(kinds)
-        self.nodes = tuple(nodes)
+    kinds: Sequence[str] = ()
+    nodes: Sequence[str] = ()
+    rate: float = 0.0
+    model: Model[Any] | None = None
+    reads: Collection[str] = ("read", "get")
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Return the verdict on coverage, liveness and harness. Cost: linear in the length of the history."""
@@ -84,7 +74,7 @@ class Health:
             "recovery_s": None if recovery_ns is None else round(recovery_ns / 1e9, 3),
             "leaders": sum(leader.node is not None for leader in timeline.leaders),
         }
-        return Verdict(self.name, axes, figures=figures)
+        return Verdict("health", axes, figures=figures)
 
     def _coverage(
         self, history: History, timeline: Timeline, by_kind: Mapping[str, Sequence[RecordedFault]], final: FinalReads
@@ -148,7 +138,7 @@ def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding
         for line in fault.errors
         if refused.keys().isdisjoint(fault.targets)
     ]
-    because += map(_error, timeline.lines("nemesis"))
+    because += map(_error, timeline.errors)
     if because:
         return Finding(False, tuple(dict.fromkeys(because)))
     if history.truncated or "done" not in timeline.phases:

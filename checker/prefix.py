@@ -15,9 +15,8 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import Model
-from capsize.history.columns import History, add_event
+from capsize.history.columns import History
 from capsize.history.interning import NONE, ValueTable
-from capsize.history.pairing import Pairing
 from capsize.history.verdict import Verdict
 
 EVERY = 256
@@ -141,10 +140,7 @@ class PrefixChecker:
         self.verdict, self.event_at, self.row_at = verdict, prefix.events[illegal - 1], prefix.rows[illegal - 1]
 
     def _verdict(self, events: list[Mapping[str, Any]]) -> Verdict:
-        pairing = Pairing()
-        for number, event in enumerate(events):
-            add_event(pairing, event, number)
-        return self.checker.check(History(pairing.finish()), self.budget)
+        return self.checker.check(History.from_events(events), self.budget)
 
 
 def _by_key(checker: Checker) -> bool:

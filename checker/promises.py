@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from capsize.checker.active_faults import at, may_have
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
@@ -32,31 +31,21 @@ class Unsynced:
     seen_ns: int
 
 
-class Promises:
-    """The checker; `must`: pattern for the paths of files -> what they hold."""
+def judge_promises(history: History, unsynced: Sequence[Unsynced], must: Mapping[str, str]) -> Verdict:
+    """Judge the files that the adapter has named; `must`: pattern for their paths -> what they hold."""
+    timeline = Timeline.of(history)
+    faults = timeline.intended()
 
-    name = NAME
+    def may_have_restarted(change: Unsynced) -> bool:
+        crashed = any(change.written_ns <= when for when in timeline.crashes_ns(change.node))
+        return crashed or may_have(faults, "restarts", change.node, change.written_ns, change.seen_ns)
 
-    def __init__(self, unsynced: Sequence[Unsynced], must: Mapping[str, str]) -> None:
-        self.unsynced = unsynced
-        self.must = must
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge the files that the adapter has named."""
-        del budget
-        timeline = Timeline.of(history)
-        faults = timeline.intended()
-
-        def may_have_restarted(change: Unsynced) -> bool:
-            crashed = any(change.written_ns <= when for when in timeline.crashes_ns(change.node))
-            return crashed or may_have(faults, "restarts", change.node, change.written_ns, change.seen_ns)
-
-        broken: dict[str, tuple[Unsynced, str]] = {}
-        for change in sorted(self.unsynced, key=lambda change: change.written_ns):
-            what = next((what for pattern, what in self.must.items() if fnmatchcase(change.file, pattern)), "")
-            if what and change.node not in broken and not may_have_restarted(change):
-                broken[change.node] = change, what
-        return safety_verdict(NAME, [_anomaly(list(broken.values()))]) if broken else Verdict(NAME, {})
+    broken: dict[str, tuple[Unsynced, str]] = {}
+    for change in sorted(unsynced, key=lambda change: change.written_ns):
+        what = next((what for pattern, what in must.items() if fnmatchcase(change.file, pattern)), "")
+        if what and change.node not in broken and not may_have_restarted(change):
+            broken[change.node] = change, what
+    return safety_verdict(NAME, [_anomaly(list(broken.values()))]) if broken else Verdict(NAME, {})
 
 
 def _anomaly(broken: Sequence[tuple[Unsynced, str]]) -> Anomaly:

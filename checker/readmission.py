@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline, names
@@ -25,24 +24,18 @@ LINE = "member-refused"
 """The word of the nemesis line, and the name of the anomaly."""
 
 
-class Readmission:
-    """The checker; without a refusal its verdict has no axes."""
-
-    name = NAME
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge the `member-refused` lines of a recording."""
-        del budget
-        timeline = Timeline.of(history)
-        lines = refusals(timeline)
-        if not lines:
-            return Verdict(NAME, {})
-        excuses = [_excuse(line, starved=bool(timeline.lines("starved"))) for line in lines.values()]
-        figures = {"refused": {node: str(line.get("error", "")) for node, line in lines.items()}}
-        anomalies = tuple(_anomaly(line) for line, excuse in zip(lines.values(), excuses, strict=True) if not excuse)
-        if anomalies:
-            return safety_verdict(NAME, anomalies, figures)
-        return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", tuple(dict.fromkeys(excuses)))}, figures=figures)
+def judge_readmission(history: History) -> Verdict:
+    """Judge the `member-refused` lines of a recording; without any, the verdict has no axes."""
+    timeline = Timeline.of(history)
+    lines = refusals(timeline)
+    if not lines:
+        return Verdict(NAME, {})
+    excuses = [_excuse(line, starved="starved" in timeline.words) for line in lines.values()]
+    figures = {"refused": {node: str(line.get("error", "")) for node, line in lines.items()}}
+    anomalies = tuple(_anomaly(line) for line, excuse in zip(lines.values(), excuses, strict=True) if not excuse)
+    if anomalies:
+        return safety_verdict(NAME, anomalies, figures)
+    return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", tuple(dict.fromkeys(excuses)))}, figures=figures)
 
 
 def refusals(timeline: Timeline) -> dict[str, Mapping[str, Any]]:

@@ -9,35 +9,30 @@ their values are possible, but the answers tell which one the system had chosen.
 from __future__ import annotations
 
 from capsize.checker.active_faults import at
-from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Verdict
 
+NAME = "revisions"
 
-class Revisions:
-    """The checker, for systems with `System.revisions`."""
 
-    name = "revisions"
-
-    def check(self, history: History, budget: Budget) -> Verdict:
-        """Compare each answer with those that had arrived when its request was sent."""
-        del budget
-        answers = [op for op in history if op.outcome == "ok" and op.key is not None and _revision(op)]
-        arrived = sorted(answers, key=lambda op: op.return_ns or 0)
-        newest: dict[Value, Operation] = {}
-        old: list[tuple[Operation, Operation]] = []
-        count = 0
-        for op in sorted(answers, key=lambda op: op.call_ns):
-            while count < len(arrived) and (arrived[count].return_ns or 0) < op.call_ns:
-                known = arrived[count]
-                if known.key not in newest or _revision(known) > _revision(newest[known.key]):
-                    newest[known.key] = known
-                count += 1
-            if op.key in newest and _revision(op) < _revision(newest[op.key]):
-                old.append((newest[op.key], op))
-        return safety_verdict(self.name, [_anomaly(*old[0], len(old) - 1)]) if old else Verdict(self.name, {})
+def judge_revisions(history: History) -> Verdict:
+    """Compare each answer with those that had arrived when its request was sent; for `System.revisions`."""
+    answers = [op for op in history if op.outcome == "ok" and op.key is not None and _revision(op)]
+    arrived = sorted(answers, key=lambda op: op.return_ns or 0)
+    newest: dict[Value, Operation] = {}
+    old: list[tuple[Operation, Operation]] = []
+    count = 0
+    for op in sorted(answers, key=lambda op: op.call_ns):
+        while count < len(arrived) and (arrived[count].return_ns or 0) < op.call_ns:
+            known = arrived[count]
+            if known.key not in newest or _revision(known) > _revision(newest[known.key]):
+                newest[known.key] = known
+            count += 1
+        if op.key in newest and _revision(op) < _revision(newest[op.key]):
+            old.append((newest[op.key], op))
+    return safety_verdict(NAME, [_anomaly(*old[0], len(old) - 1)]) if old else Verdict(NAME, {})
 
 
 def _revision(op: Operation) -> int:

@@ -124,6 +124,8 @@ class Timeline:
         """The line with which each phase began: load, recover, final, done …"""
         self.leaders: list[Leader] = []
         self.statuses: list[Status] = []
+        self.words: set[str] = set()
+        """The words of all lines, even of those that are skipped."""
         self._lines: dict[str, list[Line]] = {}
         self._time_ns = 0
         for event in events:
@@ -138,21 +140,22 @@ class Timeline:
 
     def add(self, event: Mapping[str, Any]) -> Line | None:
         """Take the next line and return it; None if it is skipped. Without a time, it gets that of the line before."""
-        time_ns, value = integer(event.get("time_ns")), event.get("value")
+        time_ns, word, value = integer(event.get("time_ns")), str(event.get("f", "fault")), event.get("value")
+        self.words.add(word)
         if not isinstance(value, Mapping):
             return None
         self._time_ns = self._time_ns if time_ns is None else time_ns
-        line = Line(self._time_ns, str(event.get("f", "fault")), value)
+        line = Line(self._time_ns, word, value)
         if line.fault_id is not None:
-            self.faults.setdefault(line.fault_id, RecordedFault(line.word)).add(line)
+            self.faults.setdefault(line.fault_id, RecordedFault(word)).add(line)
             return line
-        self._lines.setdefault(line.word, []).append(line)
-        if line.word == "phase":
+        self._lines.setdefault(word, []).append(line)
+        if word == "phase":
             self.phases.setdefault(str(value.get("phase")), line)
-        elif line.word == "leader":
+        elif word == "leader":
             node = str(value["leader"]) if value.get("leader") else None
             self.leaders.append(Leader(line.time_ns, node, integer(value.get("term"))))
-        elif line.word == "status" and isinstance(value.get("node"), str):
+        elif word == "status" and isinstance(value.get("node"), str):
             self.statuses.append(Status.of(value, line.time_ns))
         return line
 
@@ -161,11 +164,13 @@ class Timeline:
         """The leader after the last line."""
         return self.leaders[-1] if self.leaders else Leader(0, None, None)
 
-    def lines(self, word: str) -> list[Line]:
-        """Return the lines that belong to no fault, by their word: crash, starved, members …
+    @property
+    def errors(self) -> list[Line]:
+        """The lines in which the nemesis itself failed, outside any fault."""
+        return [line for line in self.lines("nemesis") if line.value.get("phase") == "error"]
 
-        The word "nemesis" has the errors of the nemesis itself.
-        """
+    def lines(self, word: str) -> list[Line]:
+        """Return the lines that belong to no fault, by their word: crash, starved, members …"""
         return self._lines.get(word, [])
 
     def began_ns(self, phase: str) -> int | None:

@@ -12,15 +12,15 @@ from typing import Any
 from capsize.checker.active_faults import ActiveFault
 from capsize.checker.alarms import judge_alarms
 from capsize.checker.budget import Budget
-from capsize.checker.checker import broken, checked
-from capsize.checker.durability import Durability, Synced, judge_votes
+from capsize.checker.checker import broken, guarded
+from capsize.checker.durability import Synced, judge_durability, judge_votes
 from capsize.checker.invariants import RaftInvariants, dumped
 from capsize.checker.invariants.clock_offsets import ClockOffset, on_one_clock, one_way_delays
 from capsize.checker.invariants.election_log import RULES, election_traces, read_log
 from capsize.checker.invariants.trace import TraceEvent, parse_trace
 from capsize.checker.origin import one_clock, recorded_origin_ns
-from capsize.checker.promises import Promises, Unsynced
-from capsize.checker.revisions import Revisions
+from capsize.checker.promises import Unsynced, judge_promises
+from capsize.checker.revisions import judge_revisions
 from capsize.checker.timeline import Timeline
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.system import System
@@ -76,13 +76,12 @@ class Evidence:
         verdicts = [self._dated(verdict) for verdict in judged]
         verdicts += [*self._judge_dumped_logs(), *self._missing()]
         if disks:
-            durability = Durability(disks, promised=self.run.get("durable") is True)
-            verdicts.append(checked(durability, history, budget))
+            verdicts.append(guarded(judge_durability, history, disks, promised=self.run.get("durable") is True))
         system = self._system()
         if system is not None and system.synced_files and (unsynced := self._unsynced()):
-            verdicts.append(checked(Promises(unsynced, system.synced_files), history, budget))
+            verdicts.append(guarded(judge_promises, history, unsynced, system.synced_files))
         if system is not None and system.revisions:
-            verdicts.append(checked(Revisions(), history, budget))
+            verdicts.append(guarded(judge_revisions, history))
         if system is not None and system.alarms:
             verdicts.append(judge_alarms({node: self._log(node) for node in self.nodes}, system.alarms, history))
         return verdicts

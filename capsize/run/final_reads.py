@@ -19,7 +19,7 @@ def with_final_reads(history: History) -> History:
     its final reads.
     """
     operations = list(history)
-    if any(op.meta.get("final") for op in operations) or Timeline.of(history).phases:
+    if any(op.meta.get("final") for op in operations) or "phase" in Timeline.of(history).words:
         return history
     writes = [op.call if op.ret is None else op.ret for op in operations if op.f != "read"]
     last: dict[object, Operation] = {}

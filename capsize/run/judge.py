@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.checker import checked
+from capsize.checker.checker import checked, guarded
 from capsize.checker.evidence import lack_of_evidence
 from capsize.checker.models import Model
 from capsize.errors import StoreError, UsageError
@@ -56,11 +56,11 @@ def judge(
     If the history ends in an incomplete line because capsize was killed, the rest is judged.
     Raises StoreError or HistoryError if the files cannot be read.
     """
-    from capsize.checker.crashed import Crashed
+    from capsize.checker.crashed import judge_crashes
     from capsize.checker.health import Health
     from capsize.checker.invariants.digests import ReplicaDigests
     from capsize.checker.invariants.polled import PolledState
-    from capsize.checker.readmission import Readmission
+    from capsize.checker.readmission import judge_readmission
     from capsize.checker.replaced_leaders import was_asked
     from capsize.checker.timeline import Timeline
     from capsize.config import RunConfig
@@ -86,7 +86,8 @@ def judge(
     model = workload.model() if workload is not None and workload.model is not None else None
     reads = frozenset[str]() if workload is None else frozenset(workload.reads)
     first = [Health(kinds, evidence.nodes, rate=config.rate, model=model, reads=reads).check(history, limit)]
-    first += [checked(each, history, limit) for each in (Crashed(), PolledState(), ReplicaDigests(), Readmission())]
+    first += [guarded(judge_crashes, history), checked(PolledState(), history, limit)]
+    first += [checked(ReplicaDigests(), history, limit), guarded(judge_readmission, history)]
     last = evidence.verdicts(history, limit)
     landed = [kind for kind, by in first[0].figures["faults"].items() if by["landed"]]
     replaced = not reads & history.asked or was_asked(history, reads)

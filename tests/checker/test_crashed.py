@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.budget import Budget
-from capsize.checker.crashed import Crashed
+from capsize.checker.crashed import judge_crashes
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import FAULTS
@@ -31,7 +30,7 @@ def fault(word: str, node: str, from_s: float, to_s: float, **more: Any) -> list
 
 
 def judged(*lines: dict[str, Any]) -> Verdict:
-    return Crashed().check(History.from_events(lines), Budget())
+    return judge_crashes(History.from_events(lines))
 
 
 def test_a_server_that_dies_while_it_is_cut_off_is_an_anomaly_with_its_last_words() -> None:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsize.checker.budget import Budget
-from capsize.checker.durability import Durability, Synced
+from capsize.checker.durability import Synced, judge_durability
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -30,7 +29,7 @@ def judged(
         f"n{number}": Synced.of([(done * MS, written * MS) for done, written in disk])
         for number, disk in enumerate(disks, 1)
     }
-    return Durability(synced, promised=promised).check(History.from_events(events), Budget())
+    return judge_durability(History.from_events(events), synced, promised=promised)
 
 
 def test_a_write_that_one_of_three_had_synced_was_acknowledged_too_early() -> None:

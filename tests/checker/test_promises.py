@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.budget import Budget
-from capsize.checker.promises import Promises, Unsynced
+from capsize.checker.promises import Unsynced, judge_promises
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -17,7 +16,7 @@ VOTES = {"data/*/tav.idx": "its term and vote"}
 
 def judged(*changes: Unsynced, faults: tuple[dict[str, Any], ...] = ()) -> Verdict:
     events = [{"process": "nemesis", "type": "info", **fault} for fault in faults]
-    return Promises(changes, VOTES).check(History.from_events(events), Budget())
+    return judge_promises(History.from_events(events), changes, VOTES)
 
 
 def change(node: str = "n2", file: str = "data/nats/group/tav.idx") -> Unsynced:

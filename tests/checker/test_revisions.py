@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.budget import Budget
-from capsize.checker.revisions import Revisions
+from capsize.checker.revisions import judge_revisions
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -20,7 +19,7 @@ def judged(*operations: tuple[int, int, str, int]) -> Verdict:
             {**about, "type": "invoke", "time_ns": began},
             {**about, "type": "ok", "time_ns": ended, "result": None, "meta": meta},
         ]
-    return Revisions().check(History.from_events(sorted(events, key=lambda event: event["time_ns"])), Budget())
+    return judge_revisions(History.from_events(sorted(events, key=lambda event: event["time_ns"])))
 
 
 def test_an_answer_from_before_an_acknowledged_write_is_too_old() -> None:

@@ -56,8 +56,9 @@ def stuck() -> tuple[Run, Schedule]:
 def test_a_run_records_each_fault_like_a_run_on_real_nodes(stuck: tuple[Run, Schedule]) -> None:
     run, _ = stuck
     rows = [
-        (row.name, row.targets, row.state, row.injected_us, row.healed_us) for row in fault_rows(run.history())
-    ]  # fmt: skip
+        (row.name, row.targets, row.state, row.start_us if row.landed else None, row.healed_us)
+        for row in fault_rows(run.history())
+    ]
     assert rows == [
         ("kill", ["n1"], "healed", 500_000, 600_000),
         ("remove-member", ["n2"], "healed", 700_000, 900_000),

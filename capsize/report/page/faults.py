@@ -48,7 +48,7 @@ class FaultRow:
 def nemesis_events(history: History) -> Iterator[tuple[int, str, Mapping[str, Any]]]:
     """Yield (µs, word, value) of the phases of the run and of the nemesis' own errors."""
     timeline = Timeline.of(history)
-    for line in (*timeline.lines("phase"), *timeline.lines("nemesis")):
+    for line in (*timeline.lines("phase"), *timeline.errors):
         yield line.time_ns // 1000, line.word, line.value
 
 

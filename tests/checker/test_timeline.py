@@ -1,0 +1,35 @@
+"""What the nemesis lines of a history say about faults, also if they are damaged."""
+
+from __future__ import annotations
+
+from itertools import product
+from typing import Any
+
+from capsize.checker.status import proven_roles
+from capsize.checker.timeline import Timeline
+
+
+def tried(*phases: tuple[str, dict[str, Any]]) -> Timeline:
+    values = ({"id": 1, "phase": phase, "targets": ["n1"]} | more for phase, more in phases)
+    return Timeline({"time_ns": at, "f": "kill", "value": value} for at, value in enumerate(values))
+
+
+def test_a_fault_may_have_effects_on_the_targets_of_all_tries_but_lands_on_the_last() -> None:
+    first, probes = ("intend", {"targets": ["n2"]}), [("probe", {"landed": True}), ("heal-probe", {"landed": False})]
+    timeline = tried(first, ("intend", {}), ("inject", {}), probes[0], ("heal", {}), probes[1])
+    assert [(fault.targets, fault.start_ns, fault.end_ns) for fault in timeline.landed()] == [(("n1",), 2, 4)]
+    assert [(fault.targets, fault.start_ns, fault.end_ns) for fault in timeline.intended()] == [(("n2", "n1"), 0, 5)]
+    assert (timeline.faults["1"].landed, timeline.faults["1"].healed) == (True, False)
+    assert tried(("skip", {})).intended() == []
+
+
+def test_a_damaged_field_loses_no_other_fault() -> None:
+    whole = {"time_ns": 1, "f": "kill", "value": {"id": 7, "phase": "probe", "landed": True}}
+    fields = ("id", "phase", "targets", "does", "fault", "detail", "node", "role", "term", "leader", "call_ns")
+    odd: list[Any] = [None, 1.5, "x", [[]], {"a": {}}]
+    for word, name, wrong in product(("kill", "status", "leader", "phase"), fields, odd):
+        value = ({"phase": "skip"} if word == "kill" else {"node": "n1"}) | {name: wrong}
+        timeline = Timeline([{"f": word, "value": wrong}, {"time_ns": wrong, "f": word, "value": value}, whole])
+        assert [fault.start_ns for fault in timeline.landed()] == [1]
+        assert timeline.intended()[-1].start_ns == 1
+        assert not any(proven_roles(timeline.statuses).values())
