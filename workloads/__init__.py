@@ -2,26 +2,21 @@
 
 To write your own (docs/extending.md): `from capsize.workloads import Anomaly, Invocation, Workload`.
 
-The names come from `registry`, which is imported on first use, because all workloads with their checkers take a while.
+`WORKLOADS` is imported on first use, because all workloads with their checkers take a while.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from capsize.errors import DefiniteError
+from capsize.history.columns import History
+from capsize.history.operation import Invocation, Operation
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.workloads.workload import Workload
+
 if TYPE_CHECKING:
-    from capsize.workloads.registry import (
-        WORKLOADS,
-        Anomaly,
-        Axis,
-        DefiniteError,
-        Finding,
-        History,
-        Invocation,
-        Operation,
-        Verdict,
-        Workload,
-    )
+    from capsize.workloads.registry import WORKLOADS
 
 __all__ = [
     "WORKLOADS",
@@ -38,8 +33,8 @@ __all__ = [
 
 
 def __getattr__(name: str) -> Any:
-    if name not in __all__:
+    if name != "WORKLOADS":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from capsize.workloads import registry
+    from capsize.workloads.registry import WORKLOADS
 
-    return getattr(registry, name)
+    return WORKLOADS

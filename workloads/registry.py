@@ -1,11 +1,7 @@
-"""The built-in workloads, and the names that a user's own workload needs."""
+"""The built-in workloads, by their names."""
 
 from __future__ import annotations
 
-from capsize.errors import DefiniteError
-from capsize.history.columns import History
-from capsize.history.operation import Invocation, Operation
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.workloads.answers import Echoes, UniqueIds
 from capsize.workloads.append import Texts
 from capsize.workloads.bank import Banks
@@ -21,19 +17,6 @@ from capsize.workloads.sets import Sets
 from capsize.workloads.transactions import ListTransactions, RegisterTransactions
 from capsize.workloads.watch import Watches
 from capsize.workloads.workload import Workload
-
-__all__ = [
-    "WORKLOADS",
-    "Anomaly",
-    "Axis",
-    "DefiniteError",
-    "Finding",
-    "History",
-    "Invocation",
-    "Operation",
-    "Verdict",
-    "Workload",
-]
 
 WORKLOADS: dict[str, type[Workload]] = {
     cls.name: cls
