@@ -1,27 +1,8 @@
-"""The settings of link and file faults, and the results of probes."""
+"""How a fault treats the packets of a link, and what a probe of the link sees."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import Any, Literal
-
-
-@dataclass(frozen=True, slots=True)
-class DiskProbe:
-    """The result of writing and syncing a new file on the data disk; `error` explains "failed"."""
-
-    outcome: Literal["done", "stalled", "failed"]
-    elapsed_ms: float
-    error: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class PowerCut:
-    """The confirmed steps of a power failure. With `--disk fuse`, also the lost data (`disk/crash.py`)."""
-
-    steps: tuple[str, ...]
-    lost: Mapping[str, Any] = field(default_factory=dict[str, Any])
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,45 +60,3 @@ class Arrivals:
     def rate_kbit(self) -> float | None:
         """The rate from sending the first packet to receiving the last; None if nothing arrived."""
         return len(self.numbers) * self.size * 8 / self.took_ms if self.took_ms > 0 else None
-
-
-@dataclass(frozen=True, slots=True)
-class Damage:
-    """Damage to a file in the data directory, with everything that is needed to undo it."""
-
-    how: str
-    """"torn" (the rest of an interrupted write), "flip" (one bit) or "cut" (bytes removed from the end)."""
-    file: str
-    """Path below the data directory."""
-    offset: int
-    bytes: int
-    size: int
-    """Size of the file before the damage; `after` is the size after it."""
-    after: int
-    bit: int
-    mark: int
-    """The byte at `offset` after the damage."""
-    traces: Mapping[str, int] = field(default_factory=dict[str, int])
-    """Path of a trace -> its size at the time of the damage."""
-
-
-@dataclass(frozen=True, slots=True)
-class ClockReading:
-    """The clock of the system, compared with the host's; `offset_s` is the difference."""
-
-    offset_s: float
-    rate: float
-    """The measured speed of the clock; 1 is normal."""
-    preloaded: bool
-    """Whether all processes of the system have loaded the clock library."""
-    steps: int = 0
-    """The number of jumps by more than 50 ms during the measurement."""
-
-
-@dataclass(frozen=True, slots=True)
-class Limits:
-    """The limits that a node's kernel applies; None means no limit."""
-
-    cpus: float | None
-    memory_bytes: int | None
-    memory_used: int | None = None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import io
 import secrets
 import sys
@@ -11,14 +10,15 @@ import tempfile
 import threading
 from collections import deque
 from collections.abc import Callable
-from concurrent.futures import Future
 from functools import lru_cache
 from pathlib import Path
-from typing import IO
+from typing import IO, TYPE_CHECKING
 
-from capsize.cluster.agent.connection import AgentConnection, Answer
+from capsize.cluster.agent.protocol import begin
 from capsize.cluster.unpacking import unpack
-from capsize.errors import BackendError
+
+if TYPE_CHECKING:
+    from capsize.cluster.agent.agent import Agent
 
 PART_BYTES = 256 << 10
 PARTS_IN_FLIGHT = 4
@@ -30,9 +30,7 @@ WriteFile = Callable[[str, bytes], bool]
 """Writes a new file on the node without its agent: (path, content) -> whether the backend has done that."""
 
 
-def upload(
-    agent: AgentConnection, source: Path | bytes, target: str, *, mode: int, work_dir: str, write_file: WriteFile
-) -> None:  # fmt: skip
+def upload(agent: Agent, source: Path | bytes, target: str, *, mode: int, work_dir: str, write_file: WriteFile) -> None:
     """Write `source` (a file, a folder or these bytes) to `target` on the node.
 
     Archives and the files of `write_file` pass through `work_dir`.
@@ -41,7 +39,7 @@ def upload(
     def send(data: bytes, target: str, mode: int) -> None:
         passing = f"{work_dir}/upload-{secrets.token_hex(4)}"
         if len(data) > PART_BYTES and write_file(passing, data):
-            agent.request("move", within_s=60.0, source=passing, target=target, mode=mode)
+            agent.files.move(passing, target, mode)
         else:
             _send(agent, data, target, mode)
 
@@ -50,65 +48,54 @@ def upload(
     elif source.is_dir():
         archive = f"{work_dir}/upload-{secrets.token_hex(4)}.tar"
         send(packed(source), archive, 0o600)
-        agent.request("unpack", within_s=60.0, archive=archive, target=target)
-    elif source.is_file():
-        send(source.read_bytes(), target, mode)
+        agent.files.unpack(archive, target)
     else:
-        raise BackendError(f"{agent.name}: cannot upload {source}: there is no such file or folder here")
+        send(source.read_bytes(), target, mode)
 
 
-def download(agent: AgentConnection, source: str, target: Path) -> None:
-    """Copy a file or folder of the node to `target`."""
-    packed = agent.request("pack", within_s=120.0, source=source)
-    if not packed["folder"]:
+def download(agent: Agent, source: str, target: Path, *, work_dir: str) -> None:
+    """Copy a file or folder of the node to `target`; the archive of a folder passes through `work_dir`."""
+    path, size = agent.files.pack(source, work_dir)
+    if path == source:
         target.parent.mkdir(parents=True, exist_ok=True)
         with target.open("wb") as file:
-            _receive(agent, packed["path"], packed["size"], file)
+            _receive(agent, path, size, file)
         return
     with tempfile.TemporaryFile() as archive:
-        _receive(agent, packed["path"], packed["size"], archive)
-        agent.request("remove", path=packed["path"])
+        _receive(agent, path, size, archive)
+        agent.files.remove(path)
         archive.seek(0)
         target.mkdir(parents=True, exist_ok=True)
         with tarfile.open(fileobj=archive) as tar:
             unpack(tar, target, leave_out=True)  # loggers make links to other folders; servers make pipes
 
 
-def read_tail(agent: AgentConnection, source: str, offset: int) -> tuple[bytes, int]:
+def read_tail(agent: Agent, source: str, offset: int) -> tuple[bytes, int]:
     """Return what the file `source` has after byte `offset`, and the new offset."""
     data = bytearray()
     while True:
-        part, offset = _read(agent, source, offset, PART_BYTES)
+        part = agent.files.read(source, offset + len(data), PART_BYTES)
         data += part
         if len(part) < PART_BYTES:
-            return bytes(data), offset
+            return bytes(data), offset + len(data)
 
 
-def _send(agent: AgentConnection, data: bytes, target: str, mode: int) -> None:
+def _send(agent: Agent, data: bytes, target: str, mode: int) -> None:
     """Send a file in parts, several at once. The first creates it and the last moves it into place: both go alone."""
-    in_flight: deque[Future[Answer]] = deque()
+    in_flight: deque[Callable[[], None]] = deque()
     for offset in range(0, max(len(data), 1), PART_BYTES):
         last = offset + PART_BYTES >= len(data)
         while in_flight and (last or offset == PART_BYTES or len(in_flight) >= PARTS_IN_FLIGHT):
-            agent.answer(in_flight.popleft(), "put", 30.0)
-        part = base64.b64encode(data[offset : offset + PART_BYTES]).decode()
-        file_mode = {"mode": mode} if last else {}
-        in_flight.append(agent.request_async("put", target=target, data=part, offset=offset, **file_mode))
-    agent.answer(in_flight.popleft(), "put", 30.0)
+            in_flight.popleft()()
+        part = data[offset : offset + PART_BYTES]
+        in_flight.append(begin(agent.files.put, target, part, offset, mode if last else None))
+    in_flight.popleft()()
 
 
-def _receive(agent: AgentConnection, source: str, size: int, into: IO[bytes]) -> None:
+def _receive(agent: Agent, source: str, size: int, into: IO[bytes]) -> None:
     offset = 0
-    while offset < size:
-        part, offset = _read(agent, source, offset, min(PART_BYTES, size - offset))
-        if not part:
-            break
-        into.write(part)
-
-
-def _read(agent: AgentConnection, source: str, offset: int, limit: int) -> tuple[bytes, int]:
-    answer = agent.request("read", within_s=30.0, source=source, offset=offset, limit=limit)
-    return base64.b64decode(answer["data"]), answer["offset"]
+    while offset < size and (part := agent.files.read(source, offset, min(PART_BYTES, size - offset))):
+        offset += into.write(part)
 
 
 def packed(folder: Path) -> bytes:

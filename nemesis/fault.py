@@ -216,6 +216,19 @@ class Fault(ABC):
         return {"fault": self.word, **data}
 
 
+def preset(
+    word: str, says: str, *drawn: Fault, of: type[Fault] | None = None, trigger: Trigger | None = None, **more: object
+) -> type[Fault]:
+    """Add a word for `--faults` that stands for variants of another fault; `says` describes it.
+
+    Each fault is one of `drawn`, or is drawn by the class `of`. `more` are its other class attributes, such as `phase`.
+    """
+    base = of or type(drawn[0])
+    hooks = base.hooks | (trigger.hooks if trigger is not None else frozenset[str]())
+    attributes = {"word": word, "short": "", "drawn": drawn, "trigger": trigger, "hooks": hooks, **more}
+    return type(word, (base,), {"__module__": base.__module__, "__doc__": says, **attributes})
+
+
 class StateFault(Fault):
     """Base of faults that put their targets into one of the `STATES`."""
 
@@ -263,8 +276,11 @@ def look_at_each(
 def look_until(look: Callable[[], Probe], within_s: float, *, every_s: float = 0.05) -> Probe:
     """Repeat a probe until it holds or the time is over; return the last result."""
     deadline = time.monotonic() + within_s
-    while True:
-        probe = look()
-        if probe.holds or time.monotonic() >= deadline:
-            return probe
+    while not (probe := look()).holds and time.monotonic() < deadline:
         time.sleep(every_s)
+    return probe
+
+
+def wait_until(holds: Callable[[], bool], within_s: float, *, every_s: float = 0.05) -> bool:
+    """Wait until `holds` returns True, at most `within_s`; return whether it did."""
+    return look_until(lambda: Probe(holds(), {}), within_s, every_s=every_s).holds

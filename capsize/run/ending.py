@@ -76,7 +76,7 @@ def look_for_starvation(cluster: Cluster, recorder: Recorder) -> None:
             if node.boot in looked:  # nodes of one machine share its processors
                 continue
             looked.add(node.boot)
-            cpus = node.cpu_obtained(for_s=1.0)
+            cpus = node.agent.limits.burn(1.0)
             if cpus < STARVED_CPUS:
                 recorder.nemesis("starved", {"node": node.name, "cpus": round(cpus, 3)})
                 return

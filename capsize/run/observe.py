@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
 
+from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.cluster import Cluster, Poll, leading
-from capsize.cluster.node import ProcessState
 from capsize.cluster.system import NodeStatus
 from capsize.errors import StoreError
 from capsize.history.recorder import Recorder

@@ -1,6 +1,7 @@
 """What runs on each host, with the standard library alone, and the controller's connection to it.
 
-agent        the requests that a node carries out; `server` reads them and sends the answers
+agent        one node and its parts; `server` reads the requests to them and sends the answers
+protocol     how a method becomes a request          results        what requests return
 process      the system under test                   process_table  all processes of the host
 disk         a plain data folder; `ext4_disk` and `fuse_disk` are real disks with faults
 firewall     cut and shaped links                    link_probes    packets that prove it

@@ -9,22 +9,20 @@ from pathlib import Path
 
 ARCHIVE = "agent.zip"
 CLUSTER = Path(__file__).parent.parent
-MODULES = (
-    "agent/agent.py", "agent/clock.py", "agent/damage.py", "agent/disk.py", "agent/ext4_disk.py", "agent/files.py",
-    "agent/firewall.py", "agent/fuse_disk.py", "agent/host.py", "agent/launch.py", "agent/limits.py",
-    "agent/link_probes.py", "agent/process.py", "agent/process_table.py", "agent/server.py", "agent/sweep.py",
-    "disk/crash.py", "disk/file_requests.py", "disk/fuse.py", "disk/mount.py", "disk/sync_calls.py",
-    "disk/unsynced.py", "disk/volume.py", "network/shaper.py",
-)  # fmt: skip
-"""They run under Python 3.8 and import only the standard library and each other."""
+OF_THE_CONTROLLER = ("__init__.py", "archive.py", "connection.py")
 
 
 @cache
 def agent_archive() -> bytes:
-    """Return a ZIP archive from which Python imports `capsize.cluster.agent`; equal sources give equal bytes."""
+    """Return a ZIP archive from which Python imports `capsize.cluster.agent`; equal sources give equal bytes.
+
+    Its modules run under Python 3.8 and import only the standard library and each other.
+    """
+    paths = [*CLUSTER.glob("agent/*.py"), *CLUSTER.glob("disk/*.py"), CLUSTER / "network/shaper.py"]
+    modules = sorted(path.relative_to(CLUSTER).as_posix() for path in paths if path.name not in OF_THE_CONTROLLER)
     packages = ["capsize", "capsize/cluster", *(f"capsize/cluster/{name}" for name in ("agent", "disk", "network"))]
     files = {f"{package}/__init__.py": b"" for package in packages}
-    files.update({f"capsize/cluster/{name}": (CLUSTER / name).read_bytes() for name in MODULES})
+    files.update({f"capsize/cluster/{name}": (CLUSTER / name).read_bytes() for name in modules})
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as target:
         for name, data in files.items():

@@ -14,10 +14,11 @@ import subprocess
 import sys
 import threading
 import time
-from typing import Any
 
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.process_table import stat_of
+from capsize.cluster.agent.protocol import request
+from capsize.cluster.agent.results import ClockReading
 
 CHANGED_WITHIN_S = 0.02
 """The file is certainly written this long after `Clock.set` reads the time: a slower clock counts from then."""
@@ -57,7 +58,14 @@ class Clock:
         uploaded = self.copy + ".put"
         return uploaded if os.path.exists(uploaded) else ""
 
+    @request()
+    def missing_library(self) -> tuple[str, str] | None:
+        """Return where the controller can upload the library, and for which processor; None if it is here."""
+        return None if self.find() else (self.copy + ".put", os.uname().machine)
+
+    @request("process")
     def prepare(self, monotonic: bool) -> None:
+        """Let the next start of the system load the library."""
         library = self.find()
         if not library:
             raise RequestError("libfaketime is not installed on this node")
@@ -120,7 +128,9 @@ class Clock:
                 file.write(f"{self.offset_s:+.6f} x{rate:g}\n")  # without a rate, libfaketime would keep the last one
             os.replace(self.file + ".new", self.file)
 
-    def set(self, offset_s: float, rate: float) -> None:
+    @request("clock")
+    def set(self, offset_s: float = 0.0, rate: float = 1.0) -> None:
+        """Shift the system's clock by `offset_s` and let it run at `rate` times normal speed from now on."""
         if not self.library:
             raise RequestError("the process was started without libfaketime, so its clock cannot be set")
         self.end_strobe()
@@ -133,7 +143,9 @@ class Clock:
             offset_s = self.offset_at(now)
         self.write(offset_s, rate, now)
 
+    @request("clock")
     def strobe(self, offset_s: float, period_s: float) -> None:
+        """Let the clock jump by `offset_s` and back, every `period_s`, until `set`."""
         self.set(offset_s, 1.0)
         self.strobing = end = threading.Event()
 
@@ -204,7 +216,7 @@ class Clock:
             self.reading_as[1].wait()
             self.reading_as = None
 
-    def read(self, pids: list[int], watch_s: float) -> dict[str, Any]:
+    def read(self, pids: list[int], watch_s: float) -> ClockReading:
         """Measure the first process's clock for `watch_s`, and check that all processes have loaded the library."""
         seen: list[tuple[float, float]] = []
         with self.reading:
@@ -218,11 +230,9 @@ class Clock:
                 time.sleep(0.004)
         offsets = [clock - real for real, clock in seen]
         ran = max(seen[-1][0] - seen[0][0], 1e-6)
-        return {
-            "offset_s": offsets[-1], "rate": 1.0 + (offsets[-1] - offsets[0]) / ran,
-            "preloaded": all(reads_through_library(pid) for pid in pids),
-            "steps": sum(abs(after - before) > 0.05 for before, after in zip(offsets, offsets[1:])),  # noqa: B905, RUF007
-        }  # fmt: skip
+        steps = sum(abs(after - before) > 0.05 for before, after in zip(offsets, offsets[1:]))  # noqa: B905, RUF007
+        preloaded = all(reads_through_library(pid) for pid in pids)
+        return ClockReading(offsets[-1], 1.0 + (offsets[-1] - offsets[0]) / ran, preloaded, steps)
 
 
 def first_read(pid: int) -> float:

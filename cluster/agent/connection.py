@@ -1,32 +1,26 @@
-"""The controller's connection to an agent.
-
-`request_async` sends a request and returns a future, so that a fault reaches five nodes before the first has answered.
-`request` waits for the answer, up to a time limit.
-"""
+"""The controller's connection to an agent: sends the requests of `protocol`, and waits a limited time for answers."""
 
 from __future__ import annotations
 
 import contextlib
 import itertools
-import json
 import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from concurrent.futures import TimeoutError as FutureTimeout
 from typing import Any
 
+from capsize.cluster.agent.agent import Agent
+from capsize.cluster.agent.protocol import Offer, Remote, from_line, offers_of, to_line
 from capsize.errors import BackendError
 
-REPEATABLE = frozenset({"hello", "ping", "process", "read", "heal", "thaw"})
-"""Requests that may be sent again if the connection was lost before the answer."""
-
-Answer = dict[str, Any]
 Send = Callable[[bytes], None]
 
 
 class AgentConnection:
     """A connection to one agent, or to the proxy, which has the same protocol.
 
+    `remote` stands for the object at the other end.
     `send` writes bytes to it. `lines` yields its answers until it ends; `last_words` then returns the reason.
     `again` reconnects after a lost connection, and returns a new `send` and `lines`, or raises BackendError. Requests
     that were under way then fail unless they are repeatable; new requests wait for the connection.
@@ -42,6 +36,7 @@ class AgentConnection:
         again: Callable[[], tuple[Send, Iterable[bytes]]] | None = None,
     ) -> None:
         self.name = name
+        self.remote: Any = Remote(self._begin)
         self._send = send
         self._lines = lines
         self._last_words = last_words
@@ -50,22 +45,35 @@ class AgentConnection:
         """Requests that wait for a lost connection; None while there is a connection."""
         self._ids = itertools.count(1)
         self._lock = threading.Lock()
-        self._open: dict[int, tuple[Future[Answer], bool, bytes]] = {}
+        self._open: dict[int, tuple[Future[Any], bool, bytes]] = {}
         """Request number -> (future, whether it is repeatable, line)."""
         self._gone = ""
         threading.Thread(target=self._run, name=f"answers of {name}", daemon=True).start()
 
-    def request_async(self, do: str, **arguments: Any) -> Future[Answer]:
-        """Send a request; return a future for the answer, or for a BackendError with the node's name."""
-        future: Future[Answer] = Future()
+    def _begin(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
+        """Send a request; return a function that waits for its result, or raises BackendError with the node's name."""
+        offer = offers_of(Agent).get(do, Offer())
+        within_s = offer.within_s + kwargs.get(offer.waits, 0.0)
+        future = self._submit({"do": do, "args": args, "kwargs": kwargs}, offer.repeatable)
+
+        def result() -> Any:
+            try:
+                return future.result(within_s)
+            except FutureTimeout:
+                raise BackendError(f"{self.name}: the agent did not answer {do!r} within {within_s:g} s") from None
+
+        return result
+
+    def _submit(self, call: dict[str, Any], repeatable: bool) -> Future[Any]:
+        future: Future[Any] = Future()
         number = next(self._ids)
-        line = json.dumps({"id": number, "do": do, **arguments}).encode() + b"\n"
+        line = to_line({"id": number, **call})
         with self._lock:
             if self._gone:
                 future.set_exception(BackendError(self._gone))
                 return future
-            self._open[number] = future, do in REPEATABLE, line
-            if do == "quit":
+            self._open[number] = future, repeatable, line
+            if call["do"] == "quit":
                 self._again = None
             if self._parked is not None:
                 self._parked.append(line)
@@ -79,22 +87,6 @@ class AgentConnection:
                 self._open.pop(number, None)
                 future.set_exception(BackendError(f"{self.name}: cannot reach the agent: {error}"))
         return future
-
-    def request(self, do: str, *, within_s: float = 10.0, **arguments: Any) -> Answer:
-        """Send a request and return its answer; raises BackendError if it fails or takes longer than `within_s`."""
-        return self.answer(self.request_async(do, **arguments), do, within_s)
-
-    def answer(self, future: Future[Answer], do: str, within_s: float = 10.0) -> Answer:
-        """Wait for the answer to a request of `request_async`."""
-        try:
-            return future.result(within_s)
-        except FutureTimeout:
-            raise BackendError(f"{self.name}: the agent did not answer {do!r} within {within_s:g} s") from None
-
-    @property
-    def gone(self) -> bool:
-        """Whether the agent has ended or can no longer be reached."""
-        return bool(self._gone)
 
     def _run(self) -> None:
         while True:
@@ -142,13 +134,13 @@ class AgentConnection:
         return True
 
     def _take(self, line: bytes) -> None:
-        answer: Answer = json.loads(line)
+        answer = from_line(line)
         with self._lock:
-            request = self._open.pop(int(answer.pop("id")), None)
+            request = self._open.pop(answer["id"], None)
         if request is None:
             return
         future = request[0]
-        if answer.pop("ok"):
-            future.set_result(answer)
+        if answer["ok"]:
+            future.set_result(answer["result"])
         else:
             future.set_exception(BackendError(f"{self.name}: {answer['error']}"))

@@ -9,7 +9,7 @@
 Files that are allocated ahead end in zeros: their contents are taken to end after the last byte that is not zero.
 `repair` undoes `flip` and `torn` exactly, but only if the system has not changed the file meanwhile.
 """
-# ruff: noqa: PTH108, PTH110, PTH112, PTH113, PTH114, PTH118, PTH123, PTH202, PTH204, PTH208
+# ruff: noqa: PTH110, PTH112, PTH113, PTH114, PTH118, PTH123, PTH202, PTH204, PTH208
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ import random
 import shutil
 from typing import Any
 
+from capsize.cluster.agent.files import empty
 from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.results import Damage
 
 LEAST_BYTES = {"torn": 1, "flip": 1024, "cut": 1024}
 """Smaller files are not damaged: a flipped bit needs intact data after it, else it looks like a torn write."""
@@ -62,7 +64,7 @@ def newest_file(data: str, pattern: str, least: int) -> str:
     return max(files)[2]
 
 
-def damage(data: str, kept: str, how: str, pattern: str, seed: int, traces: list[str]) -> dict[str, Any]:
+def damage(data: str, kept: str, how: str, pattern: str, seed: int, traces: list[str]) -> Damage:
     """Damage the newest matching file below `data`, sync it, and return what `repair` needs to undo it."""
     draw = random.Random(seed)
     below = newest_file(data, pattern, LEAST_BYTES[how])
@@ -86,9 +88,8 @@ def damage(data: str, kept: str, how: str, pattern: str, seed: int, traces: list
         file.flush()
         os.fsync(file.fileno())
     after = os.path.getsize(path)
-    return {"how": how, "file": below, "offset": offset, "bytes": count, "size": size, "after": after,
-            "bit": bit, "mark": mark(path, offset),
-            "traces": {trace: end_of_lines(trace) for trace in traces}}  # fmt: skip
+    ends = {trace: end_of_lines(trace) for trace in traces}
+    return Damage(how, below, offset, count, size, after, bit, mark(path, offset), ends)
 
 
 def end_of_lines(trace: str) -> int:
@@ -133,22 +134,22 @@ def mark(path: str, offset: int) -> int:
         return (file.read(1) or b" ")[0] if offset < os.path.getsize(path) else -1
 
 
-def repair(data: str, kept: str, done: dict[str, Any]) -> bool:
+def repair(data: str, kept: str, done: Damage) -> bool:
     """Undo the damage `done`; return False if the system has changed or removed the file meanwhile."""
-    path = os.path.join(data, done["file"])
-    if done["how"] == "cut":
-        for trace, end in done["traces"].items():
+    path = os.path.join(data, done.file)
+    if done.how == "cut":
+        for trace, end in done.traces.items():
             set_aside(trace, end)
         return restore(data, kept)
-    if not os.path.exists(path) or os.path.getsize(path) != done["after"] or mark(path, done["offset"]) != done["mark"]:
+    if not os.path.exists(path) or os.path.getsize(path) != done.after or mark(path, done.offset) != done.mark:
         return False
     with open(path, "r+b") as file:
-        if done["how"] == "flip":
-            flip(file, done["offset"], done["bit"])
+        if done.how == "flip":
+            flip(file, done.offset, done.bit)
         else:
-            file.seek(done["offset"])
-            file.write(bytes(done["bytes"]))
-            file.truncate(done["size"])
+            file.seek(done.offset)
+            file.write(bytes(done.bytes))
+            file.truncate(done.size)
         file.flush()
         os.fsync(file.fileno())
     return True
@@ -158,12 +159,7 @@ def restore(data: str, kept: str) -> bool:
     """Replace the data by its copy; return False if there is none."""
     if not os.path.isdir(kept):
         return False
-    for name in os.listdir(data):
-        path = os.path.join(data, name)
-        if os.path.isdir(path) and not os.path.islink(path):
-            shutil.rmtree(path)
-        else:
-            os.unlink(path)
+    empty(data)
     for name in os.listdir(kept):
         path = os.path.join(kept, name)
         if os.path.isdir(path) and not os.path.islink(path):

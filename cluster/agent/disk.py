@@ -4,24 +4,31 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import time
 from typing import Any
 
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
+from capsize.cluster.agent.process import Process
+from capsize.cluster.agent.protocol import request
+from capsize.cluster.agent.results import DiskProbe, PowerCut
 
 UNMOUNTED_WITHIN_S = 5.0
+STOPPED_WITHIN_S = 3.0
+"""A thread stops when it leaves its system call; an fsync on a busy disk takes time."""
 NO_DISK = "no data disk is mounted on this node"
 
 
 class Disk:
-    """The folder `place` for the node's data. This class is a plain folder without faults; subclasses mount a disk.
+    """The folder `place` for the data of `system`. This class is a plain folder; subclasses mount a disk with faults.
 
     The agent never reads or writes there while the disk is frozen: a probe runs in its own process.
     """
 
-    def __init__(self, place: str) -> None:
+    def __init__(self, place: str, system: Process) -> None:
         self.place = place
+        self.system = system
         self.frozen = False
         self.slowed = False
         self.dead = False
@@ -37,65 +44,117 @@ class Disk:
     def full(self) -> bool:
         return False
 
-    def create(self) -> dict[str, Any]:
-        """Create and mount the disk; return what clean-up must know about it."""
-        return self.mount()
-
-    def mount(self) -> dict[str, Any]:
+    def create(self) -> dict[str, str]:
+        """Create and mount the disk; return what clean-up must know about its loop device, if it has one."""
         raise RequestError(NO_DISK)
 
+    @request("disk", within_s=20.0)
+    def mount(self) -> None:
+        """Mount the disk, also after `power_off`: the file system then replays its journal."""
+        raise RequestError(NO_DISK)
+
+    @request("disk", within_s=30.0)
     def unmount(self) -> None:
         """Unmount the disk, frozen or not; waits a limited time for processes that still use it."""
 
+    @request("disk")
     def freeze(self) -> None:
         """Block every write and fsync until `thaw`."""
-        self.mount()
+        raise RequestError(NO_DISK)
 
+    @request("disk", repeatable=True)
     def thaw(self) -> None:
         """End a freeze or a slow-down, if there is one."""
 
-    def slow(self, stall_ms: float, run_ms: float, operations: str) -> None:
+    @request("disk")
+    def slow(self, stall_ms: float, run_ms: float, operations: str = "") -> None:
         """Alternate between frozen for `stall_ms` and running for `run_ms`, until `thaw`.
 
-        With `operations` ("write" or "fsync"), each such operation takes `stall_ms` longer instead.
+        With `operations` ("write" or "fsync"), each such operation takes `stall_ms` longer instead; needs FUSE.
         """
-        self.mount()
+        raise RequestError(NO_DISK)
 
-    def halt(self, renames: int, others: int, within_s: float) -> bool:
-        """Freeze exactly after some renames, and then other changes, and return whether that happened in time."""
-        del renames, others, within_s
-        return False
+    def halt(self, renames: int, others: int, within_s: float) -> None:
+        """Freeze exactly after some renames, and then other changes; wait at most `within_s` for that."""
 
     def abandon(self) -> None:
         """End a halt, without what waits for it: the processes behind it were killed."""
 
     def kill_writes(self) -> None:
         """Make every further write fail with EIO, and lose whatever was not synced."""
-        self.mount()
+        raise RequestError(NO_DISK)
+
+    @request("disk")
+    def fail(self) -> None:
+        """Call `kill_writes` while the process is stopped between two system calls. `power_off` and `mount` end it.
+
+        Otherwise a running fsync could report success although the journal never committed its data. No real disk
+        does that, and the system would be blamed for it.
+        """
+        before = self.system.state()
+        running = before.alive and before.state not in ("T", "t")
+        if running:
+            self.system.send(signal.SIGSTOP)
+            self.system.wait_stopped(STOPPED_WITHIN_S)
+        try:
+            self.kill_writes()
+        finally:
+            if running and not self.system.paused:  # another fault may have paused it meanwhile
+                self.system.send(signal.SIGCONT)
+
+    @request("disk", within_s=20.0)
+    def power_off(self, mode: str = "strict", seed: int = 0) -> PowerCut:
+        """Simulate a power failure: unsynced data is lost, or a part of it with another `mode` (docs/disks.md).
+
+        The process is stopped first. So it neither reacts to errors of the dead disk nor answers clients afterwards.
+        Each step is confirmed before the next one begins: "stopped" (if it ran), "disk-cut", "killed", "unmounted".
+        """
+        steps: list[str] = []
+        if self.system.state().alive:
+            self.system.send(signal.SIGSTOP)
+            self.system.wait_stopped(0.2 if self.frozen else STOPPED_WITHIN_S, or_in_disk=True)
+            steps.append("stopped")
+        if not self.dead:
+            self.kill_writes()
+        steps.append("disk-cut")
+        self.system.send(signal.SIGKILL)
+        self.thaw()
+        if not self.system.kill():
+            raise RequestError(f"after {', '.join(steps)}: the process did not die within 5 s")
+        return PowerCut((*steps, "killed", "unmounted"), self.lose_power(mode, seed))
 
     def lose_power(self, mode: str, seed: int) -> dict[str, Any]:
         """Unmount the disk in a state that a power failure can leave; return what was lost, if known."""
         self.unmount()
         return {}
 
+    @request("disk")
     def fail_fsyncs(self, count: int, files: str = "") -> None:
-        """Make `count` fsyncs fail and lose their data, although later ones report success."""
+        """Make `count` fsyncs fail and lose their data, although later ones report success.
+
+        Only fsyncs with unsynced data count, and only of files whose names match the shell pattern `files`.
+        """
         raise RequestError("failing fsyncs need --disk fuse")
 
+    @request()
     def failed_fsyncs(self) -> int:
+        """Probe: return how many fsyncs have failed since `fail_fsyncs`."""
         return 0
 
-    def fill(self) -> dict[str, Any]:
-        """Use up all free space: writes that need more fail with ENOSPC."""
-        return self.mount()
+    @request("disk", within_s=30.0)
+    def fill(self) -> int:
+        """Use up all free space, so that writes that need more fail with ENOSPC; return the number of bytes."""
+        raise RequestError(NO_DISK)
 
+    @request("disk", within_s=30.0)
     def drain(self) -> None:
         """Free the space that `fill` used up."""
 
     def settle(self) -> None:
         """Mark the present contents as durable: capsize wrote them, not the system."""
 
-    def probe(self, wait_s: float) -> dict[str, Any]:
+    @request(waits="wait_s")
+    def probe(self, *, wait_s: float) -> DiskProbe:
         """Write and fsync a new file in a separate process; return its outcome "done", "stalled" or "failed".
 
         A stalled probe ends after the thaw and removes its file.
@@ -117,11 +176,8 @@ class Disk:
             _, stderr = probe.communicate(timeout=wait_s)
         except subprocess.TimeoutExpired:
             self.probes.append(probe)
-            return {"outcome": "stalled", "elapsed_ms": (time.monotonic() - began) * 1000, "error": ""}
-        text = stderr.decode(errors="replace")
-        outcome = "done" if probe.returncode == 0 else "failed"
-        return {
-            "outcome": outcome,
-            "elapsed_ms": (time.monotonic() - began) * 1000,
-            "error": "" if outcome == "done" else text.strip().splitlines()[0] if text.strip() else "",
-        }
+            return DiskProbe("stalled", (time.monotonic() - began) * 1000)
+        elapsed_ms = (time.monotonic() - began) * 1000
+        if probe.returncode == 0:
+            return DiskProbe("done", elapsed_ms)
+        return DiskProbe("failed", elapsed_ms, stderr.decode(errors="replace").strip().partition("\n")[0])

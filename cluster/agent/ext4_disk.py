@@ -15,6 +15,7 @@ from typing import Any
 
 from capsize.cluster.agent.disk import NO_DISK, UNMOUNTED_WITHIN_S, Disk
 from capsize.cluster.agent.host import RequestError, libc, run
+from capsize.cluster.agent.process import Process
 
 FIFREEZE = 0xC0045877
 FITHAW = 0xC0045878
@@ -36,8 +37,8 @@ DISK_MB = 256
 class Ext4Disk(Disk):
     """An ext4 file system in an image file, on a loop device. Needs root."""
 
-    def __init__(self, place: str, image: str) -> None:
-        super().__init__(place)
+    def __init__(self, place: str, system: Process, image: str) -> None:
+        super().__init__(place, system)
         self.image = image
         self.loop = ""
         self.end_slow: threading.Event | None = None
@@ -52,13 +53,14 @@ class Ext4Disk(Disk):
     def full(self) -> bool:
         return os.path.exists(self.filler)
 
-    def create(self) -> dict[str, Any]:
+    def create(self) -> dict[str, str]:
         os.makedirs(self.place, exist_ok=True)
         if not os.path.exists(self.image):
             with open(self.image, "wb") as file:
                 file.truncate(DISK_MB << 20)
             run(["mkfs.ext4", "-q", "-F", "-m", "0", "-N", "8192", "-E", "nodiscard,lazy_itable_init=1", self.image])
-        return self.mount()
+        self.mount()
+        return {"device": self.loop, "image": self.image}
 
     def attach(self) -> tuple[str, int]:
         """Return the path and the open descriptor of a new loop device; the kernel frees it after its last use.
@@ -94,10 +96,10 @@ class Ext4Disk(Disk):
             os.close(control)
         raise RequestError("no loop device for the data disk: another process took each of 200 free ones first")
 
-    def mount(self) -> dict[str, Any]:
+    def mount(self) -> None:
         with self.lock:
             if self.mounted:
-                return {"loop": self.loop, "image": self.image}
+                return
             path, loop = self.attach()
             try:
                 libc("mount", path.encode(), self.place.encode(), b"ext4", ctypes.c_ulong(MS_NOATIME), None)
@@ -110,7 +112,6 @@ class Ext4Disk(Disk):
             for name in os.listdir(self.place):  # left by a probe or a filler when the disk died
                 if name.startswith(("capsize-probe-", "capsize-filler")):
                     os.unlink(os.path.join(self.place, name))
-            return {"loop": self.loop, "image": self.image}
 
     def unmount(self) -> None:
         self.thaw()
@@ -164,7 +165,7 @@ class Ext4Disk(Disk):
         if self.mounted:
             self.thaw_now()
 
-    def slow(self, stall_ms: float, run_ms: float, operations: str) -> None:
+    def slow(self, stall_ms: float, run_ms: float, operations: str = "") -> None:
         if operations:
             raise RequestError("slow writes or fsyncs need --disk fuse")
         self.thaw()
@@ -191,7 +192,7 @@ class Ext4Disk(Disk):
             raise RequestError(f"an ext4 disk has only the crash mode 'strict'; {mode!r} needs --disk fuse")
         return super().lose_power(mode, seed)
 
-    def fill(self) -> dict[str, Any]:
+    def fill(self) -> int:
         """Use up all free space with one file."""
         if self.frozen:
             raise RequestError("a frozen disk cannot be filled")
@@ -210,7 +211,7 @@ class Ext4Disk(Disk):
             os.fsync(filler)
         finally:
             os.close(filler)
-        return {"filled_bytes": end}
+        return end
 
     @property
     def filler(self) -> str:

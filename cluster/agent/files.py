@@ -3,34 +3,35 @@
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import os
 import shutil
 import socket
 import tarfile
 import threading
-from typing import Any
 
 from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.protocol import request
 
 EXPECTED_S = 10.0
 """How long the agent waits for an announced file, and for each part of it."""
 
 
-def put(target: str, data: str, offset: int, mode: int | None = None) -> None:
+@request(within_s=30.0)
+def put(target: str, data: bytes, offset: int, mode: int | None = None) -> None:
     """Write one part of an upload; the last part has the file's mode and moves the file into place."""
     os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
     part = target + ".capsize-part"
     with open(part, "r+b" if offset else "wb") as file:
         file.seek(offset)
-        file.write(base64.b64decode(data))
+        file.write(data)
     if mode is not None:
         os.chmod(part, mode)
         os.replace(part, target)
 
 
-def expect(path: str) -> dict[str, Any]:
+@request()
+def expect(path: str) -> tuple[int, bytes]:
     """Return the port, and the word to begin with, at which the controller can send the content of a file next.
 
     The sender gets the number of bytes written.
@@ -41,7 +42,7 @@ def expect(path: str) -> dict[str, Any]:
     listener.bind(("", 0))
     listener.listen(5)
     threading.Thread(target=_receive, args=(listener, word, path), daemon=True).start()
-    return {"port": listener.getsockname()[1], "word": word.hex()}
+    return listener.getsockname()[1], word
 
 
 def _receive(listener: socket.socket, word: bytes, path: str) -> None:
@@ -59,6 +60,7 @@ def _receive(listener: socket.socket, word: bytes, path: str) -> None:
                 return
 
 
+@request(within_s=60.0)
 def move(source: str, target: str, mode: int) -> None:
     """Move a file into place, also to another disk."""
     os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
@@ -68,6 +70,7 @@ def move(source: str, target: str, mode: int) -> None:
     os.replace(part, target)
 
 
+@request(within_s=60.0)
 def unpack(archive: str, target: str) -> None:
     os.makedirs(target, exist_ok=True)
     with tarfile.open(archive) as tar:
@@ -79,12 +82,13 @@ def unpack(archive: str, target: str) -> None:
     os.unlink(archive)
 
 
-def pack(source: str, folder: str) -> dict[str, Any]:
-    """Return where to read `source`: the file itself, or a temporary archive of a folder, made in `folder`."""
+@request(within_s=120.0)
+def pack(source: str, folder: str) -> tuple[str, int]:
+    """Return the path and size of the file `source`, or of a temporary archive of that folder, made in `folder`."""
     if not os.path.isdir(source):
         if not os.path.exists(source):
             raise RequestError(f"there is no {source} on this node")
-        return {"folder": False, "path": source, "size": os.path.getsize(source)}
+        return source, os.path.getsize(source)
     import tempfile  # here, so that the agent starts faster
 
     handle, path = tempfile.mkstemp(suffix=".tar.gz", dir=folder)
@@ -92,22 +96,28 @@ def pack(source: str, folder: str) -> dict[str, Any]:
         for name in sorted(os.listdir(source)):
             with contextlib.suppress(FileNotFoundError):  # removed by the system meanwhile
                 tar.add(os.path.join(source, name), arcname=name)
-    return {"folder": True, "path": path, "size": os.path.getsize(path)}
+    return path, os.path.getsize(path)
 
 
-def read(source: str, offset: int, limit: int) -> dict[str, Any]:
-    """Return up to `limit` bytes from `offset` on, and the offset of the next part."""
+@request(within_s=30.0, repeatable=True)
+def read(source: str, offset: int, limit: int) -> bytes:
+    """Return up to `limit` bytes from `offset` on."""
     try:
         with open(source, "rb") as file:
             file.seek(offset)
-            data = file.read(limit)
+            return file.read(limit)
     except FileNotFoundError:
         raise RequestError(f"there is no {source} on this node") from None
-    return {"data": base64.b64encode(data).decode(), "offset": offset + len(data)}
 
 
+@request()
 def remove(path: str) -> None:
     if os.path.isdir(path) and not os.path.islink(path):
         shutil.rmtree(path)
     elif os.path.lexists(path):
         os.unlink(path)
+
+
+def empty(folder: str) -> None:
+    for name in os.listdir(folder):
+        remove(os.path.join(folder, name))

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import json
-import subprocess
 import zlib
 from typing import Any
 
 from capsize.cluster.agent.host import RequestError, run
-from capsize.cluster.agent.launch import command
+from capsize.cluster.agent.launch import Helper, command
+from capsize.cluster.agent.protocol import request
 
 SHAPER_QUEUE = 7199
 
@@ -32,9 +31,11 @@ class Firewall:
         self.severed: list[str] = []
         self.shapes: dict[str, dict[str, Any]] = {}
         self.restricted: tuple[str, list[str]] = ("", [])
-        self.shaper: subprocess.Popen[bytes] | None = None
+        self.shaper: Helper | None = None
 
+    @request("network", within_s=30.0)
     def prepare(self) -> None:
+        """Create our chain, so that a later cut takes one step."""
         if self.ready:
             return
         jumps = False
@@ -49,17 +50,25 @@ class Firewall:
             run(["iptables", "-w", "-I", "INPUT", "-j", self.chain])
         self.ready = True
 
+    @request("network")
     def drop(self, sources: list[str], severed: list[str]) -> None:
         """Drop packets from `sources`; reset connections with those in `severed` at their next packet."""
         self.severed = list(severed)
         self.apply(list(sources), self.shapes)
 
+    @request("network")
     def shape(self, shapes: dict[str, dict[str, Any]], seed: int) -> None:
         """Delay, lose or damage packets from these senders; if the shaper fails, no rule is changed."""
         if shapes or self.shaper is not None:
-            self.request_shaper({"shapes": shapes, "seed": seed})
+            if self.shaper is None or self.shaper.process.poll() is not None:
+                self.shaper = Helper("the shaper", command("network.shaper"))
+            try:
+                self.shaper.remote.set(shapes, seed)
+            except RequestError as error:
+                raise RequestError(f"packets cannot be shaped: {error}") from None
         self.apply(self.drops, dict(shapes))
 
+    @request("network")
     def shut_out(self, ports: str, peers: list[str]) -> None:
         """Accept packets to these ports from `peers` and this host only; ports "" removes the restriction."""
         self.restricted = (ports, list(peers)) if ports else ("", [])
@@ -83,31 +92,17 @@ class Firewall:
         run(["iptables-restore", "-w", "--noflush"], feed=f"*filter\n:{self.chain} - [0:0]\n{rules}COMMIT\n")
         self.drops, self.shapes = drops, shapes
 
-    def request_shaper(self, request: dict[str, Any]) -> None:
-        if self.shaper is None or self.shaper.poll() is not None:
-            self.shaper = subprocess.Popen(
-                command("network.shaper"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/"
-            )
-        assert self.shaper.stdin is not None
-        assert self.shaper.stdout is not None
-        with contextlib.suppress(BrokenPipeError):
-            self.shaper.stdin.write(json.dumps(request).encode() + b"\n")
-        answer: dict[str, Any] = json.loads(
-            self.shaper.stdout.readline() or b'{"ok": false, "error": "the shaper ended"}'
-        )
-        if not answer["ok"]:
-            raise RequestError(f"packets cannot be shaped: {answer['error']}")
-
     def heal(self) -> None:
         if self.ready and (self.drops or self.shapes or self.restricted[0]):
             self.restricted, self.severed = ("", []), []
             self.apply([], {})
 
+    @request("network")
     def remove(self) -> None:
         """Remove the chain and the jump to it."""
         if self.shaper is not None:
-            self.shaper.kill()
-            self.shaper.wait()
+            self.shaper.process.kill()
+            self.shaper.process.wait()
             self.shaper = None
         if self.ready:
             run(["iptables", "-w", "-D", "INPUT", "-j", self.chain])

@@ -10,24 +10,28 @@ import os
 import subprocess
 import threading
 import time
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.agent.disk import NO_DISK, UNMOUNTED_WITHIN_S, Disk
 from capsize.cluster.agent.host import RequestError, run
-from capsize.cluster.agent.launch import command
+from capsize.cluster.agent.launch import Helper, command
+from capsize.cluster.agent.process import Process
 from capsize.cluster.disk import sync_calls
+
+if TYPE_CHECKING:
+    from capsize.cluster.disk.mount import FileSystem
 
 
 class FuseDisk(Disk):
     """Our own file system, in a separate process (`cluster/disk/mount.py`); for any user who may open /dev/fuse."""
 
-    def __init__(self, place: str, root: str, source: str) -> None:
-        super().__init__(place)
+    def __init__(self, place: str, system: Process, root: str, source: str) -> None:
+        super().__init__(place, system)
         self.config = {
             "place": place, "store": os.path.join(root, "store"), "source": source,
             "log": os.path.join(root, "log", "disk.jsonl"),
         }  # fmt: skip
-        self.lock = threading.Lock()
+        self.helper: Helper | None = None
         self.filled = False
         self.intercepted: set[int] = set()
         """The threads whose child processes have their sync() and syncfs() calls intercepted."""
@@ -40,21 +44,13 @@ class FuseDisk(Disk):
     def full(self) -> bool:
         return self.filled
 
-    def request(self, do: str, **arguments: Any) -> dict[str, Any]:
-        with self.lock:
-            if self.process is None:
-                raise RequestError(NO_DISK)
-            assert self.process.stdin is not None
-            assert self.process.stdout is not None
-            with contextlib.suppress(OSError):
-                self.process.stdin.write(json.dumps({"do": do, **arguments}).encode() + b"\n")
-            line = self.process.stdout.readline()
-        if not line:
-            raise RequestError("the process behind the data disk has ended")
-        answer: dict[str, Any] = json.loads(line)
-        if not answer.pop("ok"):
-            raise RequestError(answer["error"])
-        return answer
+    @property
+    def file_system(self) -> FileSystem:
+        """The file system in the other process."""
+        if self.helper is None:
+            raise RequestError(NO_DISK)
+        remote: FileSystem = self.helper.remote
+        return remote
 
     def intercept_syncs(self) -> None:
         """Carry out sync() and syncfs() of processes that this thread starts: the kernel does not pass them on."""
@@ -68,37 +64,35 @@ class FuseDisk(Disk):
         """Sync the whole disk, after a freeze has ended; return an error number, or 0."""
         while True:
             try:
-                done = self.request("sync")
+                done = self.file_system.sync()
             except RequestError:
                 return errno.EIO
-            if not done["waits"]:
-                time.sleep(done["late_s"])
-                return int(done["problem"])
+            if done is not None:
+                problem, late_s = done
+                time.sleep(late_s)
+                return problem
             time.sleep(0.01)
 
-    def create(self) -> dict[str, Any]:
+    def create(self) -> dict[str, str]:
         if why := sync_calls.why_not():  # a server that uses them would be blamed for losing data that it had synced
             raise RequestError(f"sync() and syncfs() cannot be intercepted here: {why}")
-        argv = command("disk.mount", json.dumps(self.config))
-        self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/")
+        self.helper = Helper("the process behind the data disk", command("disk.mount", json.dumps(self.config)))
+        self.process = self.helper.process
         threading.Thread(target=self.watch, args=(self.process,), daemon=True).start()
-        return self.mount()
+        self.mount()
+        return {}
 
     def watch(self, process: subprocess.Popen[bytes]) -> None:
         """Unmount the disk if its process is killed: the dead mount would stay forever."""
         if process.wait():
-            self.unmount_dead()
+            run(command("disk.mount", "--unmount", self.place))
 
-    def unmount_dead(self) -> None:
-        run(command("disk.mount", "--unmount", self.place))
-
-    def mount(self) -> dict[str, Any]:
+    def mount(self) -> None:
         try:
-            self.request("mount")
+            self.file_system.mount()
         except RequestError as error:
             raise RequestError(f"cannot mount the data disk: {error}") from None
         os.makedirs(os.path.join(self.place, "data"), exist_ok=True)
-        return {"mount": self.place}
 
     def unmount(self) -> None:
         """End the process that serves the disk; it unmounts, and system calls that wait for the disk fail."""
@@ -112,57 +106,56 @@ class FuseDisk(Disk):
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
-        self.process = None
+        self.process = self.helper = None
 
     def freeze(self) -> None:
-        self.request("freeze")
+        self.file_system.freeze()
         self.frozen = True
 
     def thaw(self) -> None:
         if self.mounted:
-            self.request("thaw")
+            self.file_system.thaw()
         self.frozen = self.slowed = False
 
-    def slow(self, stall_ms: float, run_ms: float, operations: str) -> None:
-        self.request("slow", stall_ms=stall_ms, run_ms=run_ms, operations=operations)
+    def slow(self, stall_ms: float, run_ms: float, operations: str = "") -> None:
+        self.file_system.slow(stall_ms, run_ms, operations)
         self.slowed = True
 
-    def halt(self, renames: int, others: int, within_s: float) -> bool:
+    def halt(self, renames: int, others: int, within_s: float) -> None:
         if self.frozen or self.slowed:
-            return False
-        self.request("halt", renames=renames, others=others)
+            return
+        self.file_system.halt(renames, others)
         until = time.monotonic() + within_s
-        while not (halted := bool(self.request("halted")["halted"])) and time.monotonic() < until:
+        while not self.file_system.has_halted() and time.monotonic() < until:
             time.sleep(0.002)
-        return halted
 
     def abandon(self) -> None:
         if not self.frozen:
-            self.request("abandon")
+            self.file_system.abandon()
 
     def kill_writes(self) -> None:
-        self.request("die")
+        self.file_system.die()
         self.dead = True
 
     def lose_power(self, mode: str, seed: int) -> dict[str, Any]:
-        lost = self.request("crash", mode=mode, seed=seed)
+        lost = self.file_system.crash(mode, seed)
         self.dead = False
         return lost
 
     def fail_fsyncs(self, count: int, files: str = "") -> None:
-        self.request("fail", count=count, files=files)
+        self.file_system.fail_fsyncs(count, files)
 
     def failed_fsyncs(self) -> int:
-        return int(self.request("failed")["failed"])
+        return self.file_system.failed_fsyncs()
 
-    def fill(self) -> dict[str, Any]:
+    def fill(self) -> int:
         self.filled = True
-        return self.request("fill", full=True)
+        return self.file_system.fill(full=True)
 
     def drain(self) -> None:
         if self.filled:
-            self.request("fill", full=False)
+            self.file_system.fill(full=False)
             self.filled = False
 
     def settle(self) -> None:
-        self.request("durable")
+        self.file_system.durable()

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import subprocess
 import sys
+import threading
+from typing import TYPE_CHECKING, Any
 
 import capsize
+from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.protocol import Remote, from_line, to_line
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 
 def command(module: str, *arguments: str, python: str = sys.executable, path: str = "") -> list[str]:
@@ -18,3 +27,27 @@ def command(module: str, *arguments: str, python: str = sys.executable, path: st
     path = path or os.path.dirname(os.path.abspath(capsize.__path__[0]))  # noqa: PTH100, PTH120 (may be in an archive)
     script = f"import sys; sys.path[0] = {path!r}; from capsize.cluster.{module} import main; main()"
     return [python, "-uS", "-c", script, *arguments]
+
+
+class Helper:
+    """A program that the agent starts. `remote` sends it requests, one at a time; errors call it `name`."""
+
+    def __init__(self, name: str, argv: list[str]) -> None:
+        self.name = name
+        self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/")
+        self.remote: Any = Remote(self._request)
+        self._lock = threading.Lock()
+
+    def _request(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
+        assert self.process.stdin is not None
+        assert self.process.stdout is not None
+        with self._lock:
+            with contextlib.suppress(OSError):
+                self.process.stdin.write(to_line({"id": 0, "do": do, "args": args, "kwargs": kwargs}))
+            line = self.process.stdout.readline()
+        if not line:
+            raise RequestError(f"{self.name} has ended")
+        answer = from_line(line)
+        if not answer["ok"]:
+            raise RequestError(answer["error"])
+        return lambda: answer["result"]

@@ -7,15 +7,17 @@ import contextlib
 import os
 import sys
 import time
-from typing import Any
 
 from capsize.cluster.agent.host import RequestError, read_text, run, write_text
+from capsize.cluster.agent.process import Process
+from capsize.cluster.agent.protocol import request
+from capsize.cluster.agent.results import Limits
 
 UNLIMITED_BYTES = 1 << 40
 """The kernel reports "no limit" as a huge number."""
 
 
-class Limits:
+class ControlGroup:
     """CPU and memory limits of the system's processes, in a control group for this node (cgroup version 1 or 2).
 
     In a container the Docker engine sets the limits on the whole container, and this class only reads them.
@@ -23,8 +25,9 @@ class Limits:
 
     ROOT = "/sys/fs/cgroup"
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, system: Process) -> None:
         self.name = name
+        self.system = system
         self.groups: dict[str, str] = {}
         self.exposed = False
 
@@ -40,10 +43,14 @@ class Limits:
         both = os.path.join(self.ROOT, "cpu,cpuacct")
         return both if controller == "cpu" and os.path.isdir(both) else os.path.join(self.ROOT, controller)
 
+    @request("process")
     def prepare(self) -> None:
-        """Create our group, below the top one."""
-        if self.groups:
-            return
+        """Create our group below the top one, unless it exists, and move the system into it."""
+        if not self.groups:
+            self.create()
+        self.add(self.system.members())
+
+    def create(self) -> None:
         try:
             if self.version_2():
                 with open(os.path.join(self.ROOT, "cgroup.subtree_control"), "w") as file:
@@ -63,6 +70,15 @@ class Limits:
                 with contextlib.suppress(OSError):  # it has ended
                     write_text(os.path.join(group, "cgroup.procs"), str(pid))
 
+    def started_as(self, pid: int) -> None:
+        """Apply the limits to a new main process, and to the processes that it has started meanwhile."""
+        self.add([pid])
+        if self.groups:
+            self.add(self.system.members())
+        if self.exposed:
+            self.expose(True)
+
+    @request("limits")
     def set(self, cpus: float | None, memory_bytes: int | None) -> None:
         """Limit our group; None removes a limit."""
         self.prepare()
@@ -76,8 +92,10 @@ class Limits:
             write_text(os.path.join(cpu, "cpu.cfs_period_us"), str(period))
             write_text(os.path.join(cpu, "cpu.cfs_quota_us"), str(quota))
             write_text(os.path.join(memory, "memory.limit_in_bytes"), str(memory_bytes or -1))
+        self.expose(memory_bytes is not None)
 
-    def read(self) -> dict[str, Any]:
+    @request()
+    def read(self) -> Limits:
         """Return the limits that the kernel applies, and the used memory without the file cache."""
         cpu, memory = self.folder("cpu"), self.folder("memory")
         try:
@@ -97,12 +115,10 @@ class Limits:
             raise RequestError(f"cannot read the limits of this node: {error}") from None
         any_cpu = quota in ("max", "-1")
         any_memory = limit == "max" or int(limit) >= UNLIMITED_BYTES
-        return {
-            "cpus": None if any_cpu else int(quota) / int(period),
-            "memory_bytes": None if any_memory else int(limit),
-            "memory_used": int(used) - sum(int(stat.get(name, 0)) for name in cache),
-        }
+        used_bytes = int(used) - sum(int(stat.get(name, 0)) for name in cache)
+        return Limits(None if any_cpu else int(quota) / int(period), None if any_memory else int(limit), used_bytes)
 
+    @request(within_s=40.0)
     def burn(self, for_s: float) -> float:
         """Return how much CPU a busy process gets under these limits, in CPUs."""
         script = (
@@ -115,10 +131,11 @@ class Limits:
         )
         return float(run([sys.executable, "-S", "-c", script, str(for_s), *sorted(set(self.groups.values()))], 30.0))
 
-    def expose(self, pids: list[int], much: bool) -> None:
-        """Make the kernel kill these processes, and not the agent, when memory runs out; `much` False undoes it."""
+    @request("limits")
+    def expose(self, much: bool) -> None:
+        """Make the kernel kill the system, and not the agent, when memory runs out; `much` False undoes it."""
         self.exposed = much
-        for pid in pids:
+        for pid in self.system.members():
             with contextlib.suppress(OSError):
                 write_text(f"/proc/{pid}/oom_score_adj", "900" if much else "0")
 

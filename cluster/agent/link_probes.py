@@ -8,20 +8,30 @@ import threading
 import time
 import zlib
 
+from capsize.cluster.agent.protocol import request
+
 SO_NO_CHECK = 11
 
 
-class Listener:
-    """Receives probes from other nodes over UDP, so that each direction of a link is tested alone."""
+class LinkProbes:
+    """Sends probes, and receives those of other nodes. UDP tests each direction of a link alone."""
 
     def __init__(self) -> None:
         self.words: dict[str, int] = {}
         self.series: dict[str, list[tuple[int, int, int, int]]] = {}
         self.arrival = threading.Condition()
         self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self.udp.bind(("", 0))
-        self.port: int = self.udp.getsockname()[1]
-        threading.Thread(target=self.receive, daemon=True).start()
+        self.port = 0
+
+    @request()
+    def listen(self) -> int:
+        """Begin to receive probes, if this is the first call; return their port."""
+        with self.arrival:
+            if not self.port:
+                self.udp.bind(("", 0))
+                self.port = self.udp.getsockname()[1]
+                threading.Thread(target=self.receive, daemon=True).start()
+        return self.port
 
     def receive(self) -> None:
         while True:
@@ -42,6 +52,13 @@ class Listener:
             damaged = int(with_checksum(data) != data)
             self.series.setdefault(parts[1], []).append((int(parts[2]), int(parts[3]), now_ns, damaged))
 
+    @request()
+    def take_series(self, name: str) -> list[tuple[int, int, int, int]]:
+        """Return what `add_to_series` has stored of a series, in order of arrival."""
+        self.wait(name, 0.0)  # reads every packet that has arrived
+        return self.series.pop(name, [])
+
+    @request()
     def wait(self, word: str, wait_s: float) -> bool:
         """Return whether `word` arrived within `wait_s`.
 
@@ -52,10 +69,25 @@ class Listener:
             if self.arrival.wait_for(lambda: word in self.words, wait_s):
                 return True
         control = f"control-{time.monotonic_ns()}"
-        self.udp.sendto(control.encode(), ("127.0.0.1", self.port))
+        self.udp.sendto(control.encode(), ("127.0.0.1", self.listen()))
         with self.arrival:
             self.arrival.wait_for(lambda: control in self.words, 5.0)
             return word in self.words
+
+    @request()
+    def send(self, host: str, port: int, word: str) -> None:
+        send_word(host, port, word)
+
+    @request(within_s=30.0, waits="for_s")
+    def send_series(self, host: str, port: int, name: str, count: int, size: int, *, for_s: float) -> None:
+        """Send numbered packets of at least `size` bytes, without UDP checksum: the kernel would drop damaged ones."""
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as out:
+            with contextlib.suppress(OSError):  # Linux only
+                out.setsockopt(socket.SOL_SOCKET, SO_NO_CHECK, 1)
+            for number in range(count):
+                head = f"series {name} {number} {time.monotonic_ns()} ".encode()
+                out.sendto(with_checksum(head + b"x" * max(0, size - len(head) - 8) + b" " * 9), (host, port))
+                time.sleep(for_s / count)
 
 
 def send_word(host: str, port: int, word: str) -> None:
@@ -68,14 +100,3 @@ def send_word(host: str, port: int, word: str) -> None:
 def with_checksum(packet: bytes) -> bytes:
     """Replace the last eight bytes of a packet by the checksum of the others."""
     return packet[:-8] + f"{zlib.crc32(packet[:-8]):08x}".encode()
-
-
-def send_series(host: str, port: int, name: str, count: int, gap_s: float, size: int = 0) -> None:
-    """Send numbered packets of at least `size` bytes, without UDP checksum: the kernel would drop damaged ones."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as out:
-        with contextlib.suppress(OSError):  # Linux only
-            out.setsockopt(socket.SOL_SOCKET, SO_NO_CHECK, 1)
-        for number in range(count):
-            head = f"series {name} {number} {time.monotonic_ns()} ".encode()
-            out.sendto(with_checksum(head + b"x" * max(0, size - len(head) - 8) + b" " * 9), (host, port))
-            time.sleep(gap_s)

@@ -9,10 +9,11 @@ import os
 import signal
 import subprocess
 import time
-from typing import Any
 
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.process_table import all_processes, live_descendants, live_state, stat_of, thread_states
+from capsize.cluster.agent.protocol import request
+from capsize.cluster.agent.results import ProcessState
 
 EXIT_CODE_WITHIN_S = 0.5
 WHOLE_SYSTEM_SIGNALS = (signal.SIGKILL, signal.SIGSTOP, signal.SIGCONT)
@@ -29,6 +30,8 @@ class Process:
         self.record = record
         self.label = label
         self.children: dict[int, subprocess.Popen[bytes]] = {}
+        self.paused = False
+        """Whether the last request was to stop the process, not to continue it."""
 
     def recorded(self) -> tuple[int, str] | None:
         """Return (pid, start time) of the last main process, whether or not it still runs."""
@@ -39,17 +42,26 @@ class Process:
             return None
         return int(pid), str(start)
 
-    def state(self) -> dict[str, Any]:
-        """Return {"alive", "pid", "state", "code"}; the process is alive until its last thread has ended."""
+    def state(self) -> ProcessState:
+        """Return the state of the main process; it is alive until its last thread has ended."""
         recorded = self.recorded()
         if recorded is None:
-            return {"alive": False, "pid": None, "state": None, "code": None}
+            return ProcessState(False)
         pid, start = recorded
         stat = stat_of(pid)
         letter = None if stat is None or stat.start != start else live_state(pid, stat.state)
         if letter is None:
-            return {"alive": False, "pid": pid, "state": None, "code": self.exit_code(pid)}
-        return {"alive": True, "pid": pid, "state": letter, "code": None}
+            return ProcessState(False, pid, code=self.exit_code(pid))
+        return ProcessState(True, pid, letter)
+
+    @request("process", repeatable=True)
+    def probe(self) -> ProcessState:
+        """Like `state`, but the system counts as stopped only if all its processes are."""
+        main = self.state()
+        if main.state not in ("T", "t"):
+            return main
+        letters = (letter for pid in self.members() for letter in thread_states(pid))
+        return main._replace(state=next((letter for letter in letters if letter not in "TtZX"), main.state))
 
     def exit_code(self, pid: int) -> int | None:
         """Return the exit code of a process that has ended, or None if an earlier agent started it."""
@@ -60,11 +72,9 @@ class Process:
             child.wait(EXIT_CODE_WITHIN_S)  # not poll(): it returns None while another thread is in it
         return child.returncode
 
-    def start(self, argv: list[str], env: dict[str, str], cwd: str | None, log: str) -> dict[str, Any]:
-        """Start the system unless it runs; kill what an earlier main process left, as a service manager would."""
-        now = self.state()
-        if now["alive"]:
-            return {"pid": now["pid"], "already": True}
+    def start(self, argv: list[str], env: dict[str, str], cwd: str | None, log: str) -> int:
+        """Start the system, which must not run; kill what an earlier main process left, as a service manager would."""
+        self.paused = False
         if self.members():  # they still hold its ports and files
             self.kill(EXIT_CODE_WITHIN_S)
         os.makedirs(os.path.dirname(log), exist_ok=True)
@@ -87,7 +97,7 @@ class Process:
         with open(self.record + ".new", "w") as file:
             json.dump([child.pid, start], file)
         os.replace(self.record + ".new", self.record)
-        return {"pid": child.pid, "already": False, "start": start}
+        return child.pid
 
     def members(self) -> list[int]:
         """Return the live processes of the system, the main one first, including those that left its session."""
@@ -95,7 +105,7 @@ class Process:
         if recorded is None:
             return []
         pid = recorded[0]
-        main = [pid] if self.state()["alive"] else []
+        main = [pid] if self.state().alive else []
         if not os.path.isdir("/proc/self"):
             return main
         processes, roots = all_processes(), {*main}
@@ -129,29 +139,35 @@ class Process:
                 return False
             time.sleep(0.005)
 
-    def signal(self, number: int) -> dict[str, Any]:
+    @request("process")
+    def signal(self, number: int) -> None:
+        """Send a signal of the controller, and remember whether it wants the system paused."""
+        if number in (signal.SIGSTOP, signal.SIGCONT):
+            self.paused = number == signal.SIGSTOP
+        self.send(number)
+
+    def send(self, number: int) -> None:
         """Send a signal to the main process's group; kill, stop and continue also reach processes outside the group.
 
         Before a kill the group is stopped, so that it starts no new process while the others are searched for.
         """
         recorded = self.recorded()
-        if recorded and self.state()["alive"]:
+        if recorded and self.state().alive:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(recorded[0], signal.SIGSTOP if number == signal.SIGKILL else number)
                 if number not in WHOLE_SYSTEM_SIGNALS:
-                    return {"sent": True}
+                    return
         signalled: set[int] = set()
         while left := [pid for pid in self.members() if pid not in signalled]:
             for pid in left:
                 signalled.add(pid)
                 with contextlib.suppress(ProcessLookupError):
                     (os.killpg if recorded and pid == recorded[0] else os.kill)(pid, number)
-        return {"sent": bool(signalled)}
 
     def kill(self, wait_s: float = 5.0) -> bool:
         """Kill the whole system; return whether it is gone. A process that waits for a frozen disk is not."""
         deadline = time.monotonic() + wait_s
-        self.signal(signal.SIGKILL)
+        self.send(signal.SIGKILL)
         while self.members() and time.monotonic() < deadline:
             time.sleep(0.002)
         return not self.members()

@@ -1,9 +1,8 @@
 """The agent's program: reads the controller's requests, has `Agent` carry them out, and sends the answers.
 
-Requests are JSON lines on stdin, answers are JSON lines on stdout: `{"id": 1, "do": "freeze"}` gets
-`{"id": 1, "ok": true, "at_ns": …}` or `{"id": 1, "ok": false, "error": "…"}`. `at_ns` is the node's monotonic clock
-after the request was carried out. Requests about the process, the network and the disk each have a queue ("lane") and
-keep their order. All others run at once, so that a write that waits for a frozen disk never delays the thaw.
+Requests come on stdin, answers go to stdout (`protocol`). Requests about the process, the network and the disk each
+have a queue ("lane") and keep their order. All others run at once, so that a write that waits for a frozen disk never
+delays the thaw.
 
 The argument is a JSON object with `label`, `node` and `root`, and optionally:
 
@@ -28,13 +27,11 @@ import socket
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
-from capsize.cluster.agent.agent import LANES, Agent
-from capsize.cluster.agent.host import RequestError, adopt_orphans, use_private_mounts
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from capsize.cluster.agent.agent import Agent
+from capsize.cluster.agent.host import adopt_orphans, use_private_mounts
+from capsize.cluster.agent.protocol import Offer, carry_out, from_line, offers_of, to_line
 
 
 class Server:
@@ -48,7 +45,7 @@ class Server:
         self.last_request_at = time.monotonic()
         self.write_lock = threading.Lock()
         self.lanes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
-        for lane in sorted(set(LANES.values())):
+        for lane in sorted({offer.lane for offer in offers_of(Agent).values()} - {""}):
             self.lanes[lane] = queue.SimpleQueue()
             threading.Thread(target=self.work, args=(self.lanes[lane],), daemon=True).start()
 
@@ -68,15 +65,15 @@ class Server:
         self.last_request_at = time.monotonic()
         if not line.strip():
             return False
-        request = json.loads(line)
-        lane = self.lanes.get(LANES.get(request["do"], ""))
+        request = from_line(line)
+        lane = self.lanes.get(offers_of(Agent).get(request["do"], Offer()).lane)
         if request["do"] == "quit":
-            self.answer(request, {"problems": self.agent.quit()})
+            self.answer(request)
             return True
         if lane is not None:
             lane.put(request)
         else:
-            threading.Thread(target=self.carry_out, args=(request,), daemon=True).start()
+            threading.Thread(target=self.answer, args=(request,), daemon=True).start()
         return False
 
     def serve_connections(self, requests: int) -> None:
@@ -96,7 +93,7 @@ class Server:
                     connection = listener.accept()[0]
                     with self.write_lock:
                         self.answers = connection.makefile("wb")
-                    self.send({"id": 0, "ok": True, "healed": healed})
+                    self.send(to_line({"id": 0, "ok": True, "healed": healed}))
                     sources, rest, wait_s, healed = [listener, connection], b"", None, []
                     continue
                 source = sources[1]
@@ -123,24 +120,12 @@ class Server:
 
     def work(self, lane: queue.SimpleQueue[dict[str, Any]]) -> None:
         while True:
-            self.carry_out(lane.get())
+            self.answer(lane.get())
 
-    def carry_out(self, request: dict[str, Any]) -> None:
-        arguments = {key: value for key, value in request.items() if key not in ("id", "do")}
-        method: Callable[..., dict[str, Any] | None] | None = getattr(self.agent, "do_" + request["do"], None)
-        try:
-            if method is None:
-                raise RequestError(f"the agent knows no request {request['do']!r}")
-            self.answer(request, method(**arguments) or {})
-        except Exception as error:  # the controller decides what a failure means
-            reason = str(error) if isinstance(error, RequestError) else f"{type(error).__name__}: {error}"
-            self.send({"id": request["id"], "ok": False, "error": reason})
+    def answer(self, request: dict[str, Any]) -> None:
+        self.send(carry_out(self.agent, request))
 
-    def answer(self, request: dict[str, Any], result: dict[str, Any]) -> None:
-        self.send({"id": request["id"], "ok": True, "at_ns": time.monotonic_ns(), **result})
-
-    def send(self, answer: dict[str, Any]) -> None:
-        line = json.dumps(answer).encode() + b"\n"
+    def send(self, line: bytes) -> None:
         with self.write_lock:
             try:
                 self.answers.write(line)

@@ -85,6 +85,11 @@ class Backend(ABC):
         if self._manifest is not None:
             self._manifest.record(kind, **facts)
 
+    def _create_disk(self, node: Node) -> None:
+        """Give a node of this machine its data disk, if it gets one."""
+        if self.disk != "plain" and (loop := node.agent.create_disk(self.disk)):
+            self._record("loop", **loop)
+
     def _finish(self, *, thawed: bool = False) -> Sequence[str]:
         """Remove everything that is left of the run; return one sentence for each thing that could not be removed."""
         from capsize.cluster.backends.cleanup import finish

@@ -20,7 +20,7 @@ import socket
 import threading
 import zlib
 from collections.abc import Generator, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
@@ -28,13 +28,15 @@ import docker.errors
 import docker.types
 import requests.exceptions
 
-from capsize.cluster.agent.connection import AgentConnection, Answer
+from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.link_probes import send_word
+from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.cleanup import thaw_inside
 from capsize.cluster.backends.docker_engine import BASE, INSTEAD, OWNER_LABEL, RUN_LABEL, Attached, connect, node_image
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
+from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import FIRST_PORT, Node, heal_all, names_of
 from capsize.errors import BackendError
 
@@ -70,11 +72,11 @@ class DockerNode(Node):
     def _write_file(self, path: str, data: bytes) -> bool:
         if len(data) < LARGE_BYTES:
             return False
-        expected = self.agent.request("expect_file", path=path)
+        port, word = self.agent.files.expect(path)
         try:
-            with socket.create_connection((self.address, expected["port"]), CONNECTED_WITHIN_S) as connection:
+            with socket.create_connection((self.address, port), CONNECTED_WITHIN_S) as connection:
                 connection.settimeout(SENT_WITHIN_S)
-                connection.sendall(bytes.fromhex(expected["word"]))
+                connection.sendall(word)
                 connection.sendall(data)
                 connection.shutdown(socket.SHUT_WR)
                 return connection.recv(20) == str(len(data)).encode()
@@ -91,19 +93,11 @@ class DockerNode(Node):
                 self.container, cpu_period=PERIOD_US, cpu_quota=quota, mem_limit=memory, memswap_limit=memory
             )
         self.limited = cpus is not None or memory_bytes is not None
-        self.agent.request("expose", much=memory_bytes is not None)
+        self.agent.limits.expose(memory_bytes is not None)
 
-    def remove_limits(self) -> None:
+    def heal_outside(self) -> None:
         if self.limited:
             self.limit()
-
-    def heal(self) -> Sequence[str]:
-        problems = list(super().heal())
-        try:
-            self.remove_limits()
-        except BackendError as error:
-            problems.append(str(error))
-        return tuple(problems)
 
 
 class DockerBackend(Backend):
@@ -169,9 +163,7 @@ class DockerBackend(Backend):
     def _check_reach(self) -> None:
         """Raise BackendError if a packet to a container does not arrive: clients connect to containers directly."""
         node = self.nodes[0]
-        port = int(node.agent.request("listen_probe")["port"])
-        send_word(node.address, port, "from the controller")
-        if not node.agent.request("wait_probe", word="from the controller", wait_s=1.0)["arrived"]:
+        if not node.hears(CONTROLLER, send_word, wait_s=1.0):
             raise BackendError(
                 f"docker: containers cannot be reached from here at {node.address} (as with Docker Desktop, and with "
                 f"Docker on another host){INSTEAD}"
@@ -258,29 +250,20 @@ class DockerBackend(Backend):
         with self._lock:
             self._agents.append(process)
         api.start(made["Id"])
-        agent = AgentConnection(name, process.send, process.lines(), process.last_words)
-        ready = agent.request_async("prepare_network")
-        disk = None if self.disk == "plain" else agent.request_async("create_disk", kind=self.disk)
-        agent.answer(ready, "prepare_network", 30.0)
+        agent = AgentConnection(name, process.send, process.lines(), process.last_words).remote
         node = DockerNode(name, agent, ROOT, addresses[name], self._number, self.why_no_disks)
         node.container, node.engine = made["Id"], api
-        if disk is not None:
-            node.disk_problem = self._why_no_disk(agent, disk)
+        prepared = begin(node.agent.firewall.prepare)
+        try:
+            self._create_disk(node)
+        except BackendError as error:
+            node.disk_problem = str(error)
+        prepared()
         if name == next(iter(addresses)):  # all nodes have the same kernel and image
             self.miss(node.why_no_shape(), "shape")
             self.miss(node.why_no_clock(), "clock", "monotonic")
             self.miss(self._why_no_pressure(), "pressure")
         return node
-
-    def _why_no_disk(self, agent: AgentConnection, disk: Future[Answer]) -> str:
-        """Wait until the agent has created its disk; return the error, or ""."""
-        try:
-            made = agent.answer(disk, "create_disk", 30.0)
-        except BackendError as error:
-            return str(error)
-        if self.disk == "ext4":
-            self._record("loop", device=made["loop"], image=made["image"])
-        return ""
 
     def _number(self, port: str) -> int:
         """Return the number of a named port. A port whose name is a number has this number: the server chose it."""
@@ -291,13 +274,7 @@ class DockerBackend(Backend):
 
     # -- taking down -----------------------------------------------------------------------------------------
     def heal(self) -> Sequence[str]:
-        problems = heal_all(self.nodes)
-        for node in self.nodes:
-            try:
-                node.remove_limits()
-            except BackendError as error:
-                problems.append(str(error))
-        return problems
+        return heal_all(self.nodes)
 
     def destroy(self) -> Sequence[str]:
         return self._finish(thawed=self._quit())
@@ -308,10 +285,10 @@ class DockerBackend(Backend):
         Return whether all have done so.
         """
         thawed = len(self._agents) == len(self.nodes)
-        quits = [(node, node.agent.request_async("quit")) for node in self.nodes]
-        for node, future in quits:
+        quits = [(node, begin(node.agent.quit)) for node in self.nodes]
+        for node, problems in quits:
             try:
-                thawed &= not node.agent.answer(future, "quit", 15.0)["problems"]
+                thawed &= not problems()
             except BackendError as error:
                 thawed = False
                 log.warning("%s", error)

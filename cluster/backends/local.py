@@ -11,25 +11,24 @@ import contextlib
 import itertools
 import json
 import os
-import secrets
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from functools import cache
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any, cast
 
 from capsize import version
 from capsize.cluster.agent.clock import Clock
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
-from capsize.cluster.agent.limits import Limits
+from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.link_probes import send_word
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
@@ -39,6 +38,9 @@ from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, heal_all, names_of
 from capsize.cluster.probes import LinkQuality
 from capsize.errors import BackendError, Refused
+
+if TYPE_CHECKING:  # it imports asyncio, which takes long
+    from capsize.cluster.network.proxy import Proxy
 
 HOST = "127.0.0.1"
 PORTS = range(20000, 32000)
@@ -52,7 +54,7 @@ SOCKET_NAME_BYTES = 32
 class LocalNode(Node):
     """A node on loopback; other nodes connect to it through the proxy."""
 
-    proxy: AgentConnection
+    proxy: Proxy
     sockets: str
     """A folder for this node's Unix sockets, with a path that is short enough."""
     clients_too = False
@@ -66,15 +68,14 @@ class LocalNode(Node):
         direct = self.listen(port)
         if frm is None and not self.clients_too:
             return direct
-        host, number = self.proxy.request("open", to=self.name, target=list(direct))["at"]
-        return host, number
+        return cast("tuple[str, int]", self.proxy.open(self.name, direct))
 
     def stand_before(self, path: str, at: str | tuple[str, int]) -> None:
         """Let the proxy listen at `at`, a file or an address, and forward to the server's Unix socket `path`.
 
         For a server that advertises the address on which it listens, if that address can mean different places.
         """
-        self.proxy.request("open", to=self.name, target=path, at=at)
+        self.proxy.open(self.name, path, at)
 
     def read_tail(self, source: str, offset: int) -> tuple[bytes, int]:
         # Without the agent, which is slow on a busy machine: faults wait for lines of logs.
@@ -93,50 +94,29 @@ class LocalNode(Node):
         Return the socket for the program, and the address for its clients.
         """
         path = str(Path(self.sockets).parent / "router")
-        opened = self.proxy.request("route", node=self.name, socket=path, trace=trace)
-        return path, (HOST, int(opened["port"]))
-
-    def shape_messages(self, shapes: Mapping[str, LinkQuality] | None) -> Mapping[str, Sequence[int]]:
-        """Implement `System.shape_messages` for all routed messages."""
-        given = None if shapes is None else {kind: asdict(shape) for kind, shape in shapes.items()}
-        counts: Mapping[str, Sequence[int]] = self.proxy.request("shape_messages", shapes=given)["counts"]
-        return counts
-
-    def message_states(self) -> Mapping[str, Sequence[Any]]:
-        """Return role and term of each running Maelstrom program, as its messages reveal them (`message_trace.py`)."""
-        states: Mapping[str, Sequence[Any]] = self.proxy.request("states")["states"]
-        return states
+        return path, (HOST, self.proxy.route(self.name, path, trace))
 
     def drop_from(self, peers: Sequence[Node], *, severed: Sequence[Node] = ()) -> None:
-        self.proxy.request(
-            "cut", to=self.name, frm=[peer.name for peer in peers], severed=[peer.name for peer in severed]
-        )
+        self.proxy.cut(self.name, [peer.name for peer in peers], [peer.name for peer in severed])
 
     def shape_from(self, shapes: Sequence[tuple[Node, LinkQuality]], *, seed: int = 0) -> None:
-        given = {peer.name: asdict(shape) for peer, shape in shapes}
-        self.proxy.request("shape", to=self.name, shapes=given, seed=seed)
+        self.proxy.shape(self.name, {peer.name: asdict(shape) for peer, shape in shapes}, seed)
 
     def shut_clients_out(self, shut: bool, peers: Sequence[Node]) -> None:
         if shut and not self.clients_too:
             raise Refused(f'{self.name}: clients do not go through the proxy; first cluster.prepare({{"clients"}})')
-        self.proxy.request("cut_controller", to=self.name, cut=shut)
+        self.proxy.cut_controller(self.name, shut)
 
     def clients_shut_out(self) -> bool:
-        port = int(self.agent.request("listen_probe")["port"])
-        opened = self.proxy.request("open_datagrams", frm=CONTROLLER, to=self.name, target=[HOST, port])
-        word = f"controller-to-{self.name}-{secrets.token_hex(6)}"
-        send_word(HOST, int(opened["port"]), word)
-        self._wait_for_probe()
-        return not self.agent.request("wait_probe", word=word, wait_s=0.1)["arrived"]
+        return not self.hears(CONTROLLER, send_word)
 
-    def _probe_address(self, peer: Node, port: int) -> tuple[str, int]:
-        opened = self.proxy.request("open_datagrams", frm=peer.name, to=self.name, target=[HOST, port])
-        return HOST, int(opened["port"])
+    def _probe_address(self, sender: str) -> tuple[str, int]:
+        return HOST, self.proxy.open_datagrams(sender, self.name, super()._probe_address(sender))
 
     def _wait_for_probe(self) -> None:
         """Ping the proxy twice: then it has processed everything that it had received before."""
-        self.proxy.request("ping")
-        self.proxy.request("ping")
+        self.proxy.ping()
+        self.proxy.ping()
 
 
 class LocalBackend(Backend):
@@ -152,7 +132,7 @@ class LocalBackend(Backend):
         self.miss(_why_no_clock(), "clock", "monotonic")
         self.miss(_why_no_pressure(), "pressure")
         self._children: list[subprocess.Popen[bytes]] = []
-        self._proxy: AgentConnection | None = None
+        self._proxy: Proxy | None = None
         self._work: Path | None = None
         self._sockets: Path | None = None
         self._ports: dict[tuple[str, str], int] = {}
@@ -207,15 +187,12 @@ class LocalBackend(Backend):
         node.sockets = str(self._sockets / f"{name}.sockets")
         Path(node.sockets).mkdir()
         node.python = sys.executable
-        agent.request("hello", within_s=20.0)
-        if self.disk != "plain":
-            made = agent.request("create_disk", within_s=30.0, kind=self.disk)
-            if self.disk == "ext4":
-                self._record("loop", device=made["loop"], image=made["image"])
+        node.agent.hello()
+        self._create_disk(node)
         return node
 
-    def _spawn(self, name: str, argv: list[str], **more: str) -> AgentConnection:
-        """Start the proxy or an agent in a separate session, detached from the terminal."""
+    def _spawn(self, name: str, argv: list[str], **more: str) -> Any:
+        """Start the proxy or an agent in a separate session, detached from the terminal; return its `Remote`."""
         assert self._work is not None
         log = self._work / f"{name}.agent.log"
         label = {"CAPSIZE_RUN": self.label, "CAPSIZE_OWNER": str(ProcessIdentity.this())}
@@ -236,7 +213,7 @@ class LocalBackend(Backend):
             self._manifest.record_process(child.pid)
         assert child.stdin is not None
         assert child.stdout is not None
-        return AgentConnection(name, _writer(child.stdin), _lines(child.stdout), lambda: _last_words(child, log))
+        return AgentConnection(name, _writer(child.stdin), _lines(child.stdout), lambda: _last_words(child, log)).remote
 
     def _number(self, node: str, port: str) -> int:
         """Return the number of a node's named port; it never changes during a run."""
@@ -259,7 +236,7 @@ class LocalBackend(Backend):
         problems: list[str] = []
         if self._proxy is not None:
             try:
-                self._proxy.request("heal")
+                self._proxy.heal()
             except BackendError as error:
                 problems.append(str(error))
         return [*problems, *heal_all(self.nodes)]
@@ -341,7 +318,7 @@ def _why_no_pressure() -> str:
         return "CPU and memory limits need Linux; use the docker backend"
     if os.geteuid() != 0:
         return "CPU and memory limits need root (control groups); run as root, or use the docker backend"
-    root = Path(Limits.ROOT)
+    root = Path(ControlGroup.ROOT)
     two = (root / "cgroup.controllers").exists()
     for folder in [root] if two else [root / "cpu", root / "memory"]:
         if not os.access(folder, os.W_OK):

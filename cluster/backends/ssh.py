@@ -13,7 +13,7 @@ import socket
 import threading
 import time
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -23,6 +23,7 @@ import paramiko
 from capsize.cluster.agent.archive import ARCHIVE
 from capsize.cluster.agent.connection import AgentConnection, Send
 from capsize.cluster.agent.launch import command
+from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import AUTO_DISKS, Backend
 from capsize.cluster.backends.nodes_file import Host
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
@@ -119,8 +120,8 @@ class SshBackend(Backend):
             return self._reconnect(name, where, host, start("--attach", root))
 
         agent = AgentConnection(name, channel.sendall, channel.makefile("rb"), partial(_last, stderr), again=again)
-        agent.request("hello", within_s=20.0)
-        return Node(name, agent, root, _address(where, client), self._number, self.why_no_disks)
+        agent.remote.hello()
+        return Node(name, agent.remote, root, _address(where, client), self._number, self.why_no_disks)
 
     def _reconnect(self, name: str, where: str, host: Host, command: str) -> tuple[Send, Iterable[bytes]]:
         """Reconnect to an agent after a lost connection, and record the faults that it has healed meanwhile."""
@@ -152,7 +153,7 @@ class SshBackend(Backend):
 
     def _check_capabilities(self, pool: ThreadPoolExecutor) -> None:
         """Prepare firewalls and disks. A capability that is missing on one host counts as missing on all."""
-        if failed := _first_failure(pool, self.nodes, "prepare_network"):
+        if failed := _first_failure(pool, self.nodes, lambda node: node.agent.firewall.prepare()):
             self.miss(f"links cannot be cut ({failed}); run as root, or with sudo", "network", "clients")
             self.miss(f"packets cannot be shaped ({failed}); run as root, or with sudo", "shape")
         else:
@@ -163,19 +164,19 @@ class SshBackend(Backend):
             return
         why_not: dict[str, str] = {}
         for kind in AUTO_DISKS if self.disk == "auto" else (self.disk,):
-            why_not[kind] = _first_failure(pool, self.nodes, "create_disk", kind=kind)
+            why_not[kind] = _first_failure(pool, self.nodes, partial(_create_disk, kind))
             if not why_not[kind]:
                 break
             if kind == "ext4":
                 why_not[kind] = f"cannot create an ext4 disk ({why_not[kind]}); run as root, or with sudo"
-            _first_failure(pool, self.nodes, "unmount")
+            _first_failure(pool, self.nodes, lambda node: node.agent.disk.unmount())
         self.settle_disk(why_not)
 
     def _keep_alive(self) -> None:
         """Ping every agent regularly, so that both sides notice a lost connection."""
         while not self._ended.wait(KEEPALIVE_S):
             for node in self.nodes:
-                node.agent.request_async("ping")
+                begin(node.agent.ping)
 
     def _number(self, port: str) -> int:
         with self._lock:
@@ -192,11 +193,11 @@ class SshBackend(Backend):
     def destroy(self) -> Sequence[str]:
         """Let every agent clean up its host; clean up the hosts whose agents do not answer."""
         self._ended.set()
-        requests = [(node, node.agent.request_async("quit")) for node in self.nodes]
+        quits = [begin(node.agent.quit) for node in self.nodes]
         silent: list[Host] = []
-        for host, (node, future) in zip(self.hosts, requests, strict=False):
+        for host, wait in zip(self.hosts, quits, strict=False):
             try:
-                node.agent.answer(future, "quit", 15.0)
+                wait()
             except BackendError as error:
                 log.warning("%s; if the agent is alive, it will end after %g s of silence", error, DEADMAN_S)
                 silent.append(host)
@@ -251,15 +252,18 @@ def _address(where: str, client: Connection) -> str:
     return address
 
 
-def _first_failure(pool: ThreadPoolExecutor, nodes: Sequence[Node], do: str, **arguments: str) -> str:
-    """Send the same request to all nodes; return the first error, or ""."""
-    failures = [reason for reason in pool.map(partial(_failure, do, arguments), nodes) if reason]
-    return failures[0] if failures else ""
+def _create_disk(kind: str, node: Node) -> None:
+    node.agent.create_disk(kind)
 
 
-def _failure(do: str, arguments: dict[str, str], node: Node) -> str:
-    try:
-        node.agent.request(do, within_s=30.0, **arguments)
-    except BackendError as error:
-        return str(error)
-    return ""
+def _first_failure(pool: ThreadPoolExecutor, nodes: Sequence[Node], action: Callable[[Node], object]) -> str:
+    """Run `action` on all nodes; return the first error, or ""."""
+
+    def failure(node: Node) -> str:
+        try:
+            action(node)
+        except BackendError as error:
+            return str(error)
+        return ""
+
+    return next(filter(None, list(pool.map(failure, nodes))), "")

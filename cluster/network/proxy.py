@@ -1,6 +1,6 @@
 """The proxy of the local backend: all traffic between nodes goes through it, so that links can be cut without root.
 
-It has the same protocol as the agent: JSON-lines requests on stdin, answers on stdout. It ends when stdin ends.
+Like the agent, it reads requests on stdin and answers on stdout (`agent/protocol.py`). It ends when stdin ends.
 
 Each port of a node has one address here, which all other nodes use. The kernel tells which node opened a connection
 (`callers`). Every connection belongs to two *flows* (`flow`), one for each direction; a fault cuts or shapes a flow.
@@ -17,16 +17,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import os
 import resource
 import socket
 import sys
-import time
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
+from capsize.cluster.agent.protocol import carry_out, from_line, request
 from capsize.cluster.network.callers import CONTROLLER, Callers
 from capsize.cluster.network.flow import Flow, Side
 
@@ -115,18 +115,22 @@ class Listener:
         return end
 
 
-class Datagrams(asyncio.DatagramProtocol):
+class Datagrams:
     """Forwards datagrams from one node to another, or drops them."""
 
-    def __init__(self, flow: Flow, target: tuple[str, int]) -> None:
+    def __init__(self, flow: Flow, host: str, target: tuple[str, int]) -> None:
         self.flow = flow
         self.target = target
-        self.transport: asyncio.DatagramTransport | None = None
+        self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.udp.bind((host, 0))
+        self.udp.setblocking(False)
+        asyncio.get_running_loop().add_reader(self.udp, self.receive)
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = cast(asyncio.DatagramTransport, transport)
+    def receive(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            self.forward(self.udp.recv(1 << 16))
 
-    def datagram_received(self, data: bytes, addr: Any) -> None:
+    def forward(self, data: bytes) -> None:
         shape = self.flow.shape
         if self.flow.cut:
             return
@@ -140,60 +144,66 @@ class Datagrams(asyncio.DatagramProtocol):
                 loop.call_at(shape.due(loop.time(), len(data)), self.deliver, data)
 
     def deliver(self, data: bytes) -> None:
-        if not self.flow.cut and self.transport is not None:
-            self.transport.sendto(data, self.target)
+        if not self.flow.cut:
+            self.udp.sendto(data, self.target)
 
 
 class Proxy:
-    """All flows of one run; `do_NAME` carries out the request NAME."""
+    """All flows of one run."""
 
     def __init__(self, host: str) -> None:
         self.host = host
         self.flows: dict[tuple[str, str], Flow] = {}
         self.callers = Callers(controller=os.getppid())
         self.listeners: dict[tuple[Place, Place], Listener] = {}
-        self.datagrams: dict[tuple[str, str, int], tuple[asyncio.BaseTransport, int]] = {}
+        self.datagrams: dict[tuple[str, str, int], Datagrams] = {}
         self.router: Router | None = None
 
     def flow(self, frm: str, to: str) -> Flow:
         return self.flows.setdefault((frm, to), Flow(frm, to))
 
-    async def do_open(self, to: str, target: list[Any] | str, at: list[Any] | str = "") -> dict[str, Any]:
+    @request()
+    def open(self, to: str, target: Place, at: Place = "") -> Place:
         """Return the address that forwards to `target` of node `to`; open it, at `at` or any port, if necessary."""
-        ends = _place(target), _place(at or [self.host, 0])
-        if any(listener == ends[0] for _, listener in self.listeners):  # the target is an address of the proxy already
-            return {"at": target}
+        ends = target, at or (self.host, 0)
+        if any(listener == target for _, listener in self.listeners):  # the target is an address of the proxy already
+            return target
         if ends not in self.listeners:
             self.listeners[ends] = Listener(self, to, *ends)
-        return {"at": self.listeners[ends].listening.getsockname()}
+        address: Place = self.listeners[ends].listening.getsockname()
+        return address
 
-    async def do_open_datagrams(self, frm: str, to: str, target: list[Any]) -> dict[str, Any]:
+    @request()
+    def open_datagrams(self, frm: str, to: str, target: tuple[str, int]) -> int:
         """Return the port that forwards datagrams from `frm` to `target`; create it if necessary."""
-        key = frm, to, int(target[1])
+        key = frm, to, target[1]
         if key not in self.datagrams:
-            forwarder = Datagrams(self.flow(frm, to), (target[0], target[1]))
-            loop = asyncio.get_running_loop()
-            transport, _ = await loop.create_datagram_endpoint(lambda: forwarder, local_addr=(self.host, 0))
-            self.datagrams[key] = transport, int(transport.get_extra_info("sockname")[1])
-        return {"port": self.datagrams[key][1]}
+            self.datagrams[key] = Datagrams(self.flow(frm, to), self.host, target)
+        return int(self.datagrams[key].udp.getsockname()[1])
 
-    async def do_route(self, node: str, socket: str, trace: str) -> dict[str, Any]:
+    @request()
+    def route(self, node: str, socket: str, trace: str) -> int:
         """Let the Maelstrom program of `node` exchange messages with the others; return the port for its clients."""
         if self.router is None:
             from capsize.cluster.network.router import Router
 
             self.router = Router(lambda frm, to: self.flow(frm, to).cut, lambda frm, to: self.flow(frm, to).shape)
-            await self.router.listen(self.host, socket)
+            self.router.listen(self.host, socket)
         self.router.join(node, trace)
-        return {"port": self.router.port}
+        return self.router.port
 
-    async def do_shape_messages(self, shapes: dict[str, dict[str, Any]] | None) -> dict[str, Any]:
-        return {"counts": self.router.shape_messages(shapes) if self.router is not None else {}}
+    @request()
+    def shape_messages(self, shapes: dict[str, dict[str, Any]] | None) -> Mapping[str, Sequence[int]]:
+        """Implement `System.shape_messages` for all routed messages."""
+        return self.router.shape_messages(shapes) if self.router is not None else {}
 
-    async def do_states(self) -> dict[str, Any]:
-        return {"states": self.router.states() if self.router is not None else {}}
+    @request()
+    def states(self) -> Mapping[str, Sequence[Any]]:
+        """Return role and term of each running Maelstrom program, as its messages reveal them (`message_trace.py`)."""
+        return self.router.states() if self.router is not None else {}
 
-    async def do_cut(self, to: str, frm: list[str], severed: list[str] | None = None) -> None:
+    @request()
+    def cut(self, to: str, frm: list[str], severed: list[str] | None = None) -> None:
         """Cut exactly the flows from the nodes `frm` to `to`, and heal the other flows to it.
 
         Connections from nodes in `severed` are ended instead, so that no data waits for the heal.
@@ -205,11 +215,13 @@ class Proxy:
                 flow.sever(flow.frm in (severed or []))
                 flow.set_cut(flow.frm in frm)
 
-    async def do_cut_controller(self, to: str, cut: bool) -> None:
+    @request()
+    def cut_controller(self, to: str, cut: bool) -> None:
         """Cut or heal the flow from clients to `to`."""
         self.flow(CONTROLLER, to).set_cut(cut)
 
-    async def do_shape(self, to: str, shapes: dict[str, dict[str, Any]], seed: int) -> None:
+    @request()
+    def shape(self, to: str, shapes: dict[str, dict[str, Any]], seed: int) -> None:
         """Shape exactly the flows from these nodes to `to`; stop shaping the other flows to it."""
         for name in shapes:
             self.flow(name, to)
@@ -217,7 +229,8 @@ class Proxy:
             if flow.to == to:
                 flow.set_quality(shapes.get(flow.frm), seed + index)
 
-    async def do_heal(self) -> None:
+    @request()
+    def heal(self) -> None:
         for flow in list(self.flows.values()):
             flow.set_quality(None)
             flow.severed = False
@@ -225,24 +238,13 @@ class Proxy:
         if self.router is not None:
             self.router.shape_messages({})
 
-    async def do_ping(self) -> dict[str, Any]:
+    @request()
+    def ping(self) -> dict[str, Any]:
         flows = self.flows.values()
         return {
             "passed_bytes": {f"{flow.frm}-{flow.to}": flow.passed_bytes for flow in flows},
             "ends_open": sum(len(flow.sides) for flow in flows),
         }
-
-    async def carry_out(self, request: dict[str, Any]) -> dict[str, Any]:
-        number, do = request.pop("id"), request.pop("do")
-        try:
-            result = await getattr(self, f"do_{do}")(**request)
-        except Exception as error:  # the controller decides what a failure means
-            return {"id": number, "ok": False, "error": f"{type(error).__name__}: {error}"}
-        return {"id": number, "ok": True, "at_ns": time.monotonic_ns(), **(result or {})}
-
-
-def _place(given: list[Any] | str) -> Place:
-    return given if isinstance(given, str) else (str(given[0]), int(given[1]))
 
 
 async def serve(host: str) -> None:
@@ -251,9 +253,8 @@ async def serve(host: str) -> None:
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
     proxy = Proxy(host)
     while line := await requests.readline():
-        answer = await proxy.carry_out(json.loads(line))
-        sys.stdout.write(json.dumps(answer) + "\n")
-        sys.stdout.flush()
+        sys.stdout.buffer.write(carry_out(proxy, from_line(line)))
+        sys.stdout.buffer.flush()
 
 
 def main() -> None:

@@ -6,8 +6,7 @@ a child of the agent, decides when each may continue. When it ends, the kernel p
 A packet can leave the queue only once. So a duplicate is sent to this host through a raw socket and the loopback
 device, whose packets do not go through the queue.
 
-Requests are JSON lines on stdin, `{"seed": 7, "shapes": {"198.18.0.12": {"delay_ms": 50, "loss": 0.1}}}`; each gets
-one line as answer on stdout. A request replaces all shapes; without shapes, all packets pass.
+The agent sends its requests on stdin.
 The numbers of the netlink protocol are from linux/netfilter/nfnetlink_queue.h.
 """
 
@@ -15,7 +14,6 @@ from __future__ import annotations
 
 import contextlib
 import heapq
-import json
 import os
 import random
 import select
@@ -24,6 +22,8 @@ import struct
 import sys
 import time
 from typing import Any
+
+from capsize.cluster.agent.protocol import carry_out, from_line, request, to_line
 
 QUEUE = 7199
 """The number of our packet queue."""
@@ -178,12 +178,12 @@ class Shaper:
         self.count = 0
         self.again = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
 
-    def set(self, request: dict[str, Any]) -> None:
-        """Replace all shapes; waiting packets keep their arrival time."""
-        seed = int(request.get("seed", 0))
+    @request()
+    def set(self, shapes: dict[str, dict[str, Any]], seed: int) -> None:
+        """Replace all shapes, by the address of the sender; waiting packets keep their arrival time."""
         self.shapes = {
             socket.inet_aton(address): LossyLink(seed=seed + index, **given)
-            for index, (address, given) in enumerate(sorted(request["shapes"].items()))
+            for index, (address, given) in enumerate(sorted(shapes.items()))
         }
 
     def take(self, number: int, packet: bytes, now: float) -> None:
@@ -224,13 +224,12 @@ class Shaper:
                     return
                 *lines, requests = (requests + data).split(b"\n")
                 for line in lines:
-                    self.set(json.loads(line))
-                    print('{"ok": true}', flush=True)  # noqa: T201 (the answer)
+                    os.write(1, carry_out(self, from_line(line)))
 
 
 def main() -> None:
     try:
         Shaper().serve()
     except OSError as error:
-        print(json.dumps({"ok": False, "error": str(error)}), flush=True)  # noqa: T201 (the answer)
+        os.write(1, to_line({"ok": False, "error": str(error)}))
         sys.exit(1)

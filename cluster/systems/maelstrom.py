@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 import shutil
 from collections.abc import Mapping, Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -96,12 +97,13 @@ class Maelstrom(System):
     @staticmethod
     def _states(node: Node) -> Mapping[str, Sequence[Any]]:
         assert isinstance(node, LocalNode)
-        return node.message_states()
+        return node.proxy.states()
 
     def shape_messages(self, shapes: Mapping[str, LinkQuality] | None = None) -> Mapping[str, Sequence[int]]:
         node = self.nodes[0]
         assert isinstance(node, LocalNode)
-        return node.shape_messages(shapes)
+        given = None if shapes is None else {kind: asdict(shape) for kind, shape in shapes.items()}
+        return node.proxy.shape_messages(given)
 
     def traces(self, node: Node) -> tuple[str, ...]:
         return (TRACE,)

@@ -10,7 +10,7 @@ from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Plan, Situation, Skip, Wait
+from capsize.nemesis.fault import Plan, Situation, Skip, Wait, wait_until
 from capsize.nemesis.faults.partition import link_probe, split
 from capsize.nemesis.faults.process import Kill
 
@@ -56,9 +56,7 @@ class KillCatchingUp(Kill):
             return errors | dict.fromkeys(cut.seen["still_open"], "its links were not cut")
         time.sleep(max(0.0, until - time.monotonic()))
         errors |= active.links.heal(number)
-        until = time.monotonic() + THAWED_WITHIN_S
-        while not all(map(active.may_die, plan.targets)) and time.monotonic() < until:
-            time.sleep(0.05)
+        wait_until(lambda: all(map(active.may_die, plan.targets)), THAWED_WITHIN_S)
         return errors | self._kill(number, plan.targets, active, 0)
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:

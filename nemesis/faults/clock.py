@@ -13,8 +13,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
+from capsize.cluster.agent.results import ClockReading
 from capsize.cluster.node import Node
-from capsize.cluster.probes import ClockReading
 from capsize.errors import Declined, UsageError
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_at_each
@@ -26,7 +26,7 @@ OFF_S = 0.1
 """A clock with a smaller offset counts as right."""
 RATE_OFF = 0.1
 
-STATES["clock"] = State(undo=lambda _, node: node.set_clock(), impairs=False, alone=True)
+STATES["clock"] = State(undo=lambda _, node: node.agent.clock.set(), impairs=False, alone=True)
 
 
 @dataclass(frozen=True)
@@ -99,7 +99,7 @@ class SkewClock(ClockFault):
         return self.offset_s * (1.0 if count == 1 else 1.0 - 2.0 * place / (count - 1))
 
     def set(self, node: Node, place: int, count: int) -> None:
-        node.set_clock(offset_s=self._offset(place, count))
+        node.agent.clock.set(offset_s=self._offset(place, count))
 
     def shows(self, seen: ClockReading, place: int, count: int) -> bool:
         return abs(seen.offset_s - self._offset(place, count)) < OFF_S
@@ -124,7 +124,7 @@ class JumpClock(ClockFault):
         return cls(target, float(rng.choice((5, 60, 3600, 86400))), rng.random() < 0.5)
 
     def set(self, node: Node, place: int, count: int) -> None:
-        node.set_clock(offset_s=-self.offset_s if self.backwards else self.offset_s)
+        node.agent.clock.set(offset_s=-self.offset_s if self.backwards else self.offset_s)
 
     def shows(self, seen: ClockReading, place: int, count: int) -> bool:
         return abs(seen.offset_s - (-self.offset_s if self.backwards else self.offset_s)) < OFF_S
@@ -153,7 +153,7 @@ class StrobeClock(ClockFault):
             raise UsageError(f"period_ms of the fault clock-strobe is {self.period_ms!r}; expected 5 or more")
 
     def set(self, node: Node, place: int, count: int) -> None:
-        node.strobe_clock(offset_s=self.offset_s, period_ms=self.period_ms)
+        node.agent.clock.strobe(self.offset_s, self.period_ms / 1000)
 
     def shows(self, seen: ClockReading, place: int, count: int) -> bool:
         return seen.steps >= 1
@@ -182,7 +182,7 @@ class RateClock(ClockFault):
             raise UsageError(f"rate of the fault {self.word} is {self.rate!r}; expected 0.05 to 20")
 
     def set(self, node: Node, place: int, count: int) -> None:
-        node.set_clock(rate=self.rate)
+        node.agent.clock.set(rate=self.rate)
 
     def shows(self, seen: ClockReading, place: int, count: int) -> bool:
         return abs(seen.rate - self.rate) < max(RATE_OFF, 0.15 * self.rate)
@@ -213,7 +213,7 @@ def _read(
     def read(name: str) -> tuple[bool, Any]:
         if active.excused(name):
             return False, {"down": "by another fault"}
-        seen = active.node(name).read_clock()
+        seen = active.node(name).agent.read_clock(watch_s=0.3)
         right = good(name, seen)
         wrong.difference_update([name] if right else [])
         return right, {

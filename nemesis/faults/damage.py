@@ -24,13 +24,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
+from capsize.cluster.agent.results import Damage
 from capsize.cluster.node import Node
-from capsize.cluster.probes import Damage
 from capsize.errors import BackendError, Declined
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault
-from capsize.nemesis.faults.partition import split
-from capsize.nemesis.faults.process import look, wait_settled
+from capsize.nemesis.faults.partition import around
+from capsize.nemesis.faults.process import look_gone, look_running, wait_settled
 
 REACTION_S = 1.5
 """How long a node may take to refuse its damaged file."""
@@ -60,7 +60,7 @@ def _repair(active: ActiveFaults, node: Node) -> None:
             node.kill()
         wait_settled(active, node.name)
         if not node.process().alive:
-            node.repair(damage)
+            node.agent.repair(damage)
         damages.pop(node.name, None)
     active.start(node)
 
@@ -105,7 +105,7 @@ class DamageFile(StateFault):
             if not node.kill():
                 raise BackendError(f"{node.name}: SIGKILL did not end the process")
             traces = active.admin.system.traces(node) if active.asks else ()
-            damages[node.name] = node.damage(self.how, pattern=self.file, seed=number, traces=traces)
+            damages[node.name] = node.agent.damage(self.how, pattern=self.file, seed=number, traces=traces)
             active.start(node)
 
         errors = active.hold(self.state, number, plan.targets, strike)
@@ -117,7 +117,7 @@ class DamageFile(StateFault):
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         deadline = time.monotonic() + REACTION_S
         active.on_each(plan.targets, lambda name: wait_settled(active, name))
-        seen = look(plan.targets, active, lambda state: not state.alive, wait_s=max(0.0, deadline - time.monotonic()))
+        seen = look_gone(plan.targets, active, wait_s=max(0.0, deadline - time.monotonic()))
         damaged: dict[str, Any] = {}
         for name in plan.targets:
             done = active.notes(DamageNotes).last.get(name)
@@ -128,8 +128,7 @@ class DamageFile(StateFault):
         return Probe(len(damaged) == len(plan.targets), damaged)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        free = [name for name in plan.targets if not active.excused(name)]
-        return look(free, active, lambda state: state.alive, wait_s=HEAL_WAIT_S)
+        return look_running(plan.targets, active, wait_s=HEAL_WAIT_S)
 
 
 def _of_the_minority(names: Sequence[str], active: ActiveFaults, rng: random.Random, most: int) -> list[str]:
@@ -195,8 +194,7 @@ class Truncate(DamageFile):
         plan = super().plan(situation, rng, active)
         if isinstance(plan, Skip):
             return plan
-        rest = [name for name in situation.nodes if name not in plan.targets]
-        return Plan(plan.targets, split([*([name] for name in plan.targets), rest]))
+        return Plan(plan.targets, around(plan.targets, situation.nodes))
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return active.links.cut(number, plan.cuts, sever=True) or super().inject(number, plan, active)

@@ -10,11 +10,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
+from capsize.cluster.agent.results import DiskProbe, PowerCut
 from capsize.cluster.node import Node
-from capsize.cluster.probes import DiskProbe, PowerCut
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_at_each
-from capsize.nemesis.faults.process import look
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_at_each, preset
+from capsize.nemesis.faults.process import look_gone, look_running
 from capsize.nemesis.trigger import Failpoint
 
 HEAL_WAIT_S = 5.0
@@ -33,36 +33,36 @@ class PowerNotes:
 
 
 def _drain(active: ActiveFaults, node: Node) -> None:
-    node.drain_disk()
+    node.disk.drain()
     active.start(node)
 
 
 def _remount(active: ActiveFaults, node: Node) -> None:
-    node.power_off()
+    node.disk.power_off()
     _boot(active, node)
 
 
 def _boot(active: ActiveFaults, node: Node) -> None:
-    node.power_on()
+    node.disk.mount()
     active.start(node)
 
 
 def _pull_the_plug(active: ActiveFaults, node: Node) -> None:
-    active.notes(PowerNotes).cuts[node.name] = node.power_off()
+    active.notes(PowerNotes).cuts[node.name] = node.disk.power_off()
 
 
 def _end_failing(active: ActiveFaults, node: Node) -> None:
     """Stop failing fsyncs. A node that exited restarts from its disk: the page cache still shows the lost writes."""
-    node.fail_fsyncs(0)
+    node.disk.fail_fsyncs(0)
     if not node.process().alive:
         _remount(active, node)
 
 
-STATES["frozen"] = State(do=lambda _, node: node.freeze_disk(), undo=lambda _, node: node.thaw_disk(), disk=True)
-STATES["slow"] = State(undo=lambda _, node: node.thaw_disk(), disk=True)
-STATES["full"] = State(do=lambda _, node: node.fill_disk(), undo=_drain, disk=True, gone=True)
-STATES["unsynced"] = State(do=lambda _, node: node.fail_fsyncs(1), undo=_end_failing, disk=True, gone=True)
-STATES["dead"] = State(do=lambda _, node: node.break_disk(), undo=_remount, disk=True, gone=True)
+STATES["frozen"] = State(do=lambda _, node: node.disk.freeze(), undo=lambda _, node: node.disk.thaw(), disk=True)
+STATES["slow"] = State(undo=lambda _, node: node.disk.thaw(), disk=True)
+STATES["full"] = State(do=lambda _, node: node.disk.fill(), undo=_drain, disk=True, gone=True)
+STATES["unsynced"] = State(do=lambda _, node: node.disk.fail_fsyncs(1), undo=_end_failing, disk=True, gone=True)
+STATES["dead"] = State(do=lambda _, node: node.disk.fail(), undo=_remount, disk=True, gone=True)
 STATES["off"] = State(do=_pull_the_plug, undo=_boot, disk=True, gone=True)
 
 
@@ -90,8 +90,7 @@ class DiskFault(StateFault):
         disk = _writes(free, active, lambda met: met.outcome == "done", within_s=HEAL_WAIT_S)
         if "ends" not in (self.does or ()):
             return disk
-        up = [name for name in plan.targets if not active.excused(name)]
-        runs = look(up, active, lambda state: state.alive, wait_s=0.5)
+        runs = look_running(plan.targets, active, wait_s=0.5)
         return Probe(disk.holds and runs.holds, {**disk.seen, "processes": dict(runs.seen)})
 
 
@@ -131,10 +130,8 @@ class SlowDisk(DiskFault):
     phase = 0.72
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        def slow(node: Node) -> None:
-            node.slow_disk(stall_ms=self.stall_ms, run_ms=self.run_ms, operations=self.operations)
-
-        return active.hold(self.state, number, plan.targets, slow)
+        how = self.stall_ms, self.run_ms, self.operations
+        return active.hold(self.state, number, plan.targets, lambda node: node.disk.slow(*how))
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         # One write alone may hit the time in which the disk works.
@@ -178,11 +175,11 @@ class FailFsync(DiskFault):
     phase = 0.8
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return active.hold(self.state, number, plan.targets, lambda node: node.fail_fsyncs(1, self.files))
+        return active.hold(self.state, number, plan.targets, lambda node: node.disk.fail_fsyncs(1, self.files))
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         def failed(name: str) -> tuple[bool, Any]:
-            count = active.node(name).failed_fsyncs()
+            count = active.node(name).disk.failed_fsyncs()
             return count > 0, {"failed": count}
 
         return look_at_each(plan.targets, active, failed, STRIKE_WAIT_S)
@@ -239,7 +236,7 @@ class PowerLoss(DiskFault):
     phase = 0.15
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        gone = look(plan.targets, active, lambda state: not state.alive, wait_s=1.0)
+        gone = look_gone(plan.targets, active)
         cuts = {name: active.notes(PowerNotes).cuts.get(name, PowerCut(())) for name in plan.targets}
         cut = all({"disk-cut", "killed", "unmounted"} <= set(met.steps) for met in cuts.values())
         steps = {name: list(met.steps) for name, met in cuts.items()}
@@ -248,8 +245,7 @@ class PowerLoss(DiskFault):
         return Probe(gone.holds and cut, {**seen, "lost": lost} if lost else seen)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        free = [name for name in plan.targets if not active.excused(name)]
-        return look(free, active, lambda state: state.alive, wait_s=HEAL_WAIT_S)
+        return look_running(plan.targets, active, wait_s=HEAL_WAIT_S)
 
 
 @dataclass(frozen=True)
@@ -271,7 +267,7 @@ class ReorderedPowerLoss(PowerLoss):
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         def pull_the_plug(node: Node) -> None:
             seed = self.seed + active.names.index(node.name)  # each node loses different writes
-            active.notes(PowerNotes).cuts[node.name] = node.power_off(self.word.partition(":")[2], seed)
+            active.notes(PowerNotes).cuts[node.name] = node.disk.power_off(self.word.partition(":")[2], seed)
 
         return active.hold(self.state, number, plan.targets, pull_the_plug)
 
@@ -283,15 +279,8 @@ class DirectoriesPowerLoss(ReorderedPowerLoss):
     phase = 0.25
 
 
-class PowerLossAfterAppend(PowerLoss):
-    """Cut the leader's power right after it appends an entry, before it syncs."""
-
-    word = "power-loss-after-append"
-    short = ""
-    drawn = (PowerLoss("leader"),)
-    trigger = Failpoint(place="after_append")
-    hooks = Failpoint.hooks
-    phase = 0.56
+preset("power-loss-after-append", "Cut the leader's power right after it appends an entry, before it syncs",
+       PowerLoss("leader"), trigger=Failpoint(place="after_append"), phase=0.56)  # fmt: skip
 
 
 def _crawls(met: DiskProbe) -> bool:
@@ -308,7 +297,7 @@ def _writes(
     wait_s = max(WRITE_S, within_s)
 
     def write(name: str) -> tuple[bool, Any]:
-        met = active.node(name).disk_probe(wait_s=wait_s)
+        met = active.node(name).disk.probe(wait_s=wait_s)
         seen: dict[str, Any] = {"fsync": met.outcome, "ms": round(met.elapsed_ms, 1)}
         return good(met), seen | ({"said": met.error} if met.error else {})
 

@@ -20,8 +20,8 @@ from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.admin import is_refusal
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_until
-from capsize.nemesis.faults.process import look
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_until, preset
+from capsize.nemesis.faults.process import look, look_gone
 
 REPORTED_WITHIN_S = 3.0
 READMITTED_WITHIN_S = 10.0
@@ -166,12 +166,7 @@ class RemoveMember(StateFault):
         return look_until(look, REPORTED_WITHIN_S)
 
 
-class Shrink(RemoveMember):
-    """Remove a minority of the members, add them back later."""
-
-    word = "shrink"
-    drawn = (RemoveMember("minority"),)
-    phase = 0.48
+preset("shrink", "Remove a minority of the members, add them back later", RemoveMember("minority"), phase=0.48)
 
 
 @dataclass(frozen=True)
@@ -196,7 +191,7 @@ class WipeAndRejoin(RemoveMember):
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         out = super().probe(plan, active)
-        gone = look(plan.targets, active, lambda state: not state.alive, wait_s=1.0)
+        gone = look_gone(plan.targets, active)
         nodes = [active.node(name) for name in plan.targets]
         files = {node.name: node.run(["ls", "-A", node.data_dir]).out.split() for node in nodes}
         emptied = not any(files.values())

@@ -22,7 +22,7 @@ from typing import Any
 from capsize.errors import no_such
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.connectivity import Cuts, drops
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, look_at_each
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, look_at_each, preset
 from capsize.nemesis.target import no_match
 
 SHAPES = ("isolate", "halves", "ring", "bridge", "minority", "random", "mute", "deaf")
@@ -106,60 +106,15 @@ class Partition(Fault):
         return data if self.sever else {key: value for key, value in data.items() if key != "sever"}
 
 
-class IsolateLeader(Partition):
-    """Cut the leader off from all other nodes."""
-
-    word = "isolate-leader"
-    drawn = (Partition("leader", "isolate"),)
-    phase = 0.44
-
-
-class Halves(Partition):
-    """Split the cluster in two halves."""
-
-    word = "halves"
-    drawn = (Partition("all", "halves"),)
-    phase = 0.54
-
-
-class OneWay(Partition):
-    """Cut one direction only: the leader cannot send, or a node cannot receive."""
-
-    word = "one-way"
-    drawn = (Partition("leader", "mute"), Partition("one", "deaf"))
-    phase = 0.5
-
-
-class Ring(Partition):
-    """Let each node reach a different majority."""
-
-    word = "ring"
-    drawn = (Partition("all", "ring"),)
-    phase = 0.6
-
-
-class Bridge(Partition):
-    """Split the cluster in two halves that only one node can reach."""
-
-    word = "bridge"
-    drawn = (Partition("all", "bridge"),)
-    phase = 0.58
-
-
-class Minority(Partition):
-    """Cut a random minority off from the other nodes."""
-
-    word = "minority"
-    drawn = (Partition("all", "minority"),)
-    phase = 0.38
-
-
-class RandomCuts(Partition):
-    """Cut each direction of each link with a probability of one half."""
-
-    word = "random-cuts"
-    drawn = (Partition("all", "random"),)
-    phase = 0.64
+preset("isolate-leader", "Cut the leader off from all other nodes", Partition("leader", "isolate"), phase=0.44)
+Halves = preset("halves", "Split the cluster in two halves", Partition("all", "halves"), phase=0.54)
+preset("one-way", "Cut one direction only: the leader cannot send, or a node cannot receive",
+       Partition("leader", "mute"), Partition("one", "deaf"), phase=0.5)  # fmt: skip
+preset("ring", "Let each node reach a different majority", Partition("all", "ring"), phase=0.6)
+preset("bridge", "Split the cluster in two halves that only one node can reach", Partition("all", "bridge"), phase=0.58)
+preset("minority", "Cut a random minority off from the other nodes", Partition("all", "minority"), phase=0.38)
+preset("random-cuts", "Cut each direction of each link with a probability of one half",
+       Partition("all", "random"), phase=0.64)  # fmt: skip
 
 
 def split(sides: Iterable[Sequence[str]]) -> dict[str, frozenset[str]]:
@@ -268,12 +223,12 @@ class Swizzle(Fault):
         if not targets:
             return Skip(no_match(self.target))
         order = tuple(rng.sample(targets, len(targets)))
-        return Plan(order, _around(order, situation.nodes))
+        return Plan(order, around(order, situation.nodes))
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors: Errors = {}
         for count in range(1, len(plan.targets) + 1):
-            errors |= active.links.cut(number, _around(plan.targets[:count], active.names))
+            errors |= active.links.cut(number, around(plan.targets[:count], active.names))
             time.sleep(self.step_ms / 1000)
         return errors
 
@@ -287,7 +242,7 @@ class Swizzle(Fault):
         order = _other_order(plan.targets)
         if active.links.cuts_of(number):  # a heal that is tried again opens what is left, all at once
             for count in range(1, len(order)):
-                active.links.cut(number, _around(order[count:], active.names))
+                active.links.cut(number, around(order[count:], active.names))
                 time.sleep(self.step_ms / 1000)
         return active.links.heal(number)
 
@@ -295,7 +250,7 @@ class Swizzle(Fault):
         return link_probe(plan, active, expected=False)
 
 
-def _around(names: Sequence[str], everybody: Sequence[str]) -> Cuts:
+def around(names: Sequence[str], everybody: Sequence[str]) -> Cuts:
     """Return the cuts that isolate each of these nodes."""
     return split([*([name] for name in names), [name for name in everybody if name not in names]])
 

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
+from capsize.cluster.agent.results import Limits
 from capsize.cluster.node import Node
-from capsize.cluster.probes import Limits
 from capsize.errors import UsageError
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each
@@ -91,7 +91,8 @@ class Pressure(StateFault):
     def _look(self, names: Sequence[str], active: ActiveFaults, *, limited: bool) -> Probe:
         def look(name: str) -> tuple[bool, Any]:
             node = active.node(name)
-            shown, wanted = self.shown(node.limits()), active.notes(Limited).limits.get((self.state, name))
+            shown = self.shown(node.agent.limits.read())
+            wanted = active.notes(Limited).limits.get((self.state, name))
             if not limited:
                 return shown is None, {"limit": shown, "as_it_should": shown is None}
             if shown is None or wanted is None or abs(shown - wanted) > max(0.02, wanted / 100, self.slack):
@@ -129,7 +130,7 @@ class LimitCpu(Pressure):
         return limits.cpus
 
     def obtained(self, node: Node, limit: float) -> dict[str, Any]:
-        cpus = node.cpu_obtained()
+        cpus = node.agent.limits.burn(0.3)
         return {"cpus_obtained": round(cpus, 3)} | ({"too_much": True} if cpus > 1.5 * limit + 0.05 else {})
 
 
@@ -154,7 +155,7 @@ class LimitMemory(Pressure):
             raise UsageError(f"headroom_mb of the fault memory-limit is {self.headroom_mb!r}; expected 1 or more")
 
     def wanted(self, node: Node) -> float:
-        used = node.limits().memory_used or 0
+        used = node.agent.limits.read().memory_used or 0
         return float(used + int(self.headroom_mb * MB))
 
     def shown(self, limits: Limits) -> float | None:

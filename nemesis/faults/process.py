@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from capsize.cluster.node import Node, ProcessState
+from capsize.cluster.agent.results import ProcessState
+from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, State
-from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each, preset, wait_until
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint, Trigger
 
 SIGSTOP = 19
 SIGCONT = 18
-SETTLED_WITHIN_S = 10.0
+SETTLED_S = 10.0
 
 
 def _resume(active: ActiveFaults, node: Node) -> None:
@@ -38,11 +38,8 @@ STATES["down"] = State(do=lambda _, node: node.kill(wait_s=2.0), undo=_restart, 
 def wait_settled(active: ActiveFaults, name: str) -> None:
     """Wait until a started node answers or has exited. On a busy host it can take seconds until a node refuses."""
     has_status = active.asks and active.admin.has("status")
-    deadline = time.monotonic() + SETTLED_WITHIN_S
-    while active.node(name).process().alive and time.monotonic() < deadline:
-        if not has_status or name in active.admin.statuses(0.3):
-            return
-        time.sleep(0.05)
+    node = active.node(name)
+    wait_until(lambda: not node.process().alive or not has_status or name in active.admin.statuses(0.3), SETTLED_S)
 
 
 def look(names: Iterable[str], active: ActiveFaults, good: Callable[[ProcessState], bool], *, wait_s: float) -> Probe:
@@ -53,6 +50,16 @@ def look(names: Iterable[str], active: ActiveFaults, good: Callable[[ProcessStat
         return good(state), {"alive": state.alive, "pid": state.pid, "state": state.state}
 
     return look_at_each(names, active, read, wait_s)
+
+
+def look_gone(names: Iterable[str], active: ActiveFaults, *, wait_s: float = 1.0) -> Probe:
+    """Probe whether the processes of these nodes have ended."""
+    return look(names, active, lambda state: not state.alive, wait_s=wait_s)
+
+
+def look_running(names: Iterable[str], active: ActiveFaults, *, wait_s: float) -> Probe:
+    """Probe whether the processes of these nodes run, except those that another fault keeps down."""
+    return look([name for name in names if not active.excused(name)], active, lambda state: state.alive, wait_s=wait_s)
 
 
 @dataclass(frozen=True)
@@ -82,55 +89,19 @@ class Kill(StateFault):
         return plan
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look(plan.targets, active, lambda state: not state.alive, wait_s=1.0)
+        return look_gone(plan.targets, active)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        free = [name for name in plan.targets if not active.excused(name)]
-        return look(free, active, lambda state: state.alive, wait_s=5.0)
+        return look_running(plan.targets, active, wait_s=5.0)
 
 
-class KillLeader(Kill):
-    """Kill the leader with SIGKILL, then restart it."""
-
-    word = "kill-leader"
-    drawn = (Kill("leader"),)
-    phase = 0.0
-
-
-class KillAll(Kill):
-    """Kill all nodes at once, then restart them."""
-
-    word = "kill-all"
-    drawn = (Kill("all"),)
-    phase = 0.12
-
-
-class LoseQuorum(Kill):
-    """Kill just enough nodes to lose the quorum, then restart them."""
-
-    word = "lose-quorum"
-    drawn = (Kill("lose-quorum"),)
-    phase = 0.32
-
-
-class CrashAfterAppend(Kill):
-    """Crash the leader right after it appends an entry, before any follower can respond."""
-
-    word = "crash-after-append"
-    drawn = (Kill("leader"),)
-    trigger = Failpoint(place="after_append")
-    hooks = Failpoint.hooks
-    phase = 0.05
-
-
-class CrashBeforeReply(Kill):
-    """Crash the leader after it commits a write, before it replies to the client."""
-
-    word = "crash-before-reply"
-    drawn = (Kill("leader"),)
-    trigger = Failpoint(place="before_reply")
-    hooks = Failpoint.hooks
-    phase = 0.36
+preset("kill-leader", "Kill the leader with SIGKILL, then restart it", Kill("leader"), phase=0.0)
+preset("kill-all", "Kill all nodes at once, then restart them", Kill("all"), phase=0.12)
+preset("lose-quorum", "Kill just enough nodes to lose the quorum, then restart them", Kill("lose-quorum"), phase=0.32)
+preset("crash-after-append", "Crash the leader right after it appends an entry, before any follower can respond",
+       Kill("leader"), trigger=Failpoint(place="after_append"), phase=0.05)  # fmt: skip
+preset("crash-before-reply", "Crash the leader after it commits a write, before it replies to the client",
+       Kill("leader"), trigger=Failpoint(place="before_reply"), phase=0.36)  # fmt: skip
 
 
 class CrashInWrite(Kill):

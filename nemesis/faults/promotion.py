@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import in_words
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
-from capsize.nemesis.fault import Plan, Wait
+from capsize.nemesis.fault import Plan, Wait, wait_until
 from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.faults.restarts import stop_gracefully
 
 POLL_S = 0.1
 ENDS_WITHIN_S = 3.0
@@ -40,7 +40,7 @@ class LeadAfterRestart(Kill):
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         first, *others = plan.targets
-        return active.hold(self.state, number, [first], _end) | active.hold(self.state, number, others)
+        return stop_gracefully(number, [first], active, ENDS_WITHIN_S) | active.hold(self.state, number, others)
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         """Restart the nodes, and hand leadership to one after the other, even if the fault's time is over."""
@@ -55,7 +55,7 @@ class LeadAfterRestart(Kill):
     def _promote(self, name: str, active: ActiveFaults) -> str:
         """Make `name` the leader as soon as it has caught up; return "yes", or why it does not lead."""
         admin = active.admin
-        if not _until(lambda: catching_up(active) is None, CAUGHT_UP_WITHIN_S):
+        if not wait_until(lambda: catching_up(active) is None, CAUGHT_UP_WITHIN_S, every_s=POLL_S):
             return "it did not catch up in time"
         leader, _ = admin.leader()
         if leader is None:
@@ -65,24 +65,7 @@ class LeadAfterRestart(Kill):
                 admin.transfer(leader, name)
         except Exception as error:  # a client call, which may still have worked
             return in_words(error)
-        if not _until(lambda: admin.leader()[0] == name, LEADS_WITHIN_S):
+        if not wait_until(lambda: admin.leader()[0] == name, LEADS_WITHIN_S, every_s=POLL_S):
             return "another node was elected"
         time.sleep(self.serve_s)
         return "yes"
-
-
-def _end(node: Node) -> None:
-    """Ask the server to end; kill it if it does not."""
-    node.signal(SIGTERM)
-    if not _until(lambda: not node.process().alive, ENDS_WITHIN_S):
-        node.kill(wait_s=2.0)
-
-
-def _until(holds: Callable[[], bool], within_s: float) -> bool:
-    """Wait until `holds` returns True, at most `within_s`; return whether it did."""
-    until = time.monotonic() + within_s
-    while not holds():
-        if time.monotonic() >= until:
-            return False
-        time.sleep(POLL_S)
-    return True

@@ -15,8 +15,8 @@ from typing import Any
 from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait
-from capsize.nemesis.faults.process import Kill, look, wait_settled
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait, wait_until
+from capsize.nemesis.faults.process import Kill, look_running, wait_settled
 from capsize.nemesis.trigger import ANSWER_S
 
 UP_WITHIN_S = 10.0
@@ -45,7 +45,7 @@ class Stop(Kill):
     phase = 0.25
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return _stop(number, plan.targets, active, self.grace_s)
+        return stop_gracefully(number, plan.targets, active, self.grace_s)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         probe = super().probe(plan, active)
@@ -205,7 +205,7 @@ class RollingRestart(StateFault):
         return {"restarted": ended}
 
     def _restart(self, number: int, name: str, active: ActiveFaults) -> Errors:
-        errors = _stop(number, [name], active, self.grace_s) | active.release("down", number, [name])
+        errors = stop_gracefully(number, [name], active, self.grace_s) | active.release("down", number, [name])
         wait_settled(active, name)
         return errors
 
@@ -225,7 +225,7 @@ def _wait_for_leader(active: ActiveFaults, wait: Wait) -> bool:
     return over
 
 
-def _stop(number: int, names: Sequence[str], active: ActiveFaults, grace_s: float) -> Errors:
+def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, grace_s: float) -> Errors:
     """Stop these nodes with SIGTERM, and with SIGKILL those that still run after `grace_s`."""
     notes = active.notes(StopNotes)
 
@@ -233,21 +233,18 @@ def _stop(number: int, names: Sequence[str], active: ActiveFaults, grace_s: floa
         began = time.monotonic()
         notes.pid_before[node.name] = node.process().pid
         node.signal(SIGTERM)
-        while node.process().alive:
-            if time.monotonic() - began >= grace_s:
-                node.kill(wait_s=2.0)
-                notes.ended_by[node.name] = f"SIGKILL, {grace_s:g} s after SIGTERM"
-                return
-            time.sleep(0.01)
-        notes.ended_by[node.name] = f"SIGTERM, after {time.monotonic() - began:.2f} s"
+        if wait_until(lambda: not node.process().alive, grace_s, every_s=0.01):
+            notes.ended_by[node.name] = f"SIGTERM, after {time.monotonic() - began:.2f} s"
+        else:
+            node.kill(wait_s=2.0)
+            notes.ended_by[node.name] = f"SIGKILL, {grace_s:g} s after SIGTERM"
 
     return active.hold("down", number, names, end)
 
 
 def _restarted(names: Sequence[str], active: ActiveFaults) -> Probe:
     """Probe whether these nodes run again, as new processes."""
-    free = [name for name in names if not active.excused(name)]
-    probe = look(free, active, lambda state: state.alive, wait_s=UP_WITHIN_S)
-    before = {name: active.notes(StopNotes).pid_before.get(name) for name in free}
-    same = [name for name in free if before[name] is not None and probe.seen[name].get("pid") == before[name]]
+    probe = look_running(names, active, wait_s=UP_WITHIN_S)
+    before = {name: active.notes(StopNotes).pid_before.get(name) for name in probe.seen}
+    same = [name for name, pid in before.items() if pid is not None and probe.seen[name].get("pid") == pid]
     return Probe(probe.holds and not same, {**probe.seen, "pid_before": before})

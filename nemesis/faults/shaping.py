@@ -10,14 +10,14 @@ from __future__ import annotations
 import math
 import random
 import statistics
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import Declined, UsageError, no_such
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, look_at_each
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, look_at_each, preset
 from capsize.nemesis.target import no_match
 
 DIRECTIONS = ("in", "out", "both")
@@ -52,13 +52,13 @@ class Shaping(Fault):
     impairs = False
     does = frozenset()
     hits = ("leader", "leader", "one", "minority")
-    ranges: ClassVar[tuple[tuple[str, float, float], ...]] = (("delay_ms", 20, 150), ("loss", 0.05, 0.4))
-    """The random fields of each fault: name, lowest and highest value."""
+    ranges: ClassVar[Mapping[str, tuple[float, float]]] = {"delay_ms": (20, 150), "loss": (0.05, 0.4)}
+    """The random fields of each fault, with their lowest and highest values."""
 
     @classmethod
     def draw(cls, rng: random.Random, nth: int) -> Fault:
         target, direction = rng.choice(cls.hits), rng.choice(DIRECTIONS)
-        given: dict[str, Any] = {name: round(rng.uniform(low, high), 3) for name, low, high in cls.ranges}
+        given: dict[str, Any] = {name: round(rng.uniform(*bounds), 3) for name, bounds in cls.ranges.items()}
         return Shaping(target, direction, **given)
 
     @property
@@ -190,66 +190,16 @@ class Shaping(Fault):
         return lacks
 
 
-class Delay(Shaping):
-    """Delay packets to or from a node, often the leader, by 20 to 150 ms."""
-
-    word = "delay"
-    ranges = (("delay_ms", 20, 150),)
-    phase = 0.06
-
-
-class Jitter(Shaping):
-    """Delay packets by varying amounts."""
-
-    word = "jitter"
-    ranges = (
-        ("delay_ms", 40, 80),
-        ("jitter_ms", 20, 40),
-    )
-    phase = 0.12
-
-
-class Loss(Shaping):
-    """Drop 5 to 40 % of the packets."""
-
-    word = "loss"
-    ranges = (("loss", 0.05, 0.4),)
-    phase = 0.22
-
-
-class Reorder(Shaping):
-    """Deliver packets out of order."""
-
-    word = "reorder"
-    ranges = (
-        ("delay_ms", 20, 40),
-        ("reorder", 0.1, 0.5),
-    )
-    phase = 0.26
-
-
-class Duplicate(Shaping):
-    """Deliver some packets twice."""
-
-    word = "duplicate"
-    ranges = (("duplicate", 0.1, 0.5),)
-    phase = 0.42
-
-
-class Corrupt(Shaping):
-    """Flip single bits in packets."""
-
-    word = "corrupt"
-    ranges = (("corrupt", 0.05, 0.3),)
-    phase = 0.46
-
-
-class Rate(Shaping):
-    """Limit the bandwidth to 100 to 1,000 kbit/s."""
-
-    word = "rate"
-    ranges = (("rate_kbit", 100, 1000),)
-    phase = 0.52
+for _word, _says, _phase, _ranges in (
+    ("delay", "Delay packets to or from a node, often the leader, by 20 to 150 ms", 0.06, {"delay_ms": (20, 150)}),
+    ("jitter", "Delay packets by varying amounts", 0.12, {"delay_ms": (40, 80), "jitter_ms": (20, 40)}),
+    ("loss", "Drop 5 to 40 % of the packets", 0.22, {"loss": (0.05, 0.4)}),
+    ("reorder", "Deliver packets out of order", 0.26, {"delay_ms": (20, 40), "reorder": (0.1, 0.5)}),
+    ("duplicate", "Deliver some packets twice", 0.42, {"duplicate": (0.1, 0.5)}),
+    ("corrupt", "Flip single bits in packets", 0.46, {"corrupt": (0.05, 0.3)}),
+    ("rate", "Limit the bandwidth to 100 to 1,000 kbit/s", 0.52, {"rate_kbit": (100, 1000)}),
+):
+    preset(_word, _says, of=Shaping, phase=_phase, ranges=_ranges)
 
 
 def _held(active: ActiveFaults, receiver: str, sender: str) -> bool:

@@ -235,16 +235,16 @@ def test_a_clock_is_set_without_a_restart_read_back_and_right_again_after_the_he
     restart(cluster, node)
     pid = node.process().pid
     for offset_s in (3600.0, -5.0):
-        node.set_clock(offset_s=offset_s)
-        seen = node.read_clock(watch_s=0.1)
+        node.agent.clock.set(offset_s=offset_s)
+        seen = node.agent.read_clock(watch_s=0.1)
         assert abs(seen.offset_s - offset_s) < 0.1
         assert seen.preloaded
-    node.set_clock(rate=3.0)
-    assert 2.5 < node.read_clock().rate < 3.5
-    node.strobe_clock(offset_s=10.0, period_ms=40.0)
-    assert node.read_clock(watch_s=0.5).steps >= 2
+    node.agent.clock.set(rate=3.0)
+    assert 2.5 < node.agent.read_clock(watch_s=0.3).rate < 3.5
+    node.agent.clock.strobe(10.0, 0.04)
+    assert node.agent.read_clock(watch_s=0.5).steps >= 2
     assert not cluster.heal()
-    healed = node.read_clock()
+    healed = node.agent.read_clock(watch_s=0.3)
     assert abs(healed.offset_s) < 0.1
     assert abs(healed.rate - 1.0) < 0.1  # libfaketime keeps a rate until it is told another one
     assert node.process().pid == pid
@@ -260,11 +260,11 @@ def test_what_a_node_may_use_is_limited_read_back_and_given_back(cluster: Cluste
         return
     node.prepare(frozenset({"pressure"}))
     node.limit(cpus=0.25, memory_bytes=512 << 20)
-    seen = node.limits()
+    seen = node.agent.limits.read()
     assert (seen.cpus, seen.memory_bytes) == (0.25, 512 << 20)
-    assert node.cpu_obtained() < 0.45
+    assert node.agent.limits.burn(0.3) < 0.45
     assert not cluster.heal()
-    assert (node.limits().cpus, node.limits().memory_bytes) == (None, None)
+    assert node.agent.limits.read()[:2] == (None, None)
 
 
 def test_a_file_is_damaged_only_while_the_process_is_down_and_repaired_exactly(
@@ -272,17 +272,17 @@ def test_a_file_is_damaged_only_while_the_process_is_down_and_repaired_exactly(
 ) -> None:
     node = cluster.nodes[0]
     with pytest.raises(BackendError, match=r"n1: the process still runs"):
-        node.damage("flip", pattern="file")
+        node.agent.damage("flip", pattern="file")
     node.kill()
     contents = bytes(range(1, 251)) * 20
     node.upload(contents, f"{node.data_dir}/file")
     for how in ("flip", "torn", "cut"):
-        done = node.damage(how, pattern="file", seed=3)
+        done = node.agent.damage(how, pattern="file", seed=3)
         node.download(f"{node.data_dir}/file", tmp_path / how)
         damaged = (tmp_path / how).read_bytes()
         assert damaged != contents
         assert len(damaged) == len(contents) + {"flip": 0, "torn": done.bytes, "cut": -done.bytes}[how]
-        assert node.repair(done)
+        assert node.agent.repair(done)
         node.download(f"{node.data_dir}/file", tmp_path / f"{how}-repaired")
         assert (tmp_path / f"{how}-repaired").read_bytes() == contents
     assert node.run(["ls", f"{node.root}/run/kept"]).code != 0  # type: ignore[attr-defined]
@@ -299,28 +299,28 @@ def test_a_frozen_disk_blocks_an_fsync_until_it_is_thawed(cluster: Cluster) -> N
         if ask(node.reach("peer"), "append late", timeout_s=20.0).startswith("ok"):
             done.set()
 
-    node.freeze_disk()
-    node.freeze_disk()  # idempotent
+    node.disk.freeze()
+    node.disk.freeze()  # idempotent
     writer = threading.Thread(target=append)
     writer.start()
-    assert node.disk_stalls()
+    assert node.disk.probe(wait_s=0.2).outcome == "stalled"
     assert not done.is_set()
     assert "late" not in appended(node)  # reads go on
-    node.thaw_disk()
-    node.thaw_disk()
+    node.disk.thaw()
+    node.disk.thaw()
     writer.join(10.0)
     assert done.is_set()
-    assert not node.disk_stalls(wait_s=5.0)
+    assert node.disk.probe(wait_s=5.0).outcome != "stalled"
 
 
 def test_a_process_that_hangs_on_a_frozen_disk_dies_with_the_thaw(cluster: Cluster) -> None:
     node = cluster.nodes[1]
-    node.freeze_disk()
+    node.disk.freeze()
     writer = threading.Thread(target=lambda: swallow(lambda: ask(node.reach("peer"), "append x", 20.0)))
     writer.start()
-    assert node.disk_stalls()
+    assert node.disk.probe(wait_s=0.2).outcome == "stalled"
     node.kill(wait_s=0.2)
-    node.thaw_disk()
+    node.disk.thaw()
     assert node.kill()
     writer.join(10.0)
 
@@ -337,9 +337,9 @@ def test_power_loss_keeps_what_was_synced_and_loses_the_rest(cluster: Cluster) -
     ask(node.reach("peer"), "append synced")
     unsynced = node.run(["sh", "-c", f"echo unsynced > {node.data_dir}/other"])
     assert unsynced.code == 0, unsynced
-    assert node.power_off().steps == ("stopped", "disk-cut", "killed", "unmounted")
+    assert node.disk.power_off().steps == ("stopped", "disk-cut", "killed", "unmounted")
     assert not node.process().alive
-    assert node.power_on() == ("mounted",)
+    node.disk.mount()
     restart(cluster, node)
     assert "synced" in appended(node)
     left = node.run(["sh", "-c", f"cat {node.data_dir}/other"])
@@ -348,44 +348,44 @@ def test_power_loss_keeps_what_was_synced_and_loses_the_rest(cluster: Cluster) -
 
 def test_a_power_loss_on_a_frozen_disk_goes_through(cluster: Cluster) -> None:
     node = cluster.nodes[1]
-    node.freeze_disk()
-    assert node.disk_stalls()
-    assert node.power_off().steps[-1] == "unmounted"
-    node.power_on()
+    node.disk.freeze()
+    assert node.disk.probe(wait_s=0.2).outcome == "stalled"
+    assert node.disk.power_off().steps[-1] == "unmounted"
+    node.disk.mount()
     restart(cluster, node)
-    assert not node.disk_stalls(wait_s=5.0)
+    assert node.disk.probe(wait_s=5.0).outcome != "stalled"
 
 
 def test_a_full_disk_says_enospc_and_a_drained_one_takes_writes(cluster: Cluster) -> None:
     node = cluster.nodes[2]
-    assert node.fill_disk() > 100 << 20
-    met = node.disk_probe(wait_s=5.0)
+    assert node.disk.fill() > 100 << 20
+    met = node.disk.probe(wait_s=5.0)
     assert met.outcome == "failed"
     assert "No space left" in met.error
-    node.drain_disk()
-    node.drain_disk()
-    assert node.disk_probe(wait_s=5.0).outcome == "done"
+    node.disk.drain()
+    node.disk.drain()
+    assert node.disk.probe(wait_s=5.0).outcome == "done"
 
 
 def test_a_broken_disk_fails_writes_until_the_heal_mounts_it_anew(cluster: Cluster) -> None:
     node = cluster.nodes[2]
-    node.break_disk()
-    met = node.disk_probe(wait_s=5.0)
+    node.disk.fail()
+    met = node.disk.probe(wait_s=5.0)
     assert met.outcome == "failed"
     assert "Input/output error" in met.error
     assert not node.heal()
-    assert node.disk_probe(wait_s=5.0).outcome == "done"
+    assert node.disk.probe(wait_s=5.0).outcome == "done"
     assert not node.process().alive  # a disk cannot be mounted anew beneath a running process
 
 
 def test_a_slow_disk_lets_every_write_through_after_a_while(cluster: Cluster) -> None:
     node = cluster.nodes[2]
-    node.slow_disk(stall_ms=150.0, run_ms=5.0)
-    met = [node.disk_probe(wait_s=10.0) for _ in range(3)]
+    node.disk.slow(stall_ms=150.0, run_ms=5.0)
+    met = [node.disk.probe(wait_s=10.0) for _ in range(3)]
     assert {probe.outcome for probe in met} == {"done"}
     assert max(probe.elapsed_ms for probe in met) > 50.0
-    node.thaw_disk()
-    assert not node.disk_stalls(wait_s=5.0)
+    node.disk.thaw()
+    assert node.disk.probe(wait_s=5.0).outcome != "stalled"
 
 
 def test_a_wipe_empties_the_data_and_refuses_a_running_process(cluster: Cluster) -> None:

@@ -14,10 +14,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.agent.results import ClockReading, Damage, DiskProbe, Limits, PowerCut, ProcessState
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.node import Command, Completed, ProcessState
-from capsize.cluster.probes import Arrivals, ClockReading, Damage, DiskProbe, Limits, LinkQuality, PowerCut
+from capsize.cluster.node import Command, Completed
+from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.cluster.system import Library, NodeStatus, System
 from capsize.errors import AdapterError, BackendError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
@@ -69,9 +70,12 @@ class World:
 
 
 class FakeNode:
+    """A node, its agent and all parts of the agent in one object."""
+
     def __init__(self, world: World, name: str) -> None:
         self.world, self.name = world, name
         self.log_dir, self.data_dir, self.install_dir = "/log", "/data", "/install"
+        self.agent = self.disk = self.clock = self.limits = self
 
     def _order(self, what: str) -> None:
         if self.name in self.world.gone:
@@ -142,11 +146,11 @@ class FakeNode:
     def clients_shut_out(self) -> bool:
         return self.name in self.world.shut and "leaky" not in self.world.bugs
 
-    def set_clock(self, *, offset_s: float = 0.0, rate: float = 1.0) -> None:
+    def set(self, offset_s: float = 0.0, rate: float = 1.0) -> None:
         self._order("clock")
         self.world.clocks[self.name] = ClockReading(offset_s, rate, "static" not in self.world.bugs)
 
-    def strobe_clock(self, *, offset_s: float, period_ms: float) -> None:
+    def strobe(self, offset_s: float, period_s: float) -> None:
         self._order("strobe")
         self.world.clocks[self.name] = ClockReading(offset_s, 1.0, True, 4)
 
@@ -157,7 +161,7 @@ class FakeNode:
         self._order("limit")
         self.world.limits[self.name] = Limits(cpus, memory_bytes)
 
-    def limits(self) -> Limits:
+    def read(self) -> Limits:
         seen = self.world.limits.get(self.name, Limits(None, None))
         return Limits(seen.cpus, seen.memory_bytes, 20 << 20)
 
@@ -165,30 +169,30 @@ class FakeNode:
     def boot(self) -> str:
         return "one kernel"
 
-    def cpu_obtained(self, *, for_s: float = 0.3) -> float:
+    def burn(self, for_s: float) -> float:
         if self.name in self.world.gone:
             raise BackendError(f"{self.name}: the host is gone")
-        return 1.0 if "leaky" in self.world.bugs else self.limits().cpus or 1.0
+        return 1.0 if "leaky" in self.world.bugs else self.read().cpus or 1.0
 
     def damage(self, how: str, *, pattern: str = "", seed: int = 0, traces: Sequence[str] = ()) -> Damage:
         self._order(f"damage-{how}")
-        self.world.damaged[self.name] = Damage(how, "log", 10, 1, 100, 100, 0, 7)
+        self.world.damaged[self.name] = Damage(how, "log", 10, 1, 100, 100, 0, 7, {})
         return self.world.damaged[self.name]
 
     def repair(self, damage: Damage) -> bool:
         self._order("repair")
         return self.world.damaged.pop(self.name, None) is not None
 
-    def freeze_disk(self) -> None:
+    def freeze(self) -> None:
         self._order("freeze")
         self.world.frozen[self.name] = True
 
-    def thaw_disk(self) -> None:
+    def thaw(self) -> None:
         self._order("thaw")
         self.world.frozen[self.name] = False
         self.world.disk[self.name] = ""
 
-    def slow_disk(self, *, stall_ms: float, run_ms: float, operations: str = "") -> None:
+    def slow(self, stall_ms: float, run_ms: float, operations: str = "") -> None:
         self._order("slow")
         self.world.disk[self.name] = "slow"
 
@@ -198,17 +202,17 @@ class FakeNode:
     def failed_fsyncs(self) -> int:
         return 1
 
-    def fill_disk(self) -> int:
+    def fill(self) -> int:
         self._order("fill")
         self.world.disk[self.name] = "full"
         self.world.alive[self.name] = False  # as a system that ends itself when it cannot write
         return 1
 
-    def drain_disk(self) -> None:
+    def drain(self) -> None:
         self._order("drain")
         self.world.disk[self.name] = ""
 
-    def break_disk(self) -> None:
+    def fail(self) -> None:
         self._order("break")
         self.world.disk[self.name] = "dead"
 
@@ -218,12 +222,11 @@ class FakeNode:
         self.world.disk[self.name] = "off"
         return PowerCut(("disk-cut", "killed", "unmounted"))
 
-    def power_on(self) -> tuple[str, ...]:
+    def mount(self) -> None:
         self._order("power-on")
         self.world.disk[self.name] = ""
-        return ("mounted",)
 
-    def disk_probe(self, *, wait_s: float = 0.2) -> DiskProbe:
+    def probe(self, *, wait_s: float = 0.2) -> DiskProbe:
         if self.world.frozen[self.name]:
             return DiskProbe("stalled", 200.0)
         said = {"full": "No space left on device", "dead": "Input/output error", "off": "not mounted"}

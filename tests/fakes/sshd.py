@@ -73,7 +73,7 @@ def sshd_hosts(label: str, count: int, folder: Path, *, disk: str = "auto") -> H
             lines.append(f"{node.listen('ssh')[0]} {public[0]} {public[1]}\n")
         known.write_text("".join(lines))
         for node in engine.nodes:
-            node.agent.request("clear_network")  # as on a host that has never seen us
+            node.agent.firewall.remove()  # as on a host that has never seen us
         hosts = tuple(Host(node.address) for node in engine.nodes)
     except BaseException:
         engine.destroy()

@@ -157,18 +157,18 @@ def left_on(node: Node, *, timers: bool) -> list[str]:
     state = node.process()
     if not state.alive or state.state in ("T", "t"):
         left.append(f"process {state}")
-    if node.disk_probe(wait_s=5.0).outcome != "done":
+    if node.disk.probe(wait_s=5.0).outcome != "done":
         left.append("disk")
     others = node.run(["ls", "-A", f"{node.root}/disk"]).out.split()
     left += [name for name in others if name.startswith("capsize-")]
     if node.address != "127.0.0.1":
-        left += [rule for rule in node.agent.request("rules")["rules"] if not rule.startswith("-N CAPSIZE-")]
+        left += [rule for rule in node.run(["iptables", "-w", "-S"]).out.splitlines() if rule.startswith("-A CAPSIZE-")]
     clock = node.run(["cat", f"{node.root}/run/clock"]).out.strip()
     if not clock.endswith(" x1") or (clock != "+0.000000 x1" and not timers):  # with timers it keeps what it gained
         left.append(f"clock {clock}")
     if "kept" in node.run(["ls", f"{node.root}/run"]).out.split():
         left.append("a copy of the data")
-    limits = node.limits()
+    limits = node.agent.limits.read()
     if limits.cpus is not None or limits.memory_bytes is not None:
         left.append(f"limits {limits}")
     return left

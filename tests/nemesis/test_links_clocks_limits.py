@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from fake_cluster import FakeNode, World, nodes_of
 
-from capsize.cluster.node import ProcessState
+from capsize.cluster.agent.results import ProcessState
 from capsize.errors import BackendError, Declined, UsageError
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults

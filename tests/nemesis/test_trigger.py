@@ -6,7 +6,6 @@ import json
 import threading
 import time
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -320,7 +319,7 @@ def test_a_node_that_ends_by_itself_while_armed_did_not_die_of_the_failpoint(cod
     stage.nemesis._shared.active.admin.system = system
     node = stage.nemesis._shared.active.node("n2")
     seen = node.process
-    node.process = lambda: replace(seen(), code=None if seen().alive else code)  # type: ignore[method-assign]
+    node.process = lambda: seen()._replace(code=None if seen().alive else code)  # type: ignore[method-assign]
     stage.nemesis.start()
     ends = time.monotonic() + 5
     while system.armed.get("n2") != "crash" and time.monotonic() < ends:

@@ -101,10 +101,8 @@ def test_a_node_that_dies_where_a_failpoint_is_armed_did_not_end_by_itself() -> 
     ("cpus", "told"), [((0.9, 0.4), []), ((0.9, 0.04), [("starved", {"node": "n2", "cpus": 0.04})])]
 )
 def test_a_host_without_time_for_its_processes_is_recorded(cpus: tuple[float, ...], told: list[object]) -> None:
-    nodes = [
-        SimpleNamespace(name=f"n{number}", boot=f"host {number}", cpu_obtained=lambda for_s, got=got: got)
-        for number, got in enumerate(cpus, 1)
-    ]
+    agents = [SimpleNamespace(limits=SimpleNamespace(burn=lambda for_s, got=got: got)) for got in cpus]
+    nodes = [SimpleNamespace(name=f"n{n}", boot=f"host {n}", agent=agent) for n, agent in enumerate(agents, 1)]
     recorder = Lines()
     look_for_starvation(cast(Cluster, SimpleNamespace(nodes=nodes)), cast(Recorder, recorder))
     assert recorder.lines == told

@@ -24,6 +24,7 @@ from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.process_table import stat_of
+from capsize.cluster.agent.protocol import begin, from_line
 from capsize.errors import BackendError
 
 
@@ -42,7 +43,7 @@ class Child:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
         self.stdin = self.process.stdin
-        self.agent = AgentConnection("n1", self.send, self.process.stdout)
+        self.agent: Agent = AgentConnection("n1", self.send, self.process.stdout).remote
 
     def send(self, data: bytes) -> None:
         self.stdin.write(data)
@@ -61,7 +62,7 @@ def child(tmp_path: Path) -> Iterator[Child]:
 
 
 def start(child: Child, *argv: str) -> int:
-    return int(child.agent.request("start", argv=list(argv), env={}, cwd=None, log="node.log")["pid"])
+    return child.agent.start(list(argv), {}, None, "node.log")
 
 
 def gone(pid: int, within_s: float = 5.0) -> bool:
@@ -102,15 +103,15 @@ def test_an_agent_starts_from_its_archive_alone_whatever_is_in_the_working_direc
     (tmp_path / "agent.zip").write_bytes(agent_archive())
     argv = command("agent.server", json.dumps({"label": "t", "node": "n1", "root": str(tmp_path), "ends": True}),
                    path=str(tmp_path / "agent.zip"))  # fmt: skip
-    request = b'{"id": 1, "do": "run", "argv": ["echo", "here"], "timeout_s": 5}\n'
+    request = b'{"id": 1, "do": "run", "args": [["echo", "here"]], "kwargs": {"timeout_s": 5}}\n'
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=tmp_path) as agent:
         assert agent.stdin is not None
         assert agent.stdout is not None
         agent.stdin.write(request)
         agent.stdin.flush()
-        answer = json.loads(agent.stdout.readline())
-        agent.communicate(b'{"id": 2, "do": "quit"}\n', timeout=60)
-    assert {"id": 1, "code": 0, "out": "here\n"}.items() <= answer.items()
+        answer = from_line(agent.stdout.readline())
+        agent.communicate(b'{"id": 2, "do": "quit", "args": [], "kwargs": {}}\n', timeout=60)
+    assert answer["result"] == (0, "here\n", "")
 
 
 def test_the_agent_ends_its_process_when_its_controller_is_gone(child: Child) -> None:
@@ -125,7 +126,7 @@ def test_on_a_host_of_its_own_the_process_outlives_the_controller_and_is_resumed
     child = Child(tmp_path, ends=False)
     pid = start(child, "sleep", "60")
     try:
-        child.agent.request("signal", number=int(signal.SIGSTOP))
+        child.agent.process.signal(signal.SIGSTOP)
         assert child.end() == 0
         seen = stat_of(pid)
         assert seen is not None
@@ -150,11 +151,11 @@ def test_a_process_whose_main_thread_ended_first_is_alive_and_its_exit_code_is_k
     while (seen := stat_of(pid)) is not None and seen[0] != "Z":
         assert time.monotonic() < deadline
         time.sleep(0.01)
-    state = child.agent.request("process")
-    assert (state["alive"], state["pid"], state["state"]) == (True, pid, "S")
-    assert child.agent.request("kill", within_s=10.0, wait_s=5.0)["gone"]
-    state = child.agent.request("process")
-    assert (state["alive"], state["code"]) == (False, -signal.SIGKILL)
+    state = child.agent.process.probe()
+    assert (state.alive, state.pid, state.state) == (True, pid, "S")
+    assert child.agent.kill(wait_s=5.0)
+    state = child.agent.process.probe()
+    assert (state.alive, state.code) == (False, -signal.SIGKILL)
 
 
 def test_an_agent_that_hears_nothing_for_too_long_ends_its_process_and_removes_its_folder(tmp_path: Path) -> None:
@@ -170,9 +171,9 @@ def test_a_second_agent_knows_the_process_of_the_first(tmp_path: Path) -> None:
     pid = start(first, "sleep", "60")
     first.end()
     second = Child(tmp_path)
-    seen = second.agent.request("process")
-    assert (seen["alive"], seen["pid"]) == (True, pid)
-    assert second.agent.request("kill")["gone"]
+    seen = second.agent.process.probe()
+    assert (seen.alive, seen.pid) == (True, pid)
+    assert second.agent.kill(wait_s=5.0)
     second.end()
 
 
@@ -182,7 +183,7 @@ def test_a_kill_takes_the_whole_process_group(child: Child, tmp_path: Path) -> N
     deadline = time.monotonic() + 5.0
     while not (inner.exists() and inner.read_text().strip()) and time.monotonic() < deadline:
         time.sleep(0.01)
-    assert child.agent.request("kill")["gone"]
+    assert child.agent.kill(wait_s=5.0)
     assert gone(int(inner.read_text()))
 
 
@@ -207,24 +208,24 @@ def those_that_left(child: Child, tmp_path: Path, main_lasts_s: float) -> list[i
 @pytest.mark.skipif(sys.platform != "linux", reason="only main processes are known elsewhere")
 def test_a_pause_and_a_kill_reach_what_left_the_process_group(child: Child, tmp_path: Path) -> None:
     pids = those_that_left(child, tmp_path, 60.0)
-    child.agent.request("signal", number=int(signal.SIGSTOP))
+    child.agent.process.signal(signal.SIGSTOP)
     deadline = time.monotonic() + 10.0
     while not all((stat_of(pid) or "-")[0] == "T" for pid in pids):  # the kernel stops them at their next step
         assert time.monotonic() < deadline
         time.sleep(0.01)
-    assert child.agent.request("process")["state"] == "T"
+    assert child.agent.process.probe().state == "T"
     os.kill(pids[1], signal.SIGCONT)
-    assert child.agent.request("process")["state"] != "T"
-    child.agent.request("signal", number=int(signal.SIGCONT))
+    assert child.agent.process.probe().state != "T"
+    child.agent.process.signal(signal.SIGCONT)
     assert all((stat_of(pid) or "-")[0] != "T" for pid in pids)
-    assert child.agent.request("kill", within_s=10.0)["gone"]
+    assert child.agent.kill(wait_s=5.0)
     assert all(gone(pid) for pid in pids)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only main processes are known elsewhere")
 def test_what_outlived_the_main_process_is_ended_before_the_next_start(child: Child, tmp_path: Path) -> None:
     pids = those_that_left(child, tmp_path, 0.0)
-    while child.agent.request("process")["alive"]:
+    while child.agent.process.probe().alive:
         time.sleep(0.01)
     assert not any(gone(pid, 0.0) for pid in pids)
     start(child, "sleep", "60")
@@ -233,59 +234,59 @@ def test_what_outlived_the_main_process_is_ended_before_the_next_start(child: Ch
 
 def test_a_process_that_is_paused_while_its_disk_dies_stays_so(tmp_path: Path) -> None:
     agent = Agent({"label": "t", "node": "n1", "root": str(tmp_path)})
-    agent.do_start(["sleep", "60"], {}, None, "node.log")
-    agent.disk.kill_writes = lambda: agent.do_signal(signal.SIGSTOP)  # type: ignore[method-assign, assignment, return-value]
+    agent.start(["sleep", "60"], {}, None, "node.log")
+    agent.disk.kill_writes = lambda: agent.process.signal(signal.SIGSTOP)  # type: ignore[method-assign, assignment, return-value]
     try:
-        agent.do_kill_writes()
-        assert agent.do_process()["state"] == "T"
+        agent.disk.fail()
+        assert agent.process.probe().state == "T"
     finally:
-        agent.do_kill()
+        agent.kill(wait_s=5.0)
 
 
 def test_a_plug_is_pulled_only_when_the_process_stands_still(tmp_path: Path) -> None:
     """On a busy machine a signal takes its time, and threads go on: they would answer clients without a disk."""
     agent = Agent({"label": "t", "node": "n1", "root": str(tmp_path)})
-    agent.do_start(["sleep", "60"], {}, None, "node.log")
-    send, seen = agent.process.signal, list[str]()
+    agent.start(["sleep", "60"], {}, None, "node.log")
+    send, seen = agent.process.send, list[str]()
 
-    def late(number: int) -> dict[str, Any]:
-        if number != signal.SIGSTOP:
-            return send(number)
-        threading.Timer(0.2, send, (number,)).start()
-        return {"sent": True}
+    def late(number: int) -> None:
+        if number == signal.SIGSTOP:
+            threading.Timer(0.2, send, (number,)).start()
+        else:
+            send(number)
 
-    agent.process.signal = late  # type: ignore[method-assign]
-    agent.disk.kill_writes = lambda: seen.append(agent.process.state()["state"])  # type: ignore[method-assign]
-    assert agent.do_power_off()["steps"] == ["stopped", "disk-cut", "killed", "unmounted"]
+    agent.process.send = late  # type: ignore[method-assign]
+    agent.disk.kill_writes = lambda: seen.append(agent.process.state().state)  # type: ignore[method-assign]
+    assert agent.disk.power_off().steps == ("stopped", "disk-cut", "killed", "unmounted")
     assert seen == ["T"]
 
 
 @pytest.mark.skipif(not Path("/proc/self/oom_score_adj").exists(), reason="Linux only")
 def test_a_process_that_is_started_while_memory_is_short_is_ended_before_the_agent_is(child: Child) -> None:
     start(child, "sleep", "60")
-    child.agent.request("expose", much=True)
-    child.agent.request("kill")
+    child.agent.limits.expose(True)
+    child.agent.kill(wait_s=5.0)
     assert Path(f"/proc/{start(child, 'sleep', '60')}/oom_score_adj").read_text() == "900\n"
 
 
 def test_a_clock_is_set_only_where_the_server_behind_a_script_reads_it_too(child: Child) -> None:
-    if not child.agent.request("find_clock")["library"]:
+    if child.agent.clock.missing_library():
         pytest.skip("libfaketime is not installed")
-    child.agent.request("prepare", needs=["clock"])
+    child.agent.clock.prepare(monotonic=False)
     for server, reads in (("sleep 60", True), ("env -u LD_PRELOAD sleep 60", False)):
         start(child, "sh", "-c", f"{server} & wait")
         time.sleep(0.2)
-        assert child.agent.request("read_clock", within_s=15.0, watch_s=0.1)["preloaded"] is reads
-        child.agent.request("kill")
+        assert child.agent.read_clock(watch_s=0.1).preloaded is reads
+        child.agent.kill(wait_s=5.0)
 
 
 def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child: Child, tmp_path: Path) -> None:
-    child.agent.request("ping")
+    child.agent.ping()
     stranger = subprocess.Popen(["sh", "-c", "sleep 60; true"], start_new_session=True)
     try:
         (tmp_path / "run" / "system.json").write_text(json.dumps([stranger.pid, "1"]))
-        assert not child.agent.request("process")["alive"]
-        child.agent.request("kill")
+        assert not child.agent.process.probe().alive
+        child.agent.kill(wait_s=5.0)
         assert not gone(stranger.pid, within_s=0.2)
         assert (
             subprocess.run(["pgrep", "-s", str(stranger.pid)], capture_output=True, check=False).stdout.count(b"\n")
@@ -297,53 +298,55 @@ def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child
 
 
 def test_orders_that_take_long_do_not_hold_up_the_others(child: Child) -> None:
-    slow = child.agent.request_async("run", argv=["sleep", "2"], timeout_s=5.0)
+    begin(child.agent.run, ["sleep", "2"], timeout_s=5.0)
     began = time.monotonic()
-    child.agent.request("signal", number=0)
-    child.agent.request("ping")
+    child.agent.process.signal(0)
+    child.agent.ping()
     assert time.monotonic() - began < 1.5
-    assert not slow.done()
 
 
 def test_orders_on_the_process_are_carried_out_in_the_order_in_which_they_were_sent(child: Child) -> None:
     pid = start(child, "sleep", "60")
     for _ in range(50):
-        stop = child.agent.request_async("signal", number=int(signal.SIGSTOP))
-        go_on = child.agent.request_async("signal", number=int(signal.SIGCONT))
-        child.agent.answer(stop, "signal")
-        child.agent.answer(go_on, "signal")
+        stop = begin(child.agent.process.signal, signal.SIGSTOP)
+        go_on = begin(child.agent.process.signal, signal.SIGCONT)
+        stop()
+        go_on()
         seen = stat_of(pid)
         assert seen is not None
         assert seen[0] != "T"
 
 
-def test_an_answer_says_when_the_order_had_been_carried_out(child: Child) -> None:
+def test_a_ping_returns_the_clock_of_the_node(child: Child) -> None:
     before = time.monotonic_ns()
-    assert before < child.agent.request("ping")["at_ns"] < time.monotonic_ns()
+    assert before < child.agent.ping() < time.monotonic_ns()
 
 
 def test_what_an_agent_cannot_do_is_answered_and_it_goes_on(child: Child) -> None:
-    with pytest.raises(BackendError, match="n1: the agent knows no request 'dance'"):
-        child.agent.request("dance")
+    for not_offered in (child.agent.kill_descendants, child.agent.disk.kill_writes, child.agent.root.upper):
+        with pytest.raises(BackendError, match="n1: unknown request"):
+            not_offered()
     with pytest.raises(BackendError, match="n1: no data disk is mounted on this node"):
-        child.agent.request("freeze")
+        child.agent.disk.freeze()
     with pytest.raises(BackendError, match="n1: cannot start no-such-program"):
         start(child, "no-such-program")
-    child.agent.request("ping")
+    child.agent.ping()
 
 
 def test_an_agent_that_was_killed_is_told_by_name_and_open_orders_end(child: Child) -> None:
-    pending = child.agent.request_async("run", argv=["sleep", "30"], timeout_s=30.0)
+    pending = begin(child.agent.run, ["sleep", "30"], timeout_s=30.0)
     child.process.kill()
     with pytest.raises(BackendError, match="n1: the agent is gone"):
-        child.agent.answer(pending, "run", 5.0)
+        pending()
     with pytest.raises(BackendError, match="n1: the agent"):
-        child.agent.request("ping")
+        child.agent.ping()
 
 
 def test_an_agent_that_does_not_answer_in_time_is_told(child: Child) -> None:
+    child.process.send_signal(signal.SIGSTOP)
     with pytest.raises(BackendError, match=r"n1: the agent did not answer 'run' within 0.1 s"):
-        child.agent.request("run", within_s=0.1, argv=["sleep", "1"], timeout_s=5.0)
+        child.agent.run(["true"], timeout_s=-4.9)  # it has 5 s more than the command
+    child.process.send_signal(signal.SIGCONT)
 
 
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="reads /proc")

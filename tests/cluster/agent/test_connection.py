@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 import pytest
 
 from capsize.cluster.agent.connection import AgentConnection
+from capsize.cluster.agent.protocol import begin
 from capsize.errors import BackendError
 
 
@@ -26,7 +27,7 @@ class Wire:
         request = json.loads(line)
         self.got.append(request["do"])
         if not self.silent:
-            self.answers.put(json.dumps({"id": request["id"], "ok": True, "by": self.name}).encode())
+            self.answers.put(json.dumps({"id": request["id"], "ok": True, "result": self.name}).encode())
 
     def lines(self) -> Iterable[bytes]:
         while (line := self.answers.get()) is not None:
@@ -45,14 +46,14 @@ def over(
 def test_without_a_second_connection_an_agent_whose_first_ended_is_gone() -> None:
     wire = Wire("first")
     agent = over(wire)
-    assert agent.request("hello")["by"] == "first"
+    assert agent.remote.hello() == "first"
     wire.silent = True
-    waiting = agent.request_async("freeze")
+    waiting = begin(agent.remote.disk.freeze)
     wire.cut()
     with pytest.raises(BackendError, match=r"n1: the agent is gone \(its last words\)"):
-        agent.answer(waiting, "freeze")
+        waiting()
     with pytest.raises(BackendError, match="n1: the agent is gone"):
-        agent.request("thaw")
+        agent.remote.disk.thaw()
 
 
 def test_what_was_under_way_has_failed_and_what_is_ordered_meanwhile_waits_for_the_new_connection() -> None:
@@ -64,16 +65,16 @@ def test_what_was_under_way_has_failed_and_what_is_ordered_meanwhile_waits_for_t
 
     agent = over(first, again)
     first.silent = True
-    under_way, harmless = agent.request_async("freeze"), agent.request_async("process")
+    under_way, harmless = begin(agent.remote.disk.freeze), begin(agent.remote.process.probe)
     first.cut()
     with pytest.raises(BackendError, match="n1: the connection was lost"):
-        agent.answer(under_way, "freeze")
-    meanwhile = agent.request_async("thaw")
+        under_way()
+    meanwhile = begin(agent.remote.disk.thaw)
     assert second.got == []
     may_come.set()
-    assert agent.answer(meanwhile, "thaw")["by"] == "second"
-    assert agent.answer(harmless, "process")["by"] == "second"
-    assert (first.got, second.got) == (["freeze", "process"], ["process", "thaw"])
+    assert meanwhile() == "second"
+    assert harmless() == "second"
+    assert (first.got, second.got) == (["disk.freeze", "process.probe"], ["process.probe", "disk.thaw"])
 
 
 def test_a_connection_that_cannot_be_made_anew_fails_what_waited_for_it() -> None:
@@ -87,11 +88,12 @@ def test_a_connection_that_cannot_be_made_anew_fails_what_waited_for_it() -> Non
     first.cut()
     while agent._parked is None:
         threading.Event().wait(0.001)
-    waiting = agent.request_async("thaw")
+    waiting = begin(agent.remote.disk.thaw)
     tried.set()
     with pytest.raises(BackendError, match="nobody answers"):
-        agent.answer(waiting, "thaw")
-    assert agent.gone
+        waiting()
+    with pytest.raises(BackendError, match="nobody answers"):
+        agent.remote.ping()
 
 
 def test_after_quit_no_new_connection_is_made() -> None:
@@ -102,10 +104,9 @@ def test_after_quit_no_new_connection_is_made() -> None:
         raise BackendError("not to be tried")
 
     agent = over(first, again)
-    agent.request("quit")
+    agent.remote.quit()
+    first.silent = True
     first.cut()
-    while not agent.gone:
-        threading.Event().wait(0.001)
     with pytest.raises(BackendError, match="n1: the agent is gone"):
-        agent.request("ping", within_s=5.0)
+        agent.remote.ping()
     assert tries == []

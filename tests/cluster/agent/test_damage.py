@@ -48,7 +48,7 @@ def contents(folder: Path) -> dict[str, bytes]:
 def test_a_torn_tail_loses_nothing_and_the_node_starts(tmp_path: Path, seed: int) -> None:
     a_log(tmp_path / "data")
     done = damage(str(tmp_path / "data"), str(tmp_path / "kept"), "torn", "*.seg", seed, [])
-    assert done["after"] == done["size"] + done["bytes"]
+    assert done.after == done.size + done.bytes
     assert recovered(tmp_path / "data") == list(range(1, 41))
 
 
@@ -58,7 +58,7 @@ def test_a_flipped_bit_is_refused_and_with_the_bit_back_everything_is_there(tmp_
     before = contents(tmp_path / "data")
     done = damage(str(tmp_path / "data"), str(tmp_path / "kept"), "flip", "*.seg", seed, [])
     changed = [name for name, data in contents(tmp_path / "data").items() if data != before[name]]
-    assert changed == [done["file"]]
+    assert changed == [done.file]
     with pytest.raises(Corrupt):
         recovered(tmp_path / "data")
     assert repair(str(tmp_path / "data"), str(tmp_path / "kept"), done)
@@ -87,7 +87,7 @@ def test_a_lost_end_is_not_noticed_and_is_put_back_whole(tmp_path: Path) -> None
     trace = tmp_path / "trace.jsonl"
     trace.write_bytes(b'{"inc":1}\n{"half' + bytes(5000))
     done = damage(str(tmp_path / "data"), str(tmp_path / "kept"), "cut", "*.seg", 4, [str(trace)])
-    assert done["traces"] == {str(trace): 10}
+    assert done.traces == {str(trace): 10}
     short = recovered(tmp_path / "data")
     assert short == list(range(1, len(short) + 1))
     assert 0 < len(short) < 40
@@ -103,7 +103,7 @@ def test_a_lost_end_is_not_noticed_and_is_put_back_whole(tmp_path: Path) -> None
 def test_a_file_that_was_written_since_is_left_as_it_is(tmp_path: Path, how: str) -> None:
     a_log(tmp_path / "data")
     done = damage(str(tmp_path / "data"), str(tmp_path / "kept"), how, "*.seg", 4, [])
-    path = tmp_path / "data" / done["file"]
+    path = tmp_path / "data" / done.file
     path.write_bytes(path.read_bytes() + b"more")
     after = contents(tmp_path / "data")
     assert not repair(str(tmp_path / "data"), str(tmp_path / "kept"), done)
@@ -118,12 +118,12 @@ def test_a_file_written_ahead_with_zeros_ends_where_its_contents_do(tmp_path: Pa
     path.write_bytes(b"r" * 3000 + bytes(200_000))
     assert content_size(str(path)) == 3000
     done = damage(str(path.parent), str(tmp_path / "kept"), "torn", "", 5, [])
-    assert done["offset"] == 3000
-    assert path.stat().st_size == done["size"]
+    assert done.offset == 3000
+    assert path.stat().st_size == done.size
     assert repair(str(path.parent), str(tmp_path / "kept"), done)
     assert path.read_bytes() == b"r" * 3000 + bytes(200_000)
     done = damage(str(path.parent), str(tmp_path / "kept"), "flip", "", 5, [])
-    assert done["offset"] < 1500
+    assert done.offset < 1500
     assert end_of_lines(str(path)) == 0
 
 

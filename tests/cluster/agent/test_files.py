@@ -16,8 +16,8 @@ def send(port: int, content: bytes) -> bytes:
 
 
 def test_only_a_sender_with_the_right_word_writes_an_expected_file(tmp_path: Path) -> None:
-    expected = expect(str(tmp_path / "server"))
-    assert send(expected["port"], b"x" * 16 + b"wrong") == b""
+    port, word = expect(str(tmp_path / "server"))
+    assert send(port, b"x" * 16 + b"wrong") == b""
     assert not (tmp_path / "server").exists()
-    assert send(expected["port"], bytes.fromhex(expected["word"]) + b"right") == b"5"
+    assert send(port, word + b"right") == b"5"
     assert (tmp_path / "server").read_bytes() == b"right"

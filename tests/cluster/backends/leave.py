@@ -28,13 +28,13 @@ def main(kind: str, label: str, agents: bool) -> None:
     cluster.start()
     cluster.wait_ready(20.0)
     one, two = cluster.nodes
-    cluster.at_once(lambda node: node.freeze_disk())
+    cluster.at_once(lambda node: node.disk.freeze())
     two.drop_from([one])
     two.signal(signal.SIGSTOP)
-    assert all(stalled is True for stalled in cluster.at_once(lambda node: node.disk_stalls()).values())
+    assert all(node.disk.probe(wait_s=0.2).outcome == "stalled" for node in cluster.nodes)
     if agents and kind == "local":
         for node in backend.nodes:
-            os.kill(node.agent.request("hello")["pid"], signal.SIGKILL)
+            os.kill(int(node.run(["sh", "-c", "echo $PPID"]).out), signal.SIGKILL)
     elif agents:
         for name in ("n1", "n2"):
             argv = ["docker", "exec", f"capsize-{label}-{name}", "pkill", "-KILL", "-f", "cluster.agent.server"]

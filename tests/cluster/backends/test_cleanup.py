@@ -122,9 +122,9 @@ def test_a_disk_process_that_is_killed_lets_go_of_whoever_hangs_in_it_and_the_sy
     try:
         (node,) = backend.create(1)
         node.start(Command(("sh", "-c", f"while date > {node.data_dir}/x; do :; done")))
-        node.freeze_disk()
-        assert node.disk_stalls()
-        agent = psutil.Process(backend.nodes[0].agent.request("hello")["pid"])
+        node.disk.freeze()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
+        agent = psutil.Process(int(backend.nodes[0].run(["sh", "-c", "echo $PPID"]).out))
         (disk,) = (child for child in agent.children() if "cluster.disk.mount" in str(child.cmdline()))
         disk.kill()
         assert node.kill(wait_s=5.0)
@@ -142,9 +142,9 @@ def test_an_agent_killed_while_its_disk_was_paused_leaves_nothing_when_the_run_e
     try:
         (node,) = backend.create(1)
         node.start(Command(("sh", "-c", f"while :; do date > {node.data_dir}/x; done")))
-        node.freeze_disk()
-        assert node.disk_stalls()
-        os.kill(backend.nodes[0].agent.request("hello")["pid"], signal.SIGKILL)
+        node.disk.freeze()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
+        os.kill(int(backend.nodes[0].run(["sh", "-c", "echo $PPID"]).out), signal.SIGKILL)
         assert as_user(23456, lambda: astuple(cleanup([label]))) == [[], [], []]  # root's disks are not his to wait for
     finally:
         assert not backend.destroy()
@@ -160,11 +160,11 @@ def test_a_container_lost_while_its_disk_was_paused_leaves_nothing_when_the_run_
     backend = DockerBackend(label)
     try:
         (node,) = backend.create(1)
-        node.freeze_disk()
+        node.disk.freeze()
         if harm == "docker rm -f":
             subprocess.run([*harm.split(), f"capsize-{label}-n1"], check=True, capture_output=True)
         else:
-            assert node.disk_stalls()  # a process that hangs: docker rm would wait for it
+            assert node.disk.probe(wait_s=0.2).outcome == "stalled"  # a process that hangs: docker rm would wait for it
             argv = ["docker", "exec", f"capsize-{label}-n1", "pkill", "-KILL", "-f", "cluster.agent.server"]
             subprocess.run(argv, check=False)
     finally:

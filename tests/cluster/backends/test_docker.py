@@ -27,7 +27,7 @@ def test_without_disks_a_container_gets_net_admin_alone_and_disk_faults_are_refu
         two.drop_from([one])
         assert two.blocked_from(one)
         with pytest.raises(Refused, match="n1: disks were switched off"):
-            one.freeze_disk()
+            one.disk.freeze()
     finally:
         backend.destroy()
 
@@ -56,9 +56,9 @@ def test_an_engine_without_loop_devices_gives_our_own_disk_unless_ext4_was_named
             return
         node, *_ = backend.create(3)  # hosts under way when one was refused must be gone before the next try
         assert {"disks", "power", "fuse"} <= backend.capabilities()
-        node.freeze_disk()
-        assert node.disk_stalls()
-        node.thaw_disk()
+        node.disk.freeze()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
+        node.disk.thaw()
     finally:
         backend.destroy()
 
@@ -76,7 +76,7 @@ def test_an_engine_that_refuses_what_disks_need_gives_nodes_without_and_says_why
         assert "no-such-device" in backend.why_not("disks")
         assert node.run(["test", "-d", node.data_dir]).code == 0
         with pytest.raises(Refused, match=r"n1: no fuse disks .Docker refuses such a container: .*; no ext4 disks"):
-            node.freeze_disk()
+            node.disk.freeze()
     finally:
         backend.destroy()
 

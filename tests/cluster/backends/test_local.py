@@ -37,7 +37,7 @@ def test_without_disks_nodes_run_are_cut_and_killed_and_disk_faults_are_refused(
         backend.heal()
         assert ask_through(one, two, "status") == "follower 1"
         with pytest.raises(Refused, match="n1: disks were switched off"):
-            one.freeze_disk()
+            one.disk.freeze()
         assert one.kill()
         cluster.restart(one)
         cluster.wait_ready(10.0)
@@ -61,7 +61,7 @@ def test_a_node_whose_agent_died_is_told_by_name_and_the_others_are_healed() -> 
     backend = LocalBackend(LABEL, disk="plain")
     try:
         one, two = backend.create(2)
-        os.kill(backend.nodes[0].agent.request("hello")["pid"], 9)
+        os.kill(int(backend.nodes[0].run(["sh", "-c", "echo $PPID"]).out), 9)
         two.drop_from([one])
         problems = backend.heal()
         assert [problem.startswith("n1: the agent") for problem in problems] == [True]

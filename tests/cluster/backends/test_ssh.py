@@ -100,8 +100,8 @@ def test_a_plain_user_gets_processes_only_and_with_sudo_everything(hosts: Hosts)
     try:
         (node,) = with_sudo.create(1)
         assert {"processes", "network", "shape", "disks", "power"} <= with_sudo.capabilities()
-        node.freeze_disk()
-        assert node.disk_stalls()
+        node.disk.freeze()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
     finally:
         with_sudo.destroy()
     eventually_clean(hosts)
@@ -116,9 +116,9 @@ def test_when_the_tool_is_killed_in_the_middle_of_faults_nothing_is_left_on_the_
     try:
         (node,) = lost.create(1)
         node.start(Command(("sleep", "600")))
-        node.freeze_disk()
+        node.disk.freeze()
         node.drop_from([node])
-        assert node.disk_stalls()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
         assert left_on_host(hosts)
         lost._ended.set()  # a tool that is gone does not come back
         lost._clients["n1"].close()
@@ -134,8 +134,8 @@ def test_an_agent_killed_while_its_disk_was_paused_leaves_nothing_when_the_run_e
     killed = backend(hosts)
     try:
         (node,) = killed.create(1)
-        node.freeze_disk()
-        assert node.disk_stalls()
+        node.disk.freeze()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
         killed._ended.set()  # nobody is there to come back to
         agent = f"capsize-{LABEL}-n1/agent.zip.*agent.server"
         assert hosts.engine.nodes[0].run(["pkill", "-KILL", "-f", agent]).code == 0
@@ -151,12 +151,12 @@ def test_a_connection_that_is_lost_comes_back_and_what_was_healed_meanwhile_is_t
         (node,) = lost.create(1)
         pid = node.start(Command(("sleep", "600")))
         node.signal(signal.SIGSTOP)
-        node.freeze_disk()
+        node.disk.freeze()
         node.drop_from([node])
         lost._clients["n1"].close()
         state = node.process()  # waits for the new connection
         assert (state.alive, state.pid, state.state) == (True, pid, "S")
-        assert not node.disk_stalls()
+        assert node.disk.probe(wait_s=0.2).outcome != "stalled"
         assert not node.blocked_from(node)
         (told,) = lost.heal()
         assert re.match(
@@ -165,8 +165,8 @@ def test_a_connection_that_is_lost_comes_back_and_what_was_healed_meanwhile_is_t
             told,
         )
         assert lost.heal() == []
-        node.freeze_disk()
-        assert node.disk_stalls()
+        node.disk.freeze()
+        assert node.disk.probe(wait_s=0.2).outcome == "stalled"
     finally:
         lost.destroy()
     eventually_clean(hosts)

@@ -133,7 +133,7 @@ def test_what_a_killed_agent_leaves_on_a_host_is_taken_away_and_live_runs_are_no
         (other,) = alive.create(1)
         node.start(Command(("sleep", "600")))
         other.start(Command(("sleep", "600")))
-        node.freeze_disk()
+        node.disk.freeze()
         dead._ended.set()
         hosts.engine.nodes[0].run(["pkill", "-KILL", "-f", f"capsize-{LABEL}-s1-n1/agent.zip.*agent.server"])
         assert f"capsize-{LABEL}-s1-n1" in left_on(hosts)

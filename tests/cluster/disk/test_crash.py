@@ -21,7 +21,8 @@ from pathlib import Path
 import pytest
 
 from capsize.cluster.agent.fuse_disk import FuseDisk
-from capsize.cluster.disk.mount import TICK_S, Disk
+from capsize.cluster.agent.process import Process
+from capsize.cluster.disk.mount import TICK_S, FileSystem
 
 pytestmark = pytest.mark.fuse
 SEEDS = range(20)
@@ -31,7 +32,8 @@ OLD, NEW = b"o" * 1024, b"n" * 1024
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[FuseDisk]:
     (tmp_path / "log").mkdir()
-    disk = FuseDisk(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1")
+    system = Process(str(tmp_path / "system.json"), "t")
+    disk = FuseDisk(str(tmp_path / "disk"), system, str(tmp_path), "capsize-test-n1")
     disk.create()
     yield disk
     disk.unmount()
@@ -204,7 +206,7 @@ def test_the_same_seed_leaves_the_same(disk: FuseDisk) -> None:
         disk.settle()
         for at in range(0, 64_000, 1000):
             write(folder / "x", b"n" * 1000, at=at, sync=False)
-        lost = disk.lose_power("reordered", 5)["lost"]
+        lost = disk.lose_power("reordered", 5)
         disk.mount()
         outcomes.append((folder / "x").read_bytes())
         assert lost["files"]["x"]["lost"] > 0
@@ -214,14 +216,14 @@ def test_the_same_seed_leaves_the_same(disk: FuseDisk) -> None:
 @pytest.mark.parametrize("mode", ["strict", "reordered", "directories"])
 def test_a_probe_of_ours_does_not_come_back(disk: FuseDisk, mode: str) -> None:
     for seed in SEEDS:
-        assert disk.probe(5.0)["outcome"] == "done"
+        assert disk.probe(wait_s=5.0).outcome == "done"
         disk.lose_power(mode, seed)
         disk.mount()
         assert [there.name for there in Path(disk.place).iterdir()] == ["data"]
 
 
 def test_an_idle_disk_sleeps_between_its_turns(tmp_path: Path) -> None:
-    disk = Disk(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1", str(tmp_path / "log"))
+    disk = FileSystem(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1", str(tmp_path / "log"))
     disk.flushed_at = time.monotonic()
     assert disk.rest_ms(ticked_at=disk.flushed_at - TICK_S / 2) > 0
 

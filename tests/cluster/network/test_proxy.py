@@ -15,8 +15,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from capsize.cluster.agent.connection import AgentConnection as Proxy
+from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.network.flow import Flow, Side
+from capsize.cluster.network.proxy import Proxy
 
 SHORT_S = 0.15
 ALL_FROM_N1 = """
@@ -37,7 +38,7 @@ def one_proxy() -> Iterator[Proxy]:
 def proxy(one_proxy: Proxy) -> Iterator[Proxy]:
     """The proxy of this file, healed afterwards."""
     yield one_proxy
-    one_proxy.request("heal")
+    one_proxy.heal()
 
 
 @contextlib.contextmanager
@@ -52,7 +53,7 @@ def running(program: str) -> Iterator[Proxy]:
         stdin.flush()
 
     try:
-        yield Proxy("proxy", send, child.stdout)
+        yield AgentConnection("proxy", send, child.stdout).remote
     finally:
         child.stdin.close()
         child.wait(5.0)
@@ -66,7 +67,7 @@ def server() -> Iterator[socket.socket]:
 
 
 def link(proxy: Proxy, server: socket.socket) -> tuple[str, int]:
-    host, port = proxy.request("open", to="n2", target=list(server.getsockname()))["at"]
+    host, port = proxy.open(to="n2", target=server.getsockname())
     return host, port
 
 
@@ -106,14 +107,14 @@ def test_connections_that_ended_leave_nothing_in_the_proxy(proxy: Proxy, server:
             ends[0].sendall(b"x")
             assert ends[1].recv(100) == b"x"
             if cut:
-                proxy.request("cut", to="n2", frm=["n1"])
+                proxy.cut(to="n2", frm=["n1"])
             ends[first_to_go].close()
             ends[1 - first_to_go].close()
-            proxy.request("heal")
+            proxy.heal()
     deadline = time.monotonic() + 5.0
-    while proxy.request("ping")["ends_open"] and time.monotonic() < deadline:
+    while proxy.ping()["ends_open"] and time.monotonic() < deadline:
         time.sleep(0.01)
-    assert proxy.request("ping")["ends_open"] == 0
+    assert proxy.ping()["ends_open"] == 0
 
 
 def test_a_link_is_made_once(proxy: Proxy, server: socket.socket) -> None:
@@ -122,22 +123,22 @@ def test_a_link_is_made_once(proxy: Proxy, server: socket.socket) -> None:
 
 def test_a_cut_flow_holds_its_bytes_and_the_other_flow_goes_on(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("cut", to="n2", frm=["n1"])
+    proxy.cut(to="n2", frm=["n1"])
     caller.sendall(b"held")
     assert silent(callee)
     callee.sendall(b"passes")
     assert caller.recv(100) == b"passes"
-    proxy.request("heal")
+    proxy.heal()
     assert callee.recv(100) == b"held"
 
 
 def test_bytes_held_for_long_arrive_whole_and_in_order(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("cut", to="n2", frm=["n1"])
+    proxy.cut(to="n2", frm=["n1"])
     sent = bytes(range(256)) * 256
     caller.sendall(sent)
     assert silent(callee)
-    proxy.request("heal")
+    proxy.heal()
     got = b""
     while len(got) < len(sent):
         got += callee.recv(65536)
@@ -157,22 +158,22 @@ def test_a_reader_that_is_slow_is_sent_every_byte_once(proxy: Proxy, server: soc
 
 def test_the_end_of_a_node_is_not_learnt_through_a_cut(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("cut", to="n2", frm=["n1"])
+    proxy.cut(to="n2", frm=["n1"])
     caller.close()
     assert silent(callee)
-    proxy.request("heal")
+    proxy.heal()
     assert callee.recv(100) == b""
 
 
 def test_a_connection_opened_during_a_cut_waits_for_its_end(proxy: Proxy, server: socket.socket) -> None:
     for cut in ({"to": "n2", "frm": ["n1"]}, {"to": "n1", "frm": ["n2"]}):  # a handshake needs both ways
-        proxy.request("cut", **cut)
+        proxy.cut(**cut)
         with socket.create_connection(link(proxy, server), timeout=5.0) as caller:
             caller.sendall(b"early")
             server.settimeout(SHORT_S)
             with pytest.raises(TimeoutError):
                 server.accept()
-            proxy.request("heal")
+            proxy.heal()
             server.settimeout(5.0)
             callee, _ = server.accept()
             callee.settimeout(5.0)
@@ -181,18 +182,18 @@ def test_a_connection_opened_during_a_cut_waits_for_its_end(proxy: Proxy, server
 
 def test_a_cut_replaces_the_set_before_and_leaves_other_receivers_alone(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("cut", to="n2", frm=["n1"])
-    proxy.request("cut", to="n3", frm=["n1"])
+    proxy.cut(to="n2", frm=["n1"])
+    proxy.cut(to="n3", frm=["n1"])
     caller.sendall(b"x")
     assert silent(callee)
-    proxy.request("cut", to="n2", frm=["n3"])
+    proxy.cut(to="n2", frm=["n3"])
     assert callee.recv(100) == b"x"
 
 
 def test_a_link_to_a_port_where_nobody_listens_ends_the_connection(proxy: Proxy) -> None:
     with socket.create_server(("127.0.0.1", 0)) as gone:
-        target = list(gone.getsockname())
-    host, port = proxy.request("open", to="n2", target=target)["at"]
+        target = gone.getsockname()
+    host, port = proxy.open(to="n2", target=target)
     caller = socket.create_connection((host, port), timeout=5.0)
     with caller, contextlib.suppress(ConnectionResetError):
         assert caller.recv(100) == b""
@@ -205,7 +206,7 @@ def test_a_server_may_listen_at_a_file_and_be_reached_at_another_or_at_a_port(pr
         server.bind(str(tmp_path / "real"))
         server.listen()
         for family, at in ((socket.AF_UNIX, str(tmp_path / "told")), (socket.AF_INET, port)):
-            proxy.request("open", to="n2", target=str(tmp_path / "real"), at=at)
+            proxy.open(to="n2", target=str(tmp_path / "real"), at=at)
             with socket.socket(family) as caller:
                 caller.connect(at)
                 own = caller.getsockname()
@@ -224,19 +225,19 @@ def test_single_packets_are_dropped_by_a_cut_and_not_held(proxy: Proxy) -> None:
     ):
         hears.bind(("127.0.0.1", 0))
         hears.settimeout(5.0)
-        way = proxy.request("open_datagrams", frm="n1", to="n2", target=list(hears.getsockname()))["port"]
-        proxy.request("cut", to="n2", frm=["n1"])
+        way = proxy.open_datagrams(frm="n1", to="n2", target=hears.getsockname())
+        proxy.cut(to="n2", frm=["n1"])
         says.sendto(b"dropped", ("127.0.0.1", way))
-        proxy.request("ping")
-        proxy.request("ping")
-        proxy.request("heal")
+        proxy.ping()
+        proxy.ping()
+        proxy.heal()
         says.sendto(b"passes", ("127.0.0.1", way))
         assert hears.recv(100) == b"passes"
 
 
 def test_a_shaped_stream_is_late_and_keeps_its_bytes_and_their_order(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("shape", to="n2", shapes={"n1": {"delay_ms": 100, "jitter_ms": 50, "loss": 0.2}}, seed=1)
+    proxy.shape(to="n2", shapes={"n1": {"delay_ms": 100, "jitter_ms": 50, "loss": 0.2}}, seed=1)
     sent = b"".join(b"%06d" % number for number in range(5000))
     began = time.monotonic()
     for at in range(0, len(sent), 1000):
@@ -251,17 +252,17 @@ def test_a_shaped_stream_is_late_and_keeps_its_bytes_and_their_order(proxy: Prox
 
 def test_a_cut_holds_what_is_under_way_in_a_shaped_stream(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("shape", to="n2", shapes={"n1": {"delay_ms": 80}}, seed=1)
+    proxy.shape(to="n2", shapes={"n1": {"delay_ms": 80}}, seed=1)
     caller.sendall(b"slow")
-    proxy.request("cut", to="n2", frm=["n1"])
+    proxy.cut(to="n2", frm=["n1"])
     assert silent(callee)
-    proxy.request("heal")
+    proxy.heal()
     assert callee.recv(100) == b"slow"
 
 
 def test_a_slow_line_takes_as_long_as_its_rate_says(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("shape", to="n2", shapes={"n1": {"rate_kbit": 800}}, seed=1)  # 100,000 bytes a second
+    proxy.shape(to="n2", shapes={"n1": {"rate_kbit": 800}}, seed=1)  # 100,000 bytes a second
     began = time.monotonic()
     caller.sendall(bytes(20_000))
     caller.close()
@@ -272,7 +273,7 @@ def test_a_slow_line_takes_as_long_as_its_rate_says(proxy: Proxy, server: socket
 
 def test_a_slow_line_lets_a_stream_through_bit_by_bit(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("shape", to="n2", shapes={"n1": {"rate_kbit": 80}}, seed=1)  # 10,000 bytes a second
+    proxy.shape(to="n2", shapes={"n1": {"rate_kbit": 80}}, seed=1)  # 10,000 bytes a second
     caller.sendall(bytes(100_000))
     assert len(callee.recv(65536)) < 50_000
 
@@ -280,16 +281,16 @@ def test_a_slow_line_lets_a_stream_through_bit_by_bit(proxy: Proxy, server: sock
 @pytest.mark.parametrize("cut", [False, True])
 def test_what_a_slow_line_still_held_arrives_once_it_is_healed(proxy: Proxy, server: socket.socket, cut: bool) -> None:
     caller, callee = connected(proxy, server)
-    proxy.request("shape", to="n2", shapes={"n1": {"rate_kbit": 80}}, seed=1)
+    proxy.shape(to="n2", shapes={"n1": {"rate_kbit": 80}}, seed=1)
     sent = b"".join(b"%06d" % number for number in range(100_000))  # a minute's work
     threading.Thread(target=lambda: (caller.sendall(sent), caller.close())).start()
     got = callee.recv(1)
     if cut:
-        proxy.request("cut", to="n2", frm=["n1"])
-        proxy.request("shape", to="n2", shapes={}, seed=1)
+        proxy.cut(to="n2", frm=["n1"])
+        proxy.shape(to="n2", shapes={}, seed=1)
         got += callee.recv(65536)
         assert silent(callee)
-    proxy.request("heal")
+    proxy.heal()
     assert got + callee.makefile("rb").read() == sent
 
 
@@ -329,6 +330,6 @@ def test_more_connections_than_a_program_may_open_by_default_are_carried(server:
 
 
 def test_an_unknown_request_is_refused_and_the_proxy_goes_on(proxy: Proxy) -> None:
-    with pytest.raises(Exception, match=r"proxy: .*do_dance"):
-        proxy.request("dance")
-    assert "passed_bytes" in proxy.request("ping")
+    with pytest.raises(Exception, match=r"proxy: .*dance"):
+        proxy.dance()
+    assert "passed_bytes" in proxy.ping()

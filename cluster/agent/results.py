@@ -1,0 +1,69 @@
+"""What an agent reports about its node. `protocol` carries these records to the controller."""
+
+from __future__ import annotations
+
+from typing import Any, Literal, NamedTuple
+
+
+class ProcessState(NamedTuple):
+    """The system's main process on a node; `state` is its letter in `ps`: "S", "T", "D" …"""
+
+    alive: bool
+    pid: int | None = None
+    state: str | None = None
+    code: int | None = None
+    """The exit code after the end, negative for a signal; None if unknown."""
+
+
+class DiskProbe(NamedTuple):
+    """The result of writing and syncing a new file on the data disk; `error` explains "failed"."""
+
+    outcome: Literal["done", "stalled", "failed"]
+    elapsed_ms: float
+    error: str = ""
+
+
+class PowerCut(NamedTuple):
+    """The confirmed steps of a power failure. With `--disk fuse`, also the lost data (`disk/crash.py`)."""
+
+    steps: tuple[str, ...]
+    lost: dict[str, Any] | None = None
+
+
+class Damage(NamedTuple):
+    """Damage to a file in the data directory, with everything that is needed to undo it."""
+
+    how: str
+    """"torn" (the rest of an interrupted write), "flip" (one bit) or "cut" (bytes removed from the end)."""
+    file: str
+    """Path below the data directory."""
+    offset: int
+    bytes: int
+    size: int
+    """Size of the file before the damage; `after` is the size after it."""
+    after: int
+    bit: int
+    mark: int
+    """The byte at `offset` after the damage."""
+    traces: dict[str, int]
+    """Path of a trace -> its size at the time of the damage."""
+
+
+class ClockReading(NamedTuple):
+    """The clock of the system, compared with the host's; `offset_s` is the difference."""
+
+    offset_s: float
+    rate: float
+    """The measured speed of the clock; 1 is normal."""
+    preloaded: bool
+    """Whether all processes of the system have loaded the clock library."""
+    steps: int = 0
+    """The number of jumps by more than 50 ms during the measurement."""
+
+
+class Limits(NamedTuple):
+    """The limits that a node's kernel applies; None means no limit."""
+
+    cpus: float | None
+    memory_bytes: int | None
+    memory_used: int | None = None
