@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import SIGKILL
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.process import SIGCONT
@@ -149,12 +150,7 @@ class ArmedFailpoint:
 
     def _line(self) -> str:
         """Return the line of the node's log that names the failpoint, or "" if there is none."""
-        until = time.monotonic() + LINE_WITHIN_S
-        while self._log is not None:
-            for line in self._log.new_lines():
-                if self._trigger.place in line:
-                    return line
-            if time.monotonic() >= until:
-                break
-            time.sleep(POLL_S)
-        return ""
+        if self._log is None:
+            return ""
+        lines = (line for _ in attempts(LINE_WITHIN_S, POLL_S) for line in self._log.new_lines())
+        return next((line for line in lines if self._trigger.place in line), "")

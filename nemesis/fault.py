@@ -279,8 +279,3 @@ def look_until(look: Callable[[], Probe], within_s: float, *, every_s: float = 0
     while not (probe := look()).holds and time.monotonic() < deadline:
         time.sleep(every_s)
     return probe
-
-
-def wait_until(holds: Callable[[], bool], within_s: float, *, every_s: float = 0.05) -> bool:
-    """Wait until `holds` returns True, at most `within_s`; return whether it did."""
-    return look_until(lambda: Probe(holds(), {}), within_s, every_s=every_s).holds

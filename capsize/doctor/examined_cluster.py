@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client
 from capsize.cluster.cluster import Cluster
@@ -148,15 +149,11 @@ class ExaminedCluster(Cluster):
         self.wait_ready(READY_S)
 
     def _anywhere(self, op: Invocation, within_s: float, among: tuple[Node, ...]) -> Node:
-        deadline = time.monotonic() + within_s
         last = "no node was asked"
-        for node in itertools.cycle(among):
+        for _, node in zip(attempts(within_s, 0.02), itertools.cycle(among)):
             try:
                 self.ask(node, op)
                 return node
             except Exception as error:  # a client may raise anything; it means "not here, not yet"
                 last = f"{node.name}: {in_words(error)}"
-            if time.monotonic() > deadline:
-                break
-            time.sleep(0.02)
         raise AdapterError(f"no node accepted a write within {within_s:g} s; last error: {last}")

@@ -12,6 +12,7 @@ import signal
 import time
 from collections.abc import Iterator, Mapping
 
+from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
 from capsize.config import SchedulePattern
@@ -159,12 +160,10 @@ def _why_isolated_writes(
 
 def _named(cluster: ExaminedCluster, *, not_before: int | None = None) -> tuple[Node, int | None]:
     """Wait until the cluster names a leader; return it with its term."""
-    deadline = time.monotonic() + ELECTION_S
-    while time.monotonic() < deadline:
+    for _ in attempts(ELECTION_S):
         node, term = cluster.leader()
         if node is not None and (not_before is None or term is None or term >= not_before):
             return node, term
-        time.sleep(0.05)
     raise AdapterError(f"status() named no leader within {ELECTION_S:g} s")
 
 
@@ -174,8 +173,7 @@ def _election(cluster: ExaminedCluster) -> float:
     named.signal(signal.SIGSTOP)
     began = time.monotonic()
     try:
-        while time.monotonic() - began < ELECTION_S and cluster.leader(LOOK_S)[0] in (None, named):
-            time.sleep(LOOK_S)
+        wait_until(lambda: cluster.leader(LOOK_S)[0] not in (None, named), ELECTION_S, LOOK_S)
         return time.monotonic() - began
     finally:
         named.signal(signal.SIGCONT)

@@ -5,9 +5,10 @@ Each hook that the adapter has is used on a healthy cluster, as the nemesis uses
 
 from __future__ import annotations
 
-import time
+import contextlib
 from collections.abc import Callable, Iterator
 
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, skipped
 from capsize.doctor.coverage import why_missing
@@ -172,12 +173,8 @@ def _not_the_leader(cluster: ExaminedCluster) -> Node:
 
 def _eventually(holds: Callable[[], bool]) -> bool:
     """Wait until `holds()` is true; return False after `DONE_S`. An exception means "not yet"."""
-    deadline = time.monotonic() + DONE_S
-    while time.monotonic() < deadline:
-        try:
+    for _ in attempts(DONE_S, LOOK_S):
+        with contextlib.suppress(Exception):  # the adapter may raise anything during a change
             if holds():
                 return True
-        except Exception:  # the adapter may raise anything during a change
-            pass
-        time.sleep(LOOK_S)
     return False

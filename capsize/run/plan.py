@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for
+from capsize.cluster.backends.choose import backend_for, place_instead, place_of
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
@@ -117,8 +117,6 @@ OpenPlace = Callable[[RunPlan, str], Place]
 
 def open_real(plan: RunPlan, label: str) -> Place:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
-    from capsize.cluster.backends.choose import place_instead, place_of
-
     backend, why = place_of(plan.config, label)
     fit(plan, backend)
     plan.system.prepare()

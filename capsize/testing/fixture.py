@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import time
 from collections.abc import Generator, Iterator
 from dataclasses import replace
 from pathlib import Path
 
 from capsize.checker.budget import Budget
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus, System
@@ -27,7 +27,6 @@ from capsize.testing.recorded_client import RecordedClient
 from capsize.workloads import Workload
 
 LEADER_S = 15.0
-POLL_S = 0.05
 
 
 class LiveHistory:
@@ -101,14 +100,10 @@ class ClusterUnderTest:
         __tracebackhide__ = True
         if "status" not in self.system.capabilities():
             raise Refused(f"{self.session.config.system} has no leader() here, because its adapter has no status()")
-        deadline = time.monotonic() + within_s
-        while True:
-            node, _ = self.cluster.leader()
-            if node is not None:
+        for _ in attempts(within_s):
+            if (node := self.cluster.leader()[0]) is not None:
                 return node
-            if time.monotonic() >= deadline:
-                raise AdapterError(f"no node reported itself as leader within {within_s:g} s")
-            time.sleep(POLL_S)
+        raise AdapterError(f"no node reported itself as leader within {within_s:g} s")
 
     def followers(self) -> tuple[Node, ...]:
         """Return all nodes but the current leader."""

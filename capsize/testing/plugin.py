@@ -8,9 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
+import re
+import secrets
+import shlex
 import signal
 import threading
 from collections.abc import Generator
+from dataclasses import fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -243,9 +248,6 @@ def _settings(item: pytest.Item) -> dict[str, Any]:
 
 def _config(request: pytest.FixtureRequest) -> RunConfig:
     """Return the config of a test's run. Raises UsageError for wrong settings."""
-    import re
-    import secrets
-
     from capsize.cluster.loading.find import load
     from capsize.config import RunConfig
     from capsize.errors import UsageError
@@ -285,8 +287,6 @@ def _config(request: pytest.FixtureRequest) -> RunConfig:
 
 def _ssh(options: pytest.Config) -> Ssh:
     """Return the ssh settings of --capsize-nodes-file and --capsize-ssh."""
-    from dataclasses import fields
-
     from capsize.config import Ssh
     from capsize.errors import UsageError, no_such
 
@@ -316,9 +316,6 @@ def _store(config: pytest.Config) -> Path:
 
 def _repeat(request: pytest.FixtureRequest, config: RunConfig) -> str:
     """Return the command that repeats this test alone."""
-    import os
-    import shlex
-
     path = os.path.relpath(request.node.path, request.config.invocation_params.dir)
     test = "::".join([path, *request.node.nodeid.split("::")[1:]])
     words = ["pytest", test, "--capsize-seed", str(config.seed)]

@@ -8,6 +8,7 @@ firewall     cut and shaped links                    link_probes    packets that
 clock        shifted clocks                          limits         CPU and memory pressure
 damage       damaged files                           files          uploads and downloads
 sweep        removes leftovers of crashed runs       host           programs and system calls
+polling      bounded waits, also for the controller
 
 archive      packs these files for a host; `launch` starts them; `connection` is the controller's end
 """

@@ -37,10 +37,6 @@ class Disk:
         """The process that serves the file system, if it is ours (FUSE)."""
 
     @property
-    def mounted(self) -> bool:
-        return False
-
-    @property
     def full(self) -> bool:
         return False
 

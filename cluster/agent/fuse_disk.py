@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.cluster.agent.disk import NO_DISK, UNMOUNTED_WITHIN_S, Disk
 from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process import Process
 from capsize.cluster.disk import sync_calls
 
@@ -125,9 +126,7 @@ class FuseDisk(Disk):
         if self.frozen or self.slowed:
             return
         self.file_system.halt(renames, others)
-        until = time.monotonic() + within_s
-        while not self.file_system.has_halted() and time.monotonic() < until:
-            time.sleep(0.002)
+        wait_until(self.file_system.has_halted, within_s, 0.002)
 
     def abandon(self) -> None:
         if not self.frozen:

@@ -8,9 +8,9 @@ import json
 import os
 import signal
 import subprocess
-import time
 
 from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.process_table import all_processes, live_descendants, live_state, stat_of, thread_states
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import ProcessState
@@ -130,14 +130,11 @@ class Process:
         `or_in_disk` also accepts a process whose other threads wait for the disk, if at least one is stopped:
         the signal has arrived, so a thread that leaves the disk stops at once.
         """
-        deadline = time.monotonic() + within_s
-        while True:
+        for _ in attempts(within_s, 0.005):
             states = [{*thread_states(pid)} for pid in self.members()]
             if all(each <= {*"TtZX"} or (or_in_disk and each & {*"Tt"} and each <= {*"TtZXD"}) for each in states):
                 return True
-            if time.monotonic() >= deadline:
-                return False
-            time.sleep(0.005)
+        return False
 
     @request("process")
     def signal(self, number: int) -> None:
@@ -166,8 +163,5 @@ class Process:
 
     def kill(self, wait_s: float = 5.0) -> bool:
         """Kill the whole system; return whether it is gone. A process that waits for a frozen disk is not."""
-        deadline = time.monotonic() + wait_s
         self.send(signal.SIGKILL)
-        while self.members() and time.monotonic() < deadline:
-            time.sleep(0.002)
-        return not self.members()
+        return wait_until(lambda: not self.members(), wait_s, 0.002)

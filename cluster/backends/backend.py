@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.agent.ext4_disk import DISK_MB
-from capsize.cluster.node import Node
+from capsize.cluster.node import FIRST_PORT, Node, heal_all
 from capsize.errors import BackendError
 
 if TYPE_CHECKING:  # not imported at run time, to start faster
@@ -25,6 +26,7 @@ class Backend(ABC):
     """Creates the nodes of one run, and removes them. Everything that it creates has the run's label."""
 
     name: str = ""
+    nodes: Sequence[Node] = ()
 
     def __init__(self, label: str, disk: str = "auto") -> None:
         """`disk` is the kind of disk for data directories, one of `config.DISKS`."""
@@ -40,6 +42,8 @@ class Backend(ABC):
         self.node_names: Sequence[str] = ()
         """`System.node_names`; set before `create`."""
         self._manifest: RunManifest | None = None
+        self._ports: dict[str, int] = {}
+        self._lock = threading.Lock()
 
     def miss(self, why: str, *capabilities: str) -> None:
         """Mark these capabilities as missing, with the reason `why`; do nothing if that is ""."""
@@ -80,6 +84,11 @@ class Backend(ABC):
         """Return why nodes have no separate data disks; "" if they have."""
         return self.missing.get("disks", "")
 
+    def _number(self, port: str) -> int:
+        """Return the number of a named port, where each node has its own address."""
+        with self._lock:
+            return self._ports.setdefault(port, FIRST_PORT + len(self._ports))
+
     def _record(self, kind: str, **facts: Any) -> None:
         """Record something in the run's manifest before it is created, so that clean-up can remove it."""
         if self._manifest is not None:
@@ -104,12 +113,12 @@ class Backend(ABC):
         If that fails, remove everything again.
         """
 
-    @abstractmethod
     def heal(self) -> Sequence[str]:
         """Undo every fault on every node; return one sentence for each that could not be undone.
 
         A node that no longer exists raises no error.
         """
+        return heal_all(self.nodes)
 
     @abstractmethod
     def destroy(self) -> Sequence[str]:
@@ -120,4 +129,4 @@ class Backend(ABC):
 
     def describe(self) -> dict[str, object]:
         """Describe the backend for run.json: versions, addresses, sizes."""
-        return {"name": self.name}
+        return {"name": self.name, "disks": self.describe_disk(), "ports": dict(self._ports)}

@@ -17,7 +17,6 @@ import ipaddress
 import json
 import logging
 import socket
-import threading
 import zlib
 from collections.abc import Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -37,7 +36,7 @@ from capsize.cluster.backends.cleanup import thaw_inside
 from capsize.cluster.backends.docker_engine import BASE, INSTEAD, OWNER_LABEL, RUN_LABEL, Attached, connect, node_image
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
 from capsize.cluster.network.callers import CONTROLLER
-from capsize.cluster.node import FIRST_PORT, Node, heal_all, names_of
+from capsize.cluster.node import Node, names_of
 from capsize.errors import BackendError
 
 log = logging.getLogger(__name__)
@@ -108,21 +107,16 @@ class DockerBackend(Backend):
     def __init__(self, label: str, *, disk: str = "auto", base: str = BASE) -> None:
         super().__init__(label, disk)
         self.base = base
-        self.nodes: tuple[DockerNode, ...] = ()
+        self.nodes: Sequence[DockerNode] = ()
         self._asked = disk
         self.settle_disk({})
         self._client = connect()
         self._agents: list[Attached] = []
         self._network = f"capsize-{label}"
         self._subnet = ""
-        self._ports: dict[str, int] = {}
-        self._lock = threading.Lock()
 
     def describe(self) -> dict[str, object]:
-        return {
-            "name": self.name, "engine": self._client.version()["Version"], "subnet": self._subnet,
-            "disks": self.describe_disk(), "ports": dict(self._ports),
-        }  # fmt: skip
+        return {**super().describe(), "engine": self._client.version()["Version"], "subnet": self._subnet}
 
     # -- bringing up -----------------------------------------------------------------------------------------
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
@@ -267,15 +261,9 @@ class DockerBackend(Backend):
 
     def _number(self, port: str) -> int:
         """Return the number of a named port. A port whose name is a number has this number: the server chose it."""
-        if port.isdigit():
-            return int(port)
-        with self._lock:
-            return self._ports.setdefault(port, FIRST_PORT + len(self._ports))
+        return int(port) if port.isdigit() else super()._number(port)
 
     # -- taking down -----------------------------------------------------------------------------------------
-    def heal(self) -> Sequence[str]:
-        return heal_all(self.nodes)
-
     def destroy(self) -> Sequence[str]:
         return self._finish(thawed=self._quit())
 

@@ -16,7 +16,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
@@ -35,7 +34,7 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, 
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.fuse import open_kernel, unmount
 from capsize.cluster.network.callers import CONTROLLER
-from capsize.cluster.node import Node, heal_all, names_of
+from capsize.cluster.node import Node, names_of
 from capsize.cluster.probes import LinkQuality
 from capsize.errors import BackendError, Refused
 
@@ -126,7 +125,6 @@ class LocalBackend(Backend):
 
     def __init__(self, label: str, *, disk: str = "auto") -> None:
         super().__init__(label, disk)
-        self.nodes: tuple[LocalNode, ...] = ()
         no_fuse = why_no_fuse() if disk in ("auto", "fuse") else ""
         self.settle_disk({"fuse": no_fuse, "ext4": _why_no_ext4() if disk == "ext4" or no_fuse else ""})
         self.miss(_why_no_clock(), "clock", "monotonic")
@@ -135,8 +133,6 @@ class LocalBackend(Backend):
         self._proxy: Proxy | None = None
         self._work: Path | None = None
         self._sockets: Path | None = None
-        self._ports: dict[tuple[str, str], int] = {}
-        self._lock = threading.Lock()
 
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         self._manifest = RunManifest.open(self.label)
@@ -149,7 +145,7 @@ class LocalBackend(Backend):
             )
             names = names_of(count, first)
             for name in names:  # ports first, to fail before anything is created
-                self._number(name, "peer")
+                self._number(f"{name}/peer")
             with ThreadPoolExecutor(count) as pool:
                 self.nodes = tuple(pool.map(self._host, names))
         except BaseException:
@@ -182,7 +178,7 @@ class LocalBackend(Backend):
         }  # fmt: skip
         argv = command("agent.server", json.dumps(config))
         agent = self._spawn(name, argv, CAPSIZE_NODE=name)  # everything that it starts inherits the variable
-        node = LocalNode(name, agent, str(root), HOST, lambda port: self._number(name, port), self.why_no_disks)
+        node = LocalNode(name, agent, str(root), HOST, lambda port: self._number(f"{name}/{port}"), self.why_no_disks)
         node.proxy = self._proxy
         node.sockets = str(self._sockets / f"{name}.sockets")
         Path(node.sockets).mkdir()
@@ -215,13 +211,13 @@ class LocalBackend(Backend):
         assert child.stdout is not None
         return AgentConnection(name, _writer(child.stdin), _lines(child.stdout), lambda: _last_words(child, log)).remote
 
-    def _number(self, node: str, port: str) -> int:
-        """Return the number of a node's named port; it never changes during a run."""
+    def _number(self, port: str) -> int:
+        """Return the number of a node's named port, such as "n1/peer"; it never changes during a run."""
         with self._lock:
-            if (node, port) not in self._ports:
-                self._ports[node, port] = self._find_port()
-                self._record("port", number=self._ports[node, port])
-            return self._ports[node, port]
+            if port not in self._ports:
+                self._ports[port] = self._find_port()
+                self._record("port", number=self._ports[port])
+            return self._ports[port]
 
     def _find_port(self) -> int:
         taken = {int(thing["number"]) for manifest in run_manifests() for thing in manifest.all("port")}
@@ -239,7 +235,7 @@ class LocalBackend(Backend):
                 self._proxy.heal()
             except BackendError as error:
                 problems.append(str(error))
-        return [*problems, *heal_all(self.nodes)]
+        return [*problems, *super().heal()]
 
     def destroy(self) -> Sequence[str]:
         """Close the agents' stdin, so that each heals, stops the system, unmounts and ends.
@@ -258,12 +254,6 @@ class LocalBackend(Backend):
                 child.kill()
         self.nodes = ()
         return self._finish()
-
-    def describe(self) -> dict[str, object]:
-        return {
-            "name": self.name, "disks": self.describe_disk(),
-            "ports": {f"{node}/{port}": number for (node, port), number in self._ports.items()},
-        }  # fmt: skip
 
 
 def _python_path() -> str:

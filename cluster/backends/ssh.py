@@ -37,7 +37,7 @@ from capsize.cluster.backends.ssh_connection import (
     put_agent,
     run_on,
 )
-from capsize.cluster.node import FIRST_PORT, Node, heal_all, names_of
+from capsize.cluster.node import FIRST_PORT, Node, names_of
 from capsize.errors import BackendError, UsageError
 
 log = logging.getLogger(__name__)
@@ -62,20 +62,14 @@ class SshBackend(Backend):
         super().__init__(label, disk)
         self.hosts = tuple(hosts)
         self.way = Connector(user, port, key, known_hosts, strict, sudo)
-        self.nodes: tuple[Node, ...] = ()
         self.miss("disks were switched off" if disk == "plain" else "", "disks", "power", "fuse")
         self._clients: dict[str, paramiko.SSHClient] = {}
         self._lost: list[str] = []
         """Sentences about lost connections that healed faults; `heal` returns them once."""
-        self._ports: dict[str, int] = {}
-        self._lock = threading.Lock()
         self._ended = threading.Event()
 
     def describe(self) -> dict[str, object]:
-        return {
-            "name": self.name, "hosts": {node.name: node.address for node in self.nodes}, "ports": dict(self._ports),
-            "disks": self.describe_disk(),
-        }  # fmt: skip
+        return {**super().describe(), "hosts": {node.name: node.address for node in self.nodes}}
 
     # -- bringing up -----------------------------------------------------------------------------------------
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
@@ -178,14 +172,10 @@ class SshBackend(Backend):
             for node in self.nodes:
                 begin(node.agent.ping)
 
-    def _number(self, port: str) -> int:
-        with self._lock:
-            return self._ports.setdefault(port, FIRST_PORT + len(self._ports))
-
     # -- taking down -----------------------------------------------------------------------------------------
     def heal(self) -> Sequence[str]:
         """Undo every fault; also report, once, faults that ended early because a connection was lost."""
-        problems = heal_all(self.nodes)
+        problems = super().heal()
         with self._lock:
             lost, self._lost = self._lost, []
         return [*lost, *problems]

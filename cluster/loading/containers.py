@@ -19,8 +19,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import IO, Any
 
+import docker.errors
+
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.docker import DockerNode
+from capsize.cluster.backends.docker_engine import connect
 from capsize.cluster.loading import enter
 from capsize.cluster.loading.container_images import files_of, node_image_with
 from capsize.cluster.loading.described import DescribedSystem
@@ -72,8 +75,6 @@ class ContainedSystem(DescribedSystem):
     @cached_property
     def containers(self) -> list[Container]:
         """The configuration of every container; raises AdapterError if one does not exist."""
-        from capsize.cluster.backends.docker_engine import connect
-
         client = connect()
         return [_configuration(client, str(name)) for name in self.description["containers"]]
 
@@ -156,8 +157,6 @@ class ContainedSystem(DescribedSystem):
 
 
 def _configuration(client: Any, name: str) -> Container:
-    import docker.errors
-
     facts: Any = None
     for called in (name, name.replace("_", "-")):  # Compose 1 names containers app_db_1, Compose 2 app-db-1
         with contextlib.suppress(docker.errors.NotFound):
@@ -228,8 +227,6 @@ def _is_configuration(client: Any, container: str, place: str, words: Sequence[s
 
 
 def _is_file(client: Any, container: str, path: str) -> bool:
-    import docker.errors
-
     try:
         stream, facts = client.api.get_archive(container, path)
     except docker.errors.NotFound:
@@ -241,8 +238,6 @@ def _is_file(client: Any, container: str, path: str) -> bool:
 @contextlib.contextmanager
 def _copied(api: Any, container: str, place: str) -> Generator[IO[bytes], None, None]:
     """Provide an archive of a file or folder of a container."""
-    import docker.errors
-
     try:
         parts, facts = api.get_archive(container, place)
         if facts.get("linkTarget"):

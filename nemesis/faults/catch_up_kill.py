@@ -8,9 +8,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import Node
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Plan, Situation, Skip, Wait, wait_until
+from capsize.nemesis.fault import Plan, Situation, Skip, Wait
 from capsize.nemesis.faults.partition import link_probe, split
 from capsize.nemesis.faults.process import Kill
 

@@ -7,10 +7,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, State
-from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each, preset, wait_until
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each, preset
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint, Trigger
 

@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.errors import in_words
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
-from capsize.nemesis.fault import Plan, Wait, wait_until
+from capsize.nemesis.fault import Plan, Wait
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.restarts import stop_gracefully
 

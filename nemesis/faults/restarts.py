@@ -12,10 +12,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait, wait_until
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait
 from capsize.nemesis.faults.process import Kill, look_running, wait_settled
 from capsize.nemesis.trigger import ANSWER_S
 
