@@ -151,7 +151,7 @@ class Node:
 
     def download(self, source: str, target: Path) -> None:
         """Copy a file or folder of this node to `target` on the controller."""
-        transfer.download(self.agent, source, target, work_dir=f"{self.root}/run")
+        transfer.download(self.agent, source, target)
 
     def read_tail(self, source: str, offset: int) -> tuple[bytes, int]:
         """Return what was appended to the file `source` since byte `offset`, and the new offset."""

@@ -53,9 +53,9 @@ def upload(agent: Agent, source: Path | bytes, target: str, *, mode: int, work_d
         send(source.read_bytes(), target, mode)
 
 
-def download(agent: Agent, source: str, target: Path, *, work_dir: str) -> None:
-    """Copy a file or folder of the node to `target`; the archive of a folder passes through `work_dir`."""
-    path, size = agent.files.pack(source, work_dir)
+def download(agent: Agent, source: str, target: Path) -> None:
+    """Copy a file or folder of the node to `target`."""
+    path, size = agent.files.pack(source)
     if path == source:
         target.parent.mkdir(parents=True, exist_ok=True)
         with target.open("wb") as file:

@@ -15,10 +15,10 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from capsize.cluster.agent import files
 from capsize.cluster.agent.clock import Clock
 from capsize.cluster.agent.disk import Disk
 from capsize.cluster.agent.ext4_disk import Ext4Disk
+from capsize.cluster.agent.files import Files, empty
 from capsize.cluster.agent.firewall import Firewall, chain_of
 from capsize.cluster.agent.fuse_disk import FuseDisk
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
@@ -39,9 +39,9 @@ KILLED_WITHIN_S = 2.5
 class Agent:
     """One node: its process, disk, links, clock and limits. The folder `root` has all its files."""
 
-    PARTS: ClassVar[dict[str, Any]] = {
+    PARTS: ClassVar[dict[str, type]] = {
         "process": Process, "disk": Disk, "firewall": Firewall, "probes": LinkProbes, "clock": Clock,
-        "limits": ControlGroup, "files": files,
+        "limits": ControlGroup, "files": Files,
     }  # fmt: skip
     """The attributes whose requests are offered, too."""
 
@@ -59,7 +59,7 @@ class Agent:
         self.clock = Clock(os.path.join(self.root, "run"))
         self.limits = ControlGroup(f"capsize-{self.label}-{self.node}", self.process)
         self.probes = LinkProbes()
-        self.files = files
+        self.files = Files(os.path.join(self.root, "run"))
 
     def active_faults(self) -> list[str]:
         """Return the faults that are active on this node, in words for people."""
@@ -215,7 +215,7 @@ class Agent:
             raise RequestError("the process still runs; stop it before its data is wiped")
         if self.disk.frozen:
             raise RequestError("the disk is frozen; thaw it before it is wiped")
-        files.empty(os.path.join(self.disk.place, "data"))
+        empty(os.path.join(self.disk.place, "data"))
         self.disk.settle()
 
     def stopped_data(self) -> tuple[str, str]:

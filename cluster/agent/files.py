@@ -17,32 +17,87 @@ EXPECTED_S = 10.0
 """How long the agent waits for an announced file, and for each part of it."""
 
 
-@request(within_s=30.0)
-def put(target: str, data: bytes, offset: int, mode: int | None = None) -> None:
-    """Write one part of an upload; the last part has the file's mode and moves the file into place."""
-    os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
-    part = target + ".capsize-part"
-    with open(part, "r+b" if offset else "wb") as file:
-        file.seek(offset)
-        file.write(data)
-    if mode is not None:
+class Files:
+    """The files of the host. Temporary archives are made in `work_dir`."""
+
+    def __init__(self, work_dir: str) -> None:
+        self.work_dir = work_dir
+
+    @request(within_s=30.0)
+    def put(self, target: str, data: bytes, offset: int, mode: int | None = None) -> None:
+        """Write one part of an upload; the last part has the file's mode and moves the file into place."""
+        os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
+        part = target + ".capsize-part"
+        with open(part, "r+b" if offset else "wb") as file:
+            file.seek(offset)
+            file.write(data)
+        if mode is not None:
+            os.chmod(part, mode)
+            os.replace(part, target)
+
+    @request()
+    def expect(self, path: str) -> tuple[int, bytes]:
+        """Return the port, and the word to begin with, at which the controller can send the content of a file next.
+
+        The sender gets the number of bytes written.
+        """
+        word = os.urandom(16)
+        listener = socket.socket()
+        listener.settimeout(EXPECTED_S)
+        listener.bind(("", 0))
+        listener.listen(5)
+        threading.Thread(target=_receive, args=(listener, word, path), daemon=True).start()
+        return listener.getsockname()[1], word
+
+    @request(within_s=60.0)
+    def move(self, source: str, target: str, mode: int) -> None:
+        """Move a file into place, also to another disk."""
+        os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
+        part = target + ".capsize-part"
+        shutil.move(source, part)
         os.chmod(part, mode)
         os.replace(part, target)
 
+    @request(within_s=60.0)
+    def unpack(self, archive: str, target: str) -> None:
+        os.makedirs(target, exist_ok=True)
+        with tarfile.open(archive) as tar:
+            for member in tar.getmembers():
+                path = os.path.join(target, member.name)
+                if not member.isdir() and os.path.lexists(path) and not os.path.isdir(path):
+                    os.unlink(path)  # a running program cannot be overwritten, but it can be replaced
+            tar.extractall(target)
+        os.unlink(archive)
 
-@request()
-def expect(path: str) -> tuple[int, bytes]:
-    """Return the port, and the word to begin with, at which the controller can send the content of a file next.
+    @request(within_s=120.0)
+    def pack(self, source: str) -> tuple[str, int]:
+        """Return the path and size of the file `source`, or of a temporary archive of that folder."""
+        if not os.path.isdir(source):
+            if not os.path.exists(source):
+                raise RequestError(f"there is no {source} on this node")
+            return source, os.path.getsize(source)
+        import tempfile  # here, so that the agent starts faster
 
-    The sender gets the number of bytes written.
-    """
-    word = os.urandom(16)
-    listener = socket.socket()
-    listener.settimeout(EXPECTED_S)
-    listener.bind(("", 0))
-    listener.listen(5)
-    threading.Thread(target=_receive, args=(listener, word, path), daemon=True).start()
-    return listener.getsockname()[1], word
+        handle, path = tempfile.mkstemp(suffix=".tar.gz", dir=self.work_dir)
+        with os.fdopen(handle, "wb") as file, tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as tar:
+            for name in sorted(os.listdir(source)):
+                with contextlib.suppress(FileNotFoundError):  # removed by the system meanwhile
+                    tar.add(os.path.join(source, name), arcname=name)
+        return path, os.path.getsize(path)
+
+    @request(within_s=30.0, repeatable=True)
+    def read(self, source: str, offset: int, limit: int) -> bytes:
+        """Return up to `limit` bytes from `offset` on."""
+        try:
+            with open(source, "rb") as file:
+                file.seek(offset)
+                return file.read(limit)
+        except FileNotFoundError:
+            raise RequestError(f"there is no {source} on this node") from None
+
+    @request()
+    def remove(self, path: str) -> None:
+        remove(path)
 
 
 def _receive(listener: socket.socket, word: bytes, path: str) -> None:
@@ -60,57 +115,6 @@ def _receive(listener: socket.socket, word: bytes, path: str) -> None:
                 return
 
 
-@request(within_s=60.0)
-def move(source: str, target: str, mode: int) -> None:
-    """Move a file into place, also to another disk."""
-    os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
-    part = target + ".capsize-part"
-    shutil.move(source, part)
-    os.chmod(part, mode)
-    os.replace(part, target)
-
-
-@request(within_s=60.0)
-def unpack(archive: str, target: str) -> None:
-    os.makedirs(target, exist_ok=True)
-    with tarfile.open(archive) as tar:
-        for member in tar.getmembers():
-            path = os.path.join(target, member.name)
-            if not member.isdir() and os.path.lexists(path) and not os.path.isdir(path):
-                os.unlink(path)  # a running program cannot be overwritten, but it can be replaced
-        tar.extractall(target)
-    os.unlink(archive)
-
-
-@request(within_s=120.0)
-def pack(source: str, folder: str) -> tuple[str, int]:
-    """Return the path and size of the file `source`, or of a temporary archive of that folder, made in `folder`."""
-    if not os.path.isdir(source):
-        if not os.path.exists(source):
-            raise RequestError(f"there is no {source} on this node")
-        return source, os.path.getsize(source)
-    import tempfile  # here, so that the agent starts faster
-
-    handle, path = tempfile.mkstemp(suffix=".tar.gz", dir=folder)
-    with os.fdopen(handle, "wb") as file, tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as tar:
-        for name in sorted(os.listdir(source)):
-            with contextlib.suppress(FileNotFoundError):  # removed by the system meanwhile
-                tar.add(os.path.join(source, name), arcname=name)
-    return path, os.path.getsize(path)
-
-
-@request(within_s=30.0, repeatable=True)
-def read(source: str, offset: int, limit: int) -> bytes:
-    """Return up to `limit` bytes from `offset` on."""
-    try:
-        with open(source, "rb") as file:
-            file.seek(offset)
-            return file.read(limit)
-    except FileNotFoundError:
-        raise RequestError(f"there is no {source} on this node") from None
-
-
-@request()
 def remove(path: str) -> None:
     if os.path.isdir(path) and not os.path.islink(path):
         shutil.rmtree(path)

@@ -56,7 +56,7 @@ def request(lane: str = "", *, within_s: float = 10.0, waits: str = "", repeatab
 
 @lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8)
 def offers_of(kind: Any) -> Mapping[str, Offer]:
-    """Return the requests of a class or module by name, with those of its `PARTS` as "part.method"."""
+    """Return the requests of a class by name, with those of its `PARTS` as "part.method"."""
     offers = {name: method.offer for name, method in vars(kind).items() if hasattr(method, "offer")}
     for part, inner in getattr(kind, "PARTS", {}).items():
         offers.update({f"{part}.{name}": offer for name, offer in offers_of(inner).items()})

@@ -103,11 +103,11 @@ class DockerBackend(Backend):
     """Containers of the Docker engine that this machine uses."""
 
     name = "docker"
+    nodes: Sequence[DockerNode] = ()  # pyright: ignore[reportIncompatibleVariableOverride]
 
     def __init__(self, label: str, *, disk: str = "auto", base: str = BASE) -> None:
         super().__init__(label, disk)
         self.base = base
-        self.nodes: Sequence[DockerNode] = ()
         self._asked = disk
         self.settle_disk({})
         self._client = connect()

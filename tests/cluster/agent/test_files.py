@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 
-from capsize.cluster.agent.files import expect
+from capsize.cluster.agent.files import Files
 
 
 def send(port: int, content: bytes) -> bytes:
@@ -16,7 +16,7 @@ def send(port: int, content: bytes) -> bytes:
 
 
 def test_only_a_sender_with_the_right_word_writes_an_expected_file(tmp_path: Path) -> None:
-    port, word = expect(str(tmp_path / "server"))
+    port, word = Files(str(tmp_path)).expect(str(tmp_path / "server"))
     assert send(port, b"x" * 16 + b"wrong") == b""
     assert not (tmp_path / "server").exists()
     assert send(port, word + b"right") == b"5"

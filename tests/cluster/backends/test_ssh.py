@@ -156,7 +156,7 @@ def test_a_connection_that_is_lost_comes_back_and_what_was_healed_meanwhile_is_t
         lost._clients["n1"].close()
         state = node.process()  # waits for the new connection
         assert (state.alive, state.pid, state.state) == (True, pid, "S")
-        assert node.disk.probe(wait_s=0.2).outcome != "stalled"
+        assert node.disk.probe(wait_s=5.0).outcome == "done"
         assert not node.blocked_from(node)
         (told,) = lost.heal()
         assert re.match(
