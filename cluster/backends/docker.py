@@ -103,7 +103,6 @@ class DockerBackend(Backend):
     """Containers of the Docker engine that this machine uses."""
 
     name = "docker"
-    nodes: Sequence[DockerNode] = ()  # pyright: ignore[reportIncompatibleVariableOverride]
 
     def __init__(self, label: str, *, disk: str = "auto", base: str = BASE) -> None:
         super().__init__(label, disk)
@@ -147,8 +146,8 @@ class DockerBackend(Backend):
         """Create the nodes with their disks; return why this kind of disk is impossible, or ""."""
         try:
             with ThreadPoolExecutor(len(addresses)) as pool:  # waits for all: none may be created after a failure
-                self.nodes = tuple(pool.map(partial(self._host, addresses=addresses, image=image), addresses))
-            return next(filter(None, (node.disk_problem for node in self.nodes)), "")
+                self.nodes = hosts = tuple(pool.map(partial(self._host, addresses=addresses, image=image), addresses))
+            return next(filter(None, (node.disk_problem for node in hosts)), "")
         except docker.errors.APIError as error:
             if self.disk == "plain":
                 raise
@@ -273,7 +272,7 @@ class DockerBackend(Backend):
         Return whether all have done so.
         """
         thawed = len(self._agents) == len(self.nodes)
-        quits = [(node, begin(node.agent.quit)) for node in self.nodes]
+        quits = [(node, begin(node.agent.quit)) for node in self.nodes if isinstance(node, DockerNode)]
         for node, problems in quits:
             try:
                 thawed &= not problems()

@@ -317,9 +317,7 @@ def test_a_node_that_ends_by_itself_while_armed_did_not_die_of_the_failpoint(cod
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"))
     system = Failing()
     stage.nemesis._shared.active.admin.system = system
-    node = stage.nemesis._shared.active.node("n2")
-    seen = node.process
-    node.process = lambda: seen()._replace(code=None if seen().alive else code)  # type: ignore[method-assign]
+    stage.world.code = code
     stage.nemesis.start()
     ends = time.monotonic() + 5
     while system.armed.get("n2") != "crash" and time.monotonic() < ends:

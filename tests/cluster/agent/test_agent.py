@@ -43,10 +43,7 @@ class Child:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
         self.stdin = self.process.stdin
-        self.agent: Agent = AgentConnection("n1", self.send, self.process.stdout).remote
-
-    def send(self, data: bytes) -> None:
-        self.stdin.write(data)
+        self.agent: Agent = AgentConnection("n1", self.stdin.write, self.process.stdout).remote
 
     def end(self) -> int:
         self.stdin.close()

@@ -105,7 +105,6 @@ def test_after_quit_no_new_connection_is_made() -> None:
 
     agent = over(first, again)
     agent.remote.quit()
-    first.silent = True
     first.cut()
     with pytest.raises(BackendError, match="n1: the agent is gone"):
         agent.remote.ping()

@@ -224,8 +224,7 @@ def test_a_probe_of_ours_does_not_come_back(disk: FuseDisk, mode: str) -> None:
 
 def test_an_idle_disk_sleeps_between_its_turns(tmp_path: Path) -> None:
     disk = FileSystem(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1", str(tmp_path / "log"))
-    disk.flushed_at = time.monotonic()
-    assert disk.rest_ms(ticked_at=disk.flushed_at - TICK_S / 2) > 0
+    assert disk.rest_ms(ticked_at=time.monotonic() - TICK_S / 2) > 0
 
 
 SYNCS = {
