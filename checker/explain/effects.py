@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any
 
 from capsize.checker.models.model import Model
@@ -12,14 +13,17 @@ READS = frozenset({"read", "get"})
 PLAIN_WRITES = {"register": "write", "cas-register": "write", "kv": "put"}
 
 
+def asked(op: Operation) -> tuple[Value, ...]:
+    """Return the value that `op` tried to write, in a tuple; () if it is no write."""
+    if op.f == "cas":
+        return op.value[1:] if isinstance(op.value, tuple) and len(op.value) == 2 else ()
+    return () if op.f in READS else (None,) if op.f == "delete" else (op.value,)
+
+
 def written(op: Operation) -> tuple[Value, ...]:
     """Return the value that `op` wrote or may have written, in a tuple; () if it wrote none."""
-    if op.outcome == "fail" or op.f in READS:
-        return ()
-    if op.f == "cas":
-        took = op.outcome == "info" or op.result is not False
-        return (op.value[1],) if took and isinstance(op.value, tuple) and len(op.value) == 2 else ()
-    return (None,) if op.f == "delete" else (op.value,)
+    refused = op.outcome == "fail" or (op.f == "cas" and op.outcome == "ok" and op.result is False)
+    return () if refused else asked(op)
 
 
 def observed(op: Operation) -> tuple[Value, ...]:
@@ -36,3 +40,8 @@ def reads_and_writes_only(operations: Iterable[Operation], model: Model[Any]) ->
     """Return whether `written` and `observed` describe every operation: reads, writes, deletes and cas of one value."""
     words = {"write", "put", "delete", "cas", *READS}
     return model.name in PLAIN_WRITES and all(op.f in words for op in operations)
+
+
+def as_write(op: Operation, model: Model[Any]) -> Operation:
+    """Return a compare-and-set as a write of its new value, which is the weaker claim; other operations as they are."""
+    return replace(op, f=PLAIN_WRITES[model.name], value=written(op)[0], result=None) if op.f == "cas" else op

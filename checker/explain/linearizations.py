@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import Any
 
-from capsize.checker.explain.effects import PLAIN_WRITES
+from capsize.checker.explain.effects import PLAIN_WRITES, as_write
 from capsize.checker.models import Model
 from capsize.checker.models.model import Inconsistent
 from capsize.history.operation import Operation
@@ -61,9 +61,7 @@ def partial_linearizations(operations: Sequence[Operation], model: Model[Any]) -
     judged, as_writes = list(operations), list[int]()
     for place, op in enumerate(operations):  # the witness may lack the write of the compared value
         if op.f == "cas" and op.outcome == "ok" and op.result is not False and model.name in PLAIN_WRITES:
-            assert isinstance(op.value, tuple)
-            weaker = replace(op, f=PLAIN_WRITES[model.name], value=op.value[1], result=None)
-            tried = [*judged[:place], weaker, *judged[place + 1 :]]
+            tried = [*judged[:place], as_write(op, model), *judged[place + 1 :]]
             if _Ordering(tried, model).run() is not None:
                 judged, as_writes = tried, [*as_writes, place]
     orders = _Ordering(judged, model).run()

@@ -12,7 +12,7 @@ from functools import partial
 from importlib import import_module
 from typing import Any
 
-from capsize.checker.explain.anomalies.case import Argument, Case, Match, ends_before
+from capsize.checker.explain.anomalies.case import MOST_STEPS, Case, Match, ends_before
 from capsize.checker.explain.anomalies.phrases import counted, listed
 from capsize.checker.explain.effects import PLAIN_WRITES, READS, observed, reads_and_writes_only, written
 from capsize.checker.explain.smallest import Allowance
@@ -33,8 +33,6 @@ PATTERNS = tuple(partial(_find, kind) for kind in ("register", "list", "set", "q
 """Patterns of a whole key, each for its own kind of object."""
 MOST_SOURCES, MOST_SHOWN = 6, 12
 """Appends shown beside a proof for one value that they made; operations shown at most with such additions."""
-MOST_STEPS = 40
-"""Operations described one by one."""
 
 
 def smallest_proof(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
@@ -68,22 +66,14 @@ def _in_registers(case: Case, model: Model[Any], allowance: Allowance) -> Match 
     if proof is None or not allowance.confirmed([item.shown for item in proof], model):
         return None
     case = replace(case, proof=proof)
-    argument = register_patterns.argue(case) if reads_and_writes_only(case.everything, model) else None
-    if argument is None:
-        shown = [item.shown for item in proof][-MOST_STEPS:]  # the patterns compare every pair with all writes
-        match = transition_patterns.find(case, model, shown)
-        if match is not None and allowance.confirmed([item.judged for item in match.items], match.judge):
-            return match
-        beside = _writers_of(case, model, allowance)
-        name, sentences = _without_pattern(case, model)
-        sentences.append("No other operation can have written the values that they found.")
-        reads = [item.shown for item in proof if item.shown.f in READS]
-        wrong = reads[0] if len(reads) == 1 else None
-        if wrong is not None:
-            others = counted(len(proof) - 1, "other operation")
-            sentences[0] = f"{case.opening(wrong)}, but no order of the {others} here allows that."
-        argument = Argument(name, [*sentences, *(f"Before that, {case.describe(op)}." for op in beside)], beside, wrong)
-    return argument.proven_by(proof, model)
+    is_register = reads_and_writes_only(case.everything, model)
+    if is_register and (match := register_patterns.argue(case, model)):
+        return match
+    shown = [item.shown for item in proof][-MOST_STEPS:]  # the patterns compare every pair with all writes
+    match = transition_patterns.find(case, model, shown)
+    if match is not None and allowance.confirmed([item.judged for item in match.items], match.judge):
+        return match
+    return _without_pattern(case, model, _writers_of(case, model, allowance), is_register=is_register)
 
 
 def _narrowed(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
@@ -93,7 +83,7 @@ def _narrowed(case: Case, model: Model[Any], allowance: Allowance) -> Match | No
     proof = narrowed(case.happened, model, case.until, allowance)
     if proof is None:
         return None
-    sentences = _plainly(replace(case, proof=proof))
+    sentences: list[str] = []
     if type(model) in CONTAINERS:
         end = max(item.judged.ret or 0 for item in proof)
         puts = [op for op in case.happened if op.f in ("append", "enqueue") and op.call <= end]
@@ -107,7 +97,7 @@ def _narrowed(case: Case, model: Model[Any], allowance: Allowance) -> Match | No
                 f"{counted(more, 'more enqueue')} of the same left out: in every order, those elements came and went "
                 "without affecting the operations shown."
             )
-    return Match(NOT_LINEARIZABLE, sentences, proof, model)
+    return case.match(NOT_LINEARIZABLE, _no_order(len(proof)), (proof, model), *sentences)
 
 
 def _writers_of(case: Case, model: Model[Any], allowance: Allowance) -> list[Operation]:
@@ -137,38 +127,26 @@ def _brought(op: Operation, value: Value) -> bool:
 # --- the sentences that fit every proof ---
 
 
-def _without_pattern(case: Case, model: Model[Any]) -> tuple[str, list[str]]:
-    """Return a name and the sentences if no pattern fits.
+def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *, is_register: bool) -> Match:
+    """Return the proof as registers if no pattern fits; `writers` wrote the values that its operations found.
 
     If only plain writes, and operations that never returned, wrote the values that were found, then "no order" means
     that in each order a client finds a value that had been replaced.
     """
-    sentences = _plainly(case)
     judged = [item.judged for item in case.proof]
-    if not reads_and_writes_only(case.everything, model) or any(
-        observed(op) and written(op) and op.ret is not None for op in judged
-    ):
-        return NOT_LINEARIZABLE, sentences
-    operations = counted(len(judged), "operation")
-    sentences[0] = f"Whatever the order of these {operations}, a client read a value that had been replaced."
-    return "stale-read", sentences
+    name, summary = NOT_LINEARIZABLE, _no_order(len(judged))
+    if is_register and not any(observed(op) and written(op) and op.ret is not None for op in judged):
+        name, operations = "stale-read", counted(len(judged), "operation")
+        summary = f"Whatever the order of these {operations}, a client read a value that had been replaced."
+    reads = [item.shown for item in case.proof if item.shown.f in READS]
+    wrong = reads[0] if len(reads) == 1 else None
+    if wrong is not None:
+        others = counted(len(judged) - 1, "other operation")
+        summary = f"{case.opening(wrong)}, but no order of the {others} here allows that."
+    because = [summary, *case.account(case.proof), "No other operation can have written the values that they found."]
+    because += [f"Before that, {case.describe(op)}." for op in writers]
+    return Match(name, because, case.proof, model, tuple(writers), wrong)
 
 
-def _plainly(case: Case) -> list[str]:
-    items = sorted(case.proof, key=lambda item: item.judged.call)
-    sentences = [f"No order of these {counted(len(items), 'operation')} explains all their results."]
-    for item in items[:MOST_STEPS]:
-        late = item.judged.ret is None and item.shown.ret is not None
-        sentences.append(case.describe(item.shown) + ("; only its call matters." if late else "."))
-    if len(items) > MOST_STEPS:
-        sentences.append(f"And {counted(len(items) - MOST_STEPS, 'more operation')}.")
-    ops = [item.judged for item in items[:MOST_STEPS]]
-    for first in ops:
-        after = [op for op in ops if first.ret is not None and op.call > first.ret]
-        next_end = min((op.ret for op in after if op.ret is not None), default=None)
-        nearest = [op for op in after if next_end is None or op.call <= next_end]
-        if nearest and first.ret is not None:
-            were, when = "was" if len(nearest) == 1 else "were", case.at(first.return_ns)
-            before = f"{when}, before" if when else " before"
-            sentences.append(f"{case.number(first)} was answered{before} {case.several(nearest)} {were} called.")
-    return sentences
+def _no_order(operations: int) -> str:
+    return f"No order of these {counted(operations, 'operation')} explains all their results."

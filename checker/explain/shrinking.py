@@ -21,7 +21,7 @@ from dataclasses import dataclass, replace
 from itertools import accumulate
 from typing import Any
 
-from capsize.checker.explain.effects import written
+from capsize.checker.explain.effects import as_write, written
 from capsize.checker.explain.smallest import Allowance, Item, cut, smallest
 from capsize.checker.explain.transitions import Transition, as_transitions, judged_as_transitions
 from capsize.checker.models.model import Model, typed
@@ -66,20 +66,13 @@ def shrunk(
     if not kept:
         return None
     kept = shrinking.fewer(kept, known=known)
-    return tuple(map(_item, kept)) if shrinking.confirmed(kept, known=known) else None
+    return tuple(_item(item, model) for item in kept) if shrinking.confirmed(kept, known=known) else None
 
 
-def _item(kept: Kept) -> Item:
+def _item(kept: Kept, model: Model[Any]) -> Item:
     """Return the item of a remaining operation; a compare-and-set without its precondition is judged as a write."""
-    judged = kept.judged
-    if (
-        judged.f == "cas"
-        and judged.outcome == "ok"
-        and judged.result is not False
-        and not kept.transition.preconditions
-    ):
-        judged = replace(judged, f="put" if judged.key is not None else "write", value=written(judged)[0], result=None)
-    return Item(kept.shown, judged)
+    is_write = kept.judged.outcome == "ok" and written(kept.judged) and not kept.transition.preconditions
+    return Item(kept.shown, as_write(kept.judged, model) if is_write else kept.judged)
 
 
 class _Shrinking:

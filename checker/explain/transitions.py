@@ -12,16 +12,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from capsize.checker.models import (
-    CasRegister,
-    Counter,
-    Inconsistent,
-    KeyValue,
-    Model,
-    MultiRegister,
-    Register,
-    Set,
-)
+from capsize.checker.explain.smallest import Item
+from capsize.checker.models import CasRegister, Counter, Inconsistent, KeyValue, Model, MultiRegister, Register, Set
 from capsize.checker.models.maps import appended
 from capsize.checker.models.model import typed
 from capsize.history.operation import Operation, Value
@@ -156,6 +148,14 @@ def judged_as_transitions(
     return shown, Registers(numbers, initial, known=known)
 
 
+def proof_by_transitions(
+    operations: Sequence[Operation], transitions: Sequence[Transition], initial: Value = None, *, known: bool = True
+) -> tuple[tuple[Item, ...], Registers]:
+    """Return the operations as the items of a proof, each judged by its transition, and the model that judges them."""
+    judged, registers = judged_as_transitions(operations, transitions, initial, known=known)
+    return tuple(map(Item, operations, judged)), registers
+
+
 def as_transitions(model: Model[Any], operations: Sequence[Operation]) -> Transitions | None:
     """Return the operations of one key as transitions; None if the model or an operation has no translation."""
     translate = TRANSLATIONS.get(type(model))
@@ -184,7 +184,7 @@ def _of_register(op: Operation) -> Transition | None:
     is_known = op.outcome == "ok"
     match op.f:
         case "read" | "get":
-            return _reading((_ONE, op.result)) if is_known else Transition(changes=False)
+            return reading((_ONE, op.result)) if is_known else Transition(changes=False)
         case "write" | "put" | "delete":
             return Transition(writes=((_ONE, "to", None if op.f == "delete" else op.value),))
         case "cas" if isinstance(op.value, tuple) and len(op.value) == 2:
@@ -278,17 +278,17 @@ def _set(_: Model[Any], operations: Sequence[Operation]) -> Transitions | None:
                 preconditions = ((op.value, "is", op.result is (op.f == "remove")),)
             transitions.append(Transition(preconditions, ((op.value, "to", op.f == "add"),)))
         elif op.f == "contains":
-            transitions.append(_reading((op.value, op.result)) if is_known else Transition(changes=False))
+            transitions.append(reading((op.value, op.result)) if is_known else Transition(changes=False))
         elif op.f == "read":
             seen = {typed(value) for value in op.result} if isinstance(op.result, tuple) else set[Any]()
             held = [(value, name in seen) for name, value in elements.items()]
-            transitions.append(_reading(*held) if is_known else Transition(changes=False))
+            transitions.append(reading(*held) if is_known else Transition(changes=False))
         else:
             return None
     return Transitions(tuple(transitions), False)
 
 
-def _reading(*seen: tuple[Value, Value]) -> Transition:
+def reading(*seen: tuple[Value, Value]) -> Transition:
     """Return a read of (register, value) pairs; it also writes them, which stands for the registers' earlier writes."""
     preconditions: tuple[Precondition, ...] = tuple((register, "is", value) for register, value in seen)
     return Transition(preconditions, tuple((register, "to", value) for register, value in seen), changes=False)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import Any
 
-from capsize.checker.models.model import Inconsistent, Model, answered, plain, refuse_others, same, typed
+from capsize.checker.models.model import Inconsistent, Model, S, answered, plain, refuse_others, same, typed
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 
@@ -13,7 +13,18 @@ AT_LEAST_ONCE = "at-least-once"
 """The value of `meta.delivery` in the answers of a queue that may deliver an element more than once."""
 
 
-class Set(Model[frozenset[Hashable]]):
+class _Collection(Model[S]):
+    """An object whose reads answer with all its elements."""
+
+    anonymous: bool = True
+
+    def refuse_unanswered(self, history: History) -> None:
+        """Raise UsageError for a read whose answer is not a list."""
+        for word in ("read", "get"):
+            refuse_others(history, word, (tuple,), "a list of all elements")
+
+
+class Set(_Collection[frozenset[Hashable]]):
     """`add v`, `remove v`, `contains v`; `read`, whose result lists every element once, in any order.
 
     add and remove may answer True or False: whether they changed the set.
@@ -21,15 +32,10 @@ class Set(Model[frozenset[Hashable]]):
 
     name: str = "set"
     words: frozenset[str] = frozenset({"add", "remove", "contains", "read"})
-    anonymous: bool = True
 
     def init(self) -> frozenset[Hashable]:
         """Return the empty set."""
         return frozenset()
-
-    def refuse_unanswered(self, history: History) -> None:
-        """Raise UsageError for a read whose answer is not a list."""
-        refuse_others(history, "read", (tuple,), "a list of all elements")
 
     def step(self, state: frozenset[Hashable], op: Operation) -> frozenset[Hashable] | Inconsistent:
         """Move the set."""
@@ -66,7 +72,7 @@ class Set(Model[frozenset[Hashable]]):
 
     def describe_state(self, state: frozenset[Hashable]) -> str:
         """Return the elements, sorted as text."""
-        return "{" + " ".join(sorted(map(_element, state))) + "}"
+        return _elements(state)
 
 
 def _wrong_membership(op: Operation, present: bool) -> Inconsistent:
@@ -74,6 +80,10 @@ def _wrong_membership(op: Operation, present: bool) -> Inconsistent:
     return Inconsistent(
         f"{op.f} {value} answered {plain(op.result)} but {value} was {'in' if present else 'not in'} the set"
     )
+
+
+def _elements(elements: Iterable[Hashable]) -> str:
+    return "{" + " ".join(sorted(map(_element, elements))) + "}"
 
 
 def _element(element: Hashable) -> str:
@@ -124,21 +134,16 @@ class Counter(Model[int]):
         return op.f == "read"
 
 
-class Queue(Model[tuple[Value, ...]]):
+class Queue(_Collection[tuple[Value, ...]]):
     """First in, first out: `enqueue v`; `dequeue`, whose result is the oldest element, or None if the queue is empty;
     `read`, whose result lists all elements, the oldest first."""
 
     name: str = "queue"
     words: frozenset[str] = frozenset({"enqueue", "dequeue", "read"})
-    anonymous: bool = True
 
     def init(self) -> tuple[Value, ...]:
         """Return the empty queue."""
         return ()
-
-    def refuse_unanswered(self, history: History) -> None:
-        """Raise UsageError for a read whose answer is not a list."""
-        refuse_others(history, "read", (tuple,), "a list of all elements")
 
     def step(self, state: tuple[Value, ...], op: Operation) -> tuple[Value, ...] | Inconsistent:
         """Move the queue."""
@@ -167,7 +172,7 @@ class Queue(Model[tuple[Value, ...]]):
 Deliveries = tuple[frozenset[Hashable], frozenset[Hashable], int]
 
 
-class AtLeastOnceQueue(Model[Deliveries]):
+class AtLeastOnceQueue(_Collection[Deliveries]):
     """A queue that loses and invents no element, but may deliver in any order and more than once.
 
     It has the operations of `Queue`. The state is (all elements ever enqueued, those not known to be dequeued, how many
@@ -176,15 +181,10 @@ class AtLeastOnceQueue(Model[Deliveries]):
 
     name: str = "at-least-once-queue"
     words: frozenset[str] = Queue.words
-    anonymous: bool = True
 
     def init(self) -> Deliveries:
         """Return the empty queue."""
         return (frozenset(), frozenset(), 0)
-
-    def refuse_unanswered(self, history: History) -> None:
-        """Raise UsageError for a read whose answer is not a list."""
-        refuse_others(history, "read", (tuple,), "a list of all elements")
 
     def step(self, state: Deliveries, op: Operation) -> Deliveries | Inconsistent:
         """Move the queue."""
@@ -215,12 +215,7 @@ class AtLeastOnceQueue(Model[Deliveries]):
     def describe_state(self, state: Deliveries) -> str:
         """Return the elements that are not known to be dequeued."""
         _, waiting, unknown = state
-        return (
-            "{"
-            + " ".join(sorted(map(_element, waiting)))
-            + "}"
-            + (f", up to {unknown} of them dequeued" if unknown else "")
-        )
+        return _elements(waiting) + (f", up to {unknown} of them dequeued" if unknown else "")
 
 
 def as_delivered(model: Model[Any], operations: Iterable[Operation]) -> Model[Any]:
@@ -230,22 +225,16 @@ def as_delivered(model: Model[Any], operations: Iterable[Operation]) -> Model[An
     return model
 
 
-class AppendOnlyList(Model[tuple[Value, ...]]):
+class AppendOnlyList(_Collection[tuple[Value, ...]]):
     """`append v`; `read` or `get`, whose result is the whole list in order."""
 
     name: str = "list"
     words: frozenset[str] = frozenset({"append", "read"})
     aliases: frozenset[str] = frozenset({"get"})
-    anonymous: bool = True
 
     def init(self) -> tuple[Value, ...]:
         """Return the empty list."""
         return ()
-
-    def refuse_unanswered(self, history: History) -> None:
-        """Raise UsageError for a read whose answer is not a list."""
-        for word in ("read", "get"):
-            refuse_others(history, word, (tuple,), "a list of all elements")
 
     def step(self, state: tuple[Value, ...], op: Operation) -> tuple[Value, ...] | Inconsistent:
         """Append, or compare the list that was read with the state."""

@@ -74,10 +74,10 @@ class Model(ABC, Generic[S]):
 
     def describe(self, op: Operation) -> str:
         """Return `op` as text, for reports: "write 3", "read -> 4", "cas 1 2 -> false"."""
-        request = f"{op.f} {_plain(op.value)}" if op.value is not None else op.f
+        request = f"{op.f} {plain(op.value)}" if op.value is not None else op.f
         if op.outcome == "info":
             return f"{request} -> ?"
-        return request if op.result is None and not self.observes(op) else f"{request} -> {_plain(op.result)}"
+        return request if op.result is None and not self.observes(op) else f"{request} -> {plain(op.result)}"
 
     def describe_state(self, state: S) -> str:
         """Return `state` as text, for reports."""
@@ -142,16 +142,13 @@ def kind_of(value: Value) -> str:
     return kinds.get(type(value).__name__, "nothing")
 
 
-def _plain(value: Value) -> str:
+def plain(value: Value) -> str:
+    """Return a value as reports show it."""
     if value is None:
         return "nil"
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, tuple):
-        return "[" + " ".join(_plain(item) for item in value) + "]"
+        return "[" + " ".join(plain(item) for item in value) + "]"
     text = str(value)
     return text if text.strip() else f'"{text}"'  # empty text would leave a hole in a sentence
-
-
-plain = _plain
-"""Return a value as reports show it."""

@@ -12,7 +12,7 @@ import pytest
 from capsize.checker.budget import Budget
 from capsize.checker.explain import NOT_LINEARIZABLE, explain
 from capsize.checker.explain.anomalies import counter_patterns, register_patterns, transition_patterns
-from capsize.checker.explain.anomalies.case import Case
+from capsize.checker.explain.anomalies.case import Case, as_they_are
 from capsize.checker.explain.anomalies.phrases import short
 from capsize.checker.explain.context import Context
 from capsize.checker.explain.narrowing import matched, narrowed
@@ -265,10 +265,10 @@ def explained(drawn: History, model: Model[object]) -> Anomaly:
     return explain(verdict.anomalies[0], drawn, model)
 
 
-def case_of(drawn: History, proof: tuple[Item, ...] = ()) -> Case:
+def case_of(drawn: History) -> Case:
     everything = tuple(drawn)
     numbers = {(op.process, op.call): int(row) for op, row in zip(everything, drawn.columns.row, strict=True)}
-    return Case(None, proof, everything, numbers, Context())
+    return Case(None, (), everything, numbers, Context())
 
 
 @pytest.mark.parametrize(("model", "name", "size", "says", "text", "_"), CASES)
@@ -289,6 +289,20 @@ def test_its_near_miss_is_legal_and_nothing_is_found_in_it(
     assert check_linearizable(drawn, MODELS[model](), budget=BUDGET).valid is True
     everything = Anomaly(NOT_LINEARIZABLE, ("engine",), tuple(drawn))
     assert explain(everything, drawn, MODELS[model]()) is everything
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "get |-|\nput:2    |-|\nget->2       |-|\ndelete           |-|\nget                  |-|",
+        "c:nil,2 |--|\ndelete   |----|\nget            |-|",
+        "delete  |------|\nc:nil,3  |----|\nc:nil,0   |-|",
+    ],
+)
+def test_the_first_value_is_not_taken_for_that_of_a_later_delete(text: str) -> None:
+    case, model = case_of(history(text)), MODELS["kv"]()
+    assert not impossible(case.everything, model)
+    assert register_patterns.argue(replace(case, proof=as_they_are(case.happened)), model) is None
 
 
 def lock(process: int, f: str, call: int, ret: int, token: int | None = None) -> Operation:
@@ -366,7 +380,7 @@ def test_no_pattern_and_no_reduction_finds_anything_in_a_legal_history(name: str
         assert shrunk(tuple(drawn), model, until, Allowance(50_000)) is None
         assert narrowed(tuple(drawn), model, until, Allowance(50_000)) is None
         if all(op.f in ("read", "get", "write", "put", "cas", "delete") for op in drawn):
-            told = register_patterns.argue(case_of(drawn, tuple(Item(op, op) for op in case.happened)))
+            told = register_patterns.argue(replace(case, proof=as_they_are(case.happened)), model)
             assert told is None or name not in ("register", "cas-register", "kv"), told
     assert legal > 80
 

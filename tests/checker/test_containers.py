@@ -111,6 +111,7 @@ def test_everything_that_is_gone_is_told_at_once() -> None:
     ("name", "operations"),
     [
         ("garbage-read", [op(0, "read", None, "0-1", (7,))]),
+        ("garbage-read", [op(0, "contains", 7, "0-1", True)]),
         ("dirty-read", [op(0, "add", 7, "0-1", outcome="fail"), op(1, "read", None, "2-3", (7,))]),
         ("future-read", [op(1, "read", None, "0-1", (7,)), op(0, "add", 7, "2-3")]),
         ("duplicate-element", [op(0, "add", 1, "0-1"), op(1, "read", None, "2-3", (1, 1, 1))]),
@@ -139,6 +140,7 @@ PUTS = [op(0, "enqueue", number, f"{number}-{number}") for number in range(1, 6)
     ("name", "operations"),
     [
         ("lost-element", [op(0, "enqueue", 1, "0-1"), op(1, "read", None, "2-3", ())]),
+        ("lost-element", [*PUTS[:2], op(1, "dequeue", None, "3-"), op(2, "dequeue", None, "4-5", None)]),
         ("garbage-read", [op(0, "dequeue", None, "0-1", 5)]),
         ("dequeued-twice", [op(0, "enqueue", 1, "0-1"), op(1, "dequeue", None, "2-3", 1),
                             op(2, "dequeue", None, "4-5", 1)]),

@@ -145,9 +145,8 @@ def test_without_proof_of_the_later_write_neither_of_two_reads_is_accused() -> N
         op(1, "write", 17, 10, 20), op(2, "write", 18, 15, 22), op(3, "read", None, 30, 35, 17),
         op(4, "read", None, 31, 33, 18),
     )  # fmt: skip
-    assert told.because[0] == (
-        "Clients p3 on n3 and p4 on n4 read different values, 17 and 18, after both had been written."
-    )
+    assert told.name == "stale-read"
+    assert told.because[0].startswith("Clients p3 on n3 and p4 on n4 read different values, 17 and 18")
     assert "wrong" not in told.details
 
 

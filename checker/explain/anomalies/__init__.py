@@ -1,1 +1,1 @@
-"""The patterns of anomalies for each kind of object, and their sentences."""
+"""The rules that name anomalies, and their sentences. They read one table for each key: `ledger`."""

@@ -9,17 +9,24 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import Any
 
 from capsize.checker.active_faults import at
-from capsize.checker.explain.anomalies.phrases import action, client
+from capsize.checker.explain.anomalies.ledger import Ledger, register_ledger
+from capsize.checker.explain.anomalies.phrases import action, client, counted
 from capsize.checker.explain.context import Context, fate_of, place_of
 from capsize.checker.explain.smallest import Item
 from capsize.checker.linearizability.enumeration import joined
-from capsize.checker.models.model import Model, same, typed
+from capsize.checker.models.model import Model
 from capsize.history.operation import Operation, Value
+
+MOST_STEPS = 40
+"""Operations described one by one."""
+
+Proof = tuple[tuple[Item, ...], Model[Any]]
+"""The `items` and the `judge` of a `Match`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,19 +45,6 @@ class Match:
     beside: tuple[Operation, ...] = ()
     wrong: Operation | None = None
     details: Mapping[str, Any] = field(default_factory=dict[str, Any])
-
-
-class Argument(NamedTuple):
-    """An anomaly's name, its sentences, operations to show beside the proof, and the wrong answer."""
-
-    name: str
-    because: list[str]
-    beside: list[Operation]
-    wrong: Operation | None = None
-
-    def proven_by(self, items: tuple[Item, ...], judge: Model[Any]) -> Match:
-        """Return the argument with its proof."""
-        return Match(self.name, self.because, items, judge, tuple(self.beside), self.wrong)
 
 
 @dataclass(frozen=True)
@@ -78,9 +72,17 @@ class Case:
         return tuple(op for op in self.everything if op.outcome != "fail")
 
     @cached_property
-    def failed(self) -> tuple[Operation, ...]:
-        """Return the operations that certainly did not take effect."""
-        return tuple(op for op in self.everything if op.outcome == "fail")
+    def register(self) -> Ledger:
+        """Return the table of the key's values, for a key that holds one value at a time."""
+        return register_ledger(by_call(self.everything))
+
+    def match(
+        self, name: str, summary: str, proof: Proof, *remarks: str, beside: Sequence[Operation] = (),
+        wrong: Operation | None = None,
+    ) -> Match:  # fmt: skip
+        """Return a match in the usual form: `summary`, all its operations and their order, then the `remarks`."""
+        shown = {item.shown.identity: item for item in (*as_they_are(beside), *proof[0])}
+        return Match(name, [summary, *self.account(shown.values()), *remarks], *proof, tuple(beside), wrong)
 
     # --- sentences ---
 
@@ -117,11 +119,28 @@ class Case:
         """Return a sentence for each operation."""
         return [f"{self.describe(op)}." for op in operations]
 
-    def before(self, first: Operation, second: Operation) -> str:
+    def account(self, items: Iterable[Item]) -> list[str]:
+        """Return a sentence for each operation of a proof, and then sentences about their order in time."""
+        ordered = sorted(items, key=lambda item: item.judged.call)
+        sentences: list[str] = []
+        for item in ordered[:MOST_STEPS]:
+            late = item.judged.ret is None and item.shown.ret is not None
+            sentences.append(self.describe(item.shown) + ("; only its call matters." if late else "."))
+        if len(ordered) > MOST_STEPS:
+            sentences.append(f"And {counted(len(ordered) - MOST_STEPS, 'more operation')}.")
+        ops = [item.judged for item in ordered[:MOST_STEPS]]
+        for first in ops:
+            after = [op for op in ops if ends_before(first, op)]
+            if nearest := [op for op in after if not any(ends_before(other, op) for other in after)]:
+                sentences.append(self.before(first, *nearest))
+        return sentences
+
+    def before(self, first: Operation, *later: Operation) -> str:
         """Return "#3 was answered at 1.000 s, before #5 was called at 1.200 s."."""
-        answered, called = self.at(first.return_ns), self.at(second.call_ns)
+        answered = self.at(first.return_ns)
+        called = f"was called{self.at(later[0].call_ns)}" if len(later) == 1 else "were called"
         comma = "," if answered else ""
-        return f"{self.number(first)} was answered{answered}{comma} before {self.number(second)} was called{called}."
+        return f"{self.number(first)} was answered{answered}{comma} before {self.several(later)} {called}."
 
     def fate(self, op: Operation, until_ns: int | None) -> list[str]:
         """Return what the nodes' traces say about the log entry of a change, from its answer on."""
@@ -139,19 +158,19 @@ class Case:
 # --- operations ---
 
 
-def has(values: tuple[Value, ...], value: Value) -> bool:
-    """Return whether `value` is one of `values`."""
-    return any(same(item, value) for item in values)
-
-
-def as_judged(shown: Operation, judged: Operation | None = None) -> Item:
-    """Return an item that is judged as `judged`, or as it is shown."""
-    return Item(shown, shown if judged is None else judged)
-
-
 def by_call(operations: Iterable[Operation]) -> list[Operation]:
     """Return the operations in the order of their calls."""
     return sorted(operations, key=lambda op: op.call)
+
+
+def as_they_are(operations: Iterable[Operation]) -> tuple[Item, ...]:
+    """Return the operations by their calls, each judged as it is shown."""
+    return tuple(Item(op, op) for op in by_call(operations))
+
+
+def returned(op: Operation) -> int:
+    """Return the position of the answer to an operation that has one."""
+    return op.ret or 0
 
 
 def ends_before(first: Operation, second: Operation) -> bool:
@@ -159,33 +178,19 @@ def ends_before(first: Operation, second: Operation) -> bool:
     return first.ret is not None and first.ret < second.call
 
 
-def elements_of(op: Operation) -> tuple[Value, ...]:
-    """Return the elements that a read of a set or queue returned; () for any other operation."""
-    return op.result if op.f == "read" and op.outcome == "ok" and isinstance(op.result, tuple) else ()
-
-
-def restricted(operations: Iterable[Operation], elements: Sequence[Value]) -> tuple[Item, ...]:
-    """Return operations on a set or queue by their calls; reads are judged as if they had shown only `elements`.
-
-    A set or queue without some of its elements is still one, so what is impossible then was impossible before.
-    """
-    wanted = {typed(value) for value in elements}
-    return tuple(
-        as_judged(op, replace(op, result=tuple(value for value in elements_of(op) if typed(value) in wanted)))
-        if op.f == "read"
-        else as_judged(op)
-        for op in by_call({op.identity: op for op in operations}.values())
-    )
+def may_lie_between(op: Operation, start: Operation, end: Operation) -> bool:
+    """Return whether `op` is a third operation that can have taken effect after `start` and before `end`."""
+    return op is not start and op is not end and op.call < returned(end) and not ends_before(op, start)
 
 
 class Before:
-    """Finds, among the operations that returned before a call, the one for which `best` is greatest; log n a call."""
+    """Finds, among the operations that returned before a call, the last called or the `best` one; log n a call."""
 
-    def __init__(self, operations: Iterable[Operation], best: Callable[[Operation], int]) -> None:
-        returned = sorted(((op.ret, op) for op in operations if op.ret is not None), key=lambda pair: pair[0])
-        self._returns = [ret for ret, _ in returned]
+    def __init__(self, operations: Iterable[Operation], best: Callable[[Operation], int] = lambda op: op.call) -> None:
+        answered = sorted((op for op in operations if op.ret is not None), key=returned)
+        self._returns = list(map(returned, answered))
         self._best: list[Operation] = []
-        for _, op in returned:
+        for op in answered:
             self._best.append(op if not self._best or best(op) > best(self._best[-1]) else self._best[-1])
 
     def of(self, op: Operation) -> Operation | None:

@@ -1,21 +1,16 @@
-"""Append-only lists, and keys of a map that are appended to: what a read shows, item by item.
-
-A proof keeps a few items: it leaves out appends of others, and judges reads as if they had shown only those few. That
-keeps a legal history legal, because the order of some items is part of the order of all.
-"""
+"""Append-only lists, and keys of a map that are appended to: what a read shows, item by item."""
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any
 
-from capsize.checker.explain.anomalies.case import Before, Case, Match, as_judged, by_call, ends_before
-from capsize.checker.explain.anomalies.phrases import STALE, clients, missed_by, name, times
-from capsize.checker.explain.anomalies.sources import from_nowhere
+from capsize.checker.explain.anomalies.case import Before, Case, Match, by_call, ends_before, may_lie_between
+from capsize.checker.explain.anomalies.containers import MOST_COMPARED, Container, contradicted
+from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger
+from capsize.checker.explain.anomalies.phrases import STALE, name, times
 from capsize.checker.explain.effects import READS
 from capsize.checker.models import AppendOnlyList, Inconsistent, KeyValue, Model
 from capsize.checker.models.model import plain, same, typed
@@ -23,7 +18,8 @@ from capsize.history.operation import Operation, Value
 
 MOST_ITEMS = 2_000_000
 """Items in all reads together up to which the reads are compared."""
-LIST = AppendOnlyList()
+RESETS = frozenset({"put", "write", "delete"})
+"""Operations of a map that replace all items by one item, or by none."""
 
 
 class OnlyGrows(Model[tuple[Value, ...]]):
@@ -45,263 +41,114 @@ class OnlyGrows(Model[tuple[Value, ...]]):
         return Inconsistent(f"it does not begin with {plain(state)}")
 
 
-ONLY_GROWS = OnlyGrows()
-RESETS = frozenset({"put", "write", "delete"})
-
-
-@dataclass(frozen=True, slots=True)
-class ListRead:
-    """A read and the items it showed, in order."""
-
-    op: Operation
-    items: tuple[Value, ...]
-    place: Mapping[Any, int]
-
-
-@dataclass(frozen=True)
-class Listing:
-    """A key as a sequence: its reads by their calls, and the operations that added each item.
-
-    `resets` are the operations that replaced all items by one item, or by none.
-    """
-
-    reads: tuple[ListRead, ...]
-    appends: Mapping[Any, list[Operation]]
-    resets: tuple[Operation, ...]
-
-    def reset_between(self, start: Operation, end: Operation) -> bool:
-        """Return whether a reset can have taken effect after `start` and before `end`."""
-        assert end.ret is not None
-        return any(op is not start and op.call < end.ret and not ends_before(op, start) for op in self.resets)
-
-    def only_append(self, item: Value) -> Operation | None:
-        """Return the append of `item`; None if there are several."""
-        appends = self.appends.get(typed(item), [])
-        return appends[0] if len(appends) == 1 else None
-
-
-def listing_of(case: Case, model: Model[Any]) -> Listing | None:
-    """Return the key as a sequence of items; None if it is more than that."""
-    resetting = RESETS if type(model) is KeyValue else frozenset[str]()
-    if any(op.f != "append" and op.f not in READS and op.f not in resetting for op in case.happened):
-        return None
-    if not any(op.f == "append" for op in case.happened):
-        return None
-    appends: dict[Any, list[Operation]] = {}
-    for op in case.happened:
-        if op.f in ("append", "put", "write") and op.value is not None:
-            appends.setdefault(typed(op.value), []).append(op)
-    reads: list[ListRead] = []
-    written = [op.value for op in case.everything if op.f in ("append", "put", "write") and op.value is not None]
-    split = _splitter(model, written)
-    total = 0
-    for op in by_call(case.happened):
-        if op.f in READS and op.outcome == "ok":
-            items = split(op.result) if split is not None else None
-            total += len(items or ())
-            if items is None or total > MOST_ITEMS:
-                return None
-            reads.append(ListRead(op, items, {typed(item): at for at, item in enumerate(items)}))
-    return Listing(tuple(reads), appends, tuple(op for op in case.happened if op.f in RESETS))
-
-
 def find(case: Case, model: Model[Any]) -> Match | None:
     """Return the first pattern that the key shows."""
-    listing = listing_of(case, model)
-    if listing is None:
+    ledger = _as_list(case, model)
+    if ledger is None:
         return None
-    for pattern in (_from_nowhere, _twice, _missing, _gone, _disagreeing, _out_of_order):
-        match = pattern(case, listing)
-        if match is not None:
-            return match
-    return None
+    items = Container(case, ledger, AppendOnlyList(), "append")
+    resets = [op for op in case.happened if op.f in RESETS]
+    match = items.from_nowhere(ledger) or items.listed_too_often() or _missing(items, resets) or _gone(items, resets)
+    if match is not None or resets:
+        return match
+    return _disagreeing(items) or items.out_of_order() or _skipped(items)
 
 
-# --- the patterns ---
+def _missing(items: Container, resets: Sequence[Operation]) -> Match | None:
+    """Match the first read that lacks an acknowledged append. It is lost if no read after the append showed it."""
+    misses = [
+        (entry, pair[1])
+        for entry in items.unique
+        if entry.put.ret is not None
+        and (pair := contradicted(entry.puts, items.ledger.missed(entry, entry.put.ret), resets))
+    ]
+    if not misses:
+        return None
+    entry, read = min(misses, key=lambda miss: miss[1].call)
+    return items.missing(entry, entry.put, read, lost=not any(ends_before(entry.put, op) for op in entry.seen))
 
 
-def _from_nowhere(case: Case, listing: Listing) -> Match | None:
-    refused = [op for op in case.failed if op.f in ("append", "put", "write")]
-    for read in listing.reads:
-        for item in read.items:
-            writers = listing.appends.get(typed(item), [])
-            attempts = [op for op in refused if typed(op.value) == typed(item)]
-            argument = from_nowhere(case, read.op, item, writers, attempts, "append")
-            if argument is not None:
-                return argument.proven_by(_items([*writers, read.op], (item,), listing), LIST)
-    return None
-
-
-def _twice(case: Case, listing: Listing) -> Match | None:
-    for read in listing.reads:
-        if len(read.place) == len(read.items):
-            continue
-        for word, number in Counter(map(typed, read.items)).items():
-            appends = listing.appends.get(word, [])
-            if number > len(appends):
-                item = appends[0].value
-                because = [
-                    f"{case.opening(read.op, f'read {plain(item)} {times(number)}')}, but it was appended "
-                    f"{times(len(appends))}: one append was applied again.",
-                    *case.steps(*appends[:4], read.op),
-                ]
-                return Match(
-                    "duplicate-element", because, _items([*appends, read.op], (item,), listing), LIST, wrong=read.op
-                )
-    return None
-
-
-def _missing(case: Case, listing: Listing) -> Match | None:
-    """Match an append that was acknowledged before a read was called, and that the read does not show."""
-    single = [op for ops in listing.appends.values() for op in ops if len(ops) == 1 and op.outcome == "ok"]
-    returns = sorted(op.ret for op in single if op.ret is not None)
-    for read in listing.reads:
-        shown = [append for append in map(listing.only_append, read.items) if append is not None]
-        if sum(1 for append in shown if ends_before(append, read.op)) < bisect_left(returns, read.op.call):
-            missing = [
-                op
-                for op in single
-                if ends_before(op, read.op)
-                and typed(op.value) not in read.place
-                and not (listing.resets and listing.reset_between(op, read.op))
-            ]
-            if missing:
-                return _explain_missing(case, listing, min(missing, key=lambda op: op.call), read.op)
-    return None
-
-
-def _explain_missing(case: Case, listing: Listing, append: Operation, read: Operation) -> Match:
-    word, item = typed(append.value), plain(append.value)
-    visible = [other for other in listing.reads if word in other.place]
-    later = [other for other in visible if ends_before(append, other.op)]
-    if later:
-        because = [f"{case.opening(read, f'did not find {item}')}, but {name(append)} had appended it."]
-    else:
-        misses = sum(1 for other in listing.reads if ends_before(append, other.op) and word not in other.place)
-        because = [f"{case.opening(append)}, but {missed_by(misses, visible_before=False)}."]
-    because += [*case.steps(append), f"Then {case.describe(read)}: {item} is missing.", case.before(append, read)]
-    if later:
-        because.append(f"{item} was not lost: {case.describe(later[0].op)}.")
-    elif visible:
-        because.append(f"Before that, {item} was visible: {case.describe(visible[0].op)}.")
-    because += case.fate(append, read.return_ns if later else None)
-    beside = tuple(other.op for other in (later or visible)[:1])
-    items = _items([append, read], (append.value,), listing)
-    anomaly, wrong = ("stale-read", read) if later else ("lost-element", append)
-    return Match(anomaly, because, items, LIST, beside, wrong)
-
-
-def _gone(case: Case, listing: Listing) -> Match | None:
+def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
     """Match an item that one read showed and a later one did not, or not as many times."""
-    by_name = {read.op.identity: read for read in listing.reads}
-    longest = Before((read.op for read in listing.reads), lambda op: len(by_name[op.identity].items))
-    for read in listing.reads:
+    longest = Before((read.op for read in items.ledger.reads), lambda op: len(items.reads[op.identity].entries))
+    for read in items.ledger.reads:
         before = longest.of(read.op)
         if before is None:
             continue
-        earlier = by_name[before.identity]
-        item = next((item for item in earlier.items if typed(item) not in read.place), None)
-        if item is None and len(read.items) < len(earlier.items):
-            fewer = Counter(map(typed, earlier.items)) - Counter(map(typed, read.items))
-            item = next(item for item in earlier.items if typed(item) in fewer)
-        if item is not None and not listing.reset_between(earlier.op, read.op):
-            was, now = (sum(typed(other) == typed(item) for other in shown.items) for shown in (earlier, read))
-            found = f"found {plain(item)} {times(now)}" if now else f"did not find {plain(item)}"
-            seen = f"seen it {times(was)}" if now else "seen it"
-            seen += STALE if listing.resets else ""  # then the earlier read may be older than a reset
-            because = [
-                f"{case.opening(read.op, found)}, but {name(earlier.op)} had already {seen}.",
-                *case.steps(earlier.op, read.op),
-                case.before(earlier.op, read.op),
-            ]
-            items = _items([earlier.op, read.op], (item,), listing)
-            wrong = None if listing.resets else read.op
-            return Match("stale-read", because, items, ONLY_GROWS, _only_appends(listing, item), wrong)
+        earlier = items.reads[before.identity]
+        if earlier.shown <= read.shown and len(earlier.entries) <= len(read.entries):
+            continue
+        was, now = Counter(earlier.entries), Counter(read.entries)
+        entry = min(was - now, key=lambda entry: entry in now)
+        if not any(may_lie_between(op, before, read.op) for op in resets):
+            value = plain(entry.value)
+            found = f"found {value} {times(now[entry])}" if entry in now else f"did not find {value}"
+            seen = f"seen it {times(was[entry])}" if entry in now else "seen it"
+            doubt = STALE if resets else ""  # then the earlier read may be older than a reset
+            summary = f"{items.case.opening(read.op, found)}, but {name(before)} had already {seen}{doubt}."
+            proof = items.proof([before, read.op], entry, judge=OnlyGrows())
+            return items.case.match(
+                "stale-read", summary, proof, beside=_only_appends(entry), wrong=None if resets else read.op
+            )
     return None
 
 
-def _disagreeing(case: Case, listing: Listing) -> Match | None:
+def _disagreeing(items: Container) -> Match | None:
     """Match two reads, neither of which is the beginning of the other."""
-    ordered = [] if listing.resets else sorted(listing.reads, key=lambda read: len(read.items))
-    for shorter, longer in pairwise(ordered):
-        pairs = enumerate(zip(shorter.items, longer.items, strict=False), 1)
-        place, pair = next(((at, (a, b)) for at, (a, b) in pairs if typed(a) != typed(b)), (0, None))
-        if pair is None:
-            continue
-        first, second = by_call([shorter.op, longer.op])
-        a, b = pair if first is shorter.op else (pair[1], pair[0])
-        because = [
-            f"{clients([first, second])} read contradicting lists: at place {place} one has {plain(a)}, the other "
-            f"{plain(b)}.",
-            *case.steps(first, second),
-            "Nothing is ever removed from the list, so one of two reads must be the beginning of the other.",
-        ]
-        items = _items([shorter.op, longer.op], pair, listing)
-        return Match("diverged-reads", because, items, ONLY_GROWS, _only_appends(listing, *pair))
+    for shorter, longer in pairwise(sorted(items.ledger.reads, key=lambda read: len(read.entries))):
+        for place, (one, other) in enumerate(zip(shorter.entries, longer.entries, strict=False), 1):
+            if one is not other:
+                reads = [shorter.op, longer.op]
+                return items.diverged(
+                    reads, f"lists: at place {place} one has {plain(one.value)}, the other {plain(other.value)}",
+                    items.proof(reads, one, other, judge=OnlyGrows()),
+                    "Nothing is ever removed from the list, so one of two reads must be the beginning of the other.",
+                    beside=_only_appends(one, other),
+                )  # fmt: skip
     return None
 
 
-def _only_appends(listing: Listing, *items: Value) -> tuple[Operation, ...]:
+def _only_appends(*entries: Entry) -> list[Operation]:
     """Return the appends of those items that were appended once."""
-    return tuple(append for append in map(listing.only_append, items) if append is not None)
+    return [entry.put for entry in entries if entry.is_unique]
 
 
-def _out_of_order(case: Case, listing: Listing) -> Match | None:
-    """Match a read that shows an item before, or without, one whose append had returned before its own was called."""
-    for read in [] if listing.resets else sorted(listing.reads, key=lambda shown: -len(shown.items)):
-        latest: Operation | None = None  # of the appends of the items so far, the one that was called last
-        for item in read.items:
-            append = listing.only_append(item)
-            if append is None:
-                continue
-            if latest is not None and ends_before(append, latest):
-                return _explain_out_of_order(case, listing, read, append, latest, "out-of-order")
-            if latest is None or append.call > latest.call:
-                latest = append
-        if latest is None or len(listing.reads) * len(listing.appends) > 10 * MOST_ITEMS:
-            continue
-        for word, appends in listing.appends.items():
-            if word not in read.place and len(appends) == 1 and ends_before(appends[0], latest):
-                never = not any(word in other.place for other in listing.reads)
-                anomaly = "lost-element" if never else "out-of-order"
-                return _explain_out_of_order(case, listing, read, appends[0], latest, anomaly)
+def _skipped(items: Container) -> Match | None:
+    """Match a read that shows an item without one whose append had returned before its own was called."""
+    if len(items.ledger.reads) * len(items.ledger) > MOST_COMPARED:
+        return None
+    for read in sorted(items.ledger.reads, key=lambda read: -len(read.entries)):
+        last = max((entry for entry in read.entries if entry.is_unique), key=lambda entry: entry.put.call, default=None)
+        for entry in items.unique:
+            if last is not None and read.lacks(entry) and ends_before(entry.put, last.put):
+                return items.overtaken("out-of-order" if entry.seen else "lost-element", read, last, "without", entry)
     return None
 
 
-def _explain_out_of_order(
-    case: Case, listing: Listing, read: ListRead, first: Operation, second: Operation, anomaly: str
-) -> Match:
-    how = "before" if typed(first.value) in read.place else "without"
-    found = f"found {plain(second.value)} {how} {plain(first.value)}"
-    because = [
-        f"{case.opening(read.op, found)}, but {plain(first.value)} was appended first.",
-        *case.steps(first, second),
-        case.before(first, second),
-        *case.steps(read.op),
-    ]
-    return Match(
-        anomaly, because, _items([first, second, read.op], (second.value, first.value), listing), LIST, wrong=read.op
-    )
+# --- the items of a key ---
 
 
-# --- the items that count ---
+def _as_list(case: Case, model: Model[Any]) -> Ledger | None:
+    """Return the table of the key's items; None if the key is more than a sequence of items."""
+    is_map, words = type(model) is KeyValue, {op.f for op in case.happened}
+    if "append" not in words or not words <= {"append", *READS, *(RESETS if is_map else ())}:
+        return None
+    puts = [op for op in case.everything if op.f in PUTS and not (is_map and op.value is None)]
+    reads = [op for op in case.happened if op.f in READS and op.outcome == "ok"]
+    split = _splitter(model, [op.value for op in puts])
+    if split is None:
+        return None
+    shown: dict[tuple[int, int], tuple[Value, ...]] = {}
+    total = 0
+    for op in reads:
+        items = split(op.result)
+        if items is None or (total := total + len(items)) > MOST_ITEMS:
+            return None
+        shown[op.identity] = items
+    return Ledger(by_call([*puts, *reads]), lambda op: shown[op.identity])
 
 
-def _items(operations: Sequence[Operation], items: Sequence[Value], listing: Listing) -> tuple[Any, ...]:
-    """Return the operations, judged as if the list had held only `items`."""
-    wanted = {typed(item) for item in items}
-    shown_by = {read.op.identity: read.items for read in listing.reads}
-    judged_items: list[Any] = []
-    for op in by_call(operations):
-        judged = replace(op, f="read" if op.f in READS else "append", key=None, result=None)
-        if op.f in READS:
-            shown = shown_by.get(op.identity, ())
-            judged = replace(judged, result=tuple(item for item in shown if typed(item) in wanted))
-        judged_items.append(as_judged(op, judged))
-    return tuple(judged_items)
-
-
-def _splitter(model: Model[Any], appended: Sequence[Value]) -> Any:
+def _splitter(model: Model[Any], appended: Sequence[Value]) -> Callable[[Value], tuple[Value, ...] | None] | None:
     """Return a function that splits the result of a read into items, or returns None for a result that it cannot split.
 
     Return None if the key is no sequence.

@@ -3,13 +3,21 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
 from typing import Any
 
-from capsize.checker.explain.anomalies.case import Before, Case, Match, as_judged, by_call, ends_before
+from capsize.checker.explain.anomalies.case import (
+    Before,
+    Case,
+    Match,
+    Proof,
+    as_they_are,
+    by_call,
+    may_lie_between,
+    returned,
+)
 from capsize.checker.explain.anomalies.phrases import clients, counted, name
 from capsize.checker.explain.smallest import Item, cut
-from capsize.checker.explain.transitions import Transition, judged_as_transitions
+from capsize.checker.explain.transitions import Transition, judged_as_transitions, proof_by_transitions
 from capsize.checker.models import FencedLock, Model, Mutex
 from capsize.checker.models.locks import token_of
 from capsize.history.operation import Operation
@@ -42,20 +50,13 @@ def _stale_token(case: Case) -> Match | None:
         token = _token(op)
         first = by_token.setdefault(token, op)
         if first is not op:
-            because = [
-                f"{clients([first, op])} acquired the lock with the same token, {token}.",
-                *case.steps(first, op),
-            ]
-            return Match("duplicate-token", because, *_tokens([first, op]))
+            summary = f"{clients([first, op])} acquired the lock with the same token, {token}."
+            return case.match("duplicate-token", summary, _tokens(first, op))
         before = largest.of(op)
         if before is not None and _token(before) > token:
-            because = [
-                f"{case.opening(op)}, but {name(before)} had already been given token {_token(before)}.",
-                *case.steps(before, op),
-                case.before(before, op),
-                "Every grant must carry a larger token than all before it.",
-            ]
-            return Match("stale-token", because, *_tokens([before, op]))
+            summary = f"{case.opening(op)}, but {name(before)} had already been given token {_token(before)}."
+            rule = "Every grant must carry a larger token than all before it."
+            return case.match("stale-token", summary, _tokens(before, op), rule)
     return None
 
 
@@ -65,50 +66,39 @@ def _token(op: Operation) -> int:
     return token
 
 
-def _tokens(operations: Sequence[Operation]) -> tuple[tuple[Item, ...], Model[Any]]:
+def _tokens(*grants: Operation) -> Proof:
     """Return the grants, judged by their tokens alone."""
-    transitions = [Transition((("token", "below", _token(op)),), (("token", "to", _token(op)),)) for op in operations]
-    judged, registers = judged_as_transitions(operations, transitions, None)
-    return tuple(map(Item, operations, judged)), registers
+    transitions = [Transition((("token", "below", _token(op)),), (("token", "to", _token(op)),)) for op in grants]
+    return proof_by_transitions(grants, transitions)
 
 
 def _held_by_another(case: Case) -> Match | None:
     """Match a grant although the client that was granted the lock before cannot have released it."""
     grants = _granted(case)
-    latest = Before(grants, best=lambda op: op.call)
+    latest = Before(grants)
     for op in grants:
-        before = latest.of(op)
-        if before is None or op.ret is None:
-            continue
-        returns = [
-            release
-            for release in case.happened
-            if release.f == "release" and release.process == before.process
-            and release.call < op.ret and not ends_before(release, before)
-        ]  # fmt: skip
-        if not returns:
-            return _explain_two_holders(case, before, op)
+        if before := latest.of(op):
+            releases = [other for other in case.everything if other.f == "release" and other.process == before.process]
+            if not any(other.outcome != "fail" and may_lie_between(other, before, op) for other in releases):
+                return _explain_two_holders(case, before, op, by_call(releases))
     return None
 
 
-def _explain_two_holders(case: Case, before: Operation, op: Operation) -> Match:
-    releases = [release for release in case.everything if release.f == "release" and release.process == before.process]
-    later = [release for release in by_call(releases) if release.outcome != "fail" and release.call > before.call]
+def _explain_two_holders(case: Case, before: Operation, op: Operation, releases: list[Operation]) -> Match:
+    later = [release for release in releases if release.outcome != "fail" and release.call > before.call]
     refused = [release for release in releases if release.outcome == "fail" and before.call < release.call < op.call]
     if before.process == op.process:
-        first = f"{case.opening(op)}, but it already held it."
+        summary = f"{case.opening(op)}, but it already held it."
     else:
-        first = f"{clients([before, op])} both held the lock{case.when(op)}."
-    because = [first, *case.steps(before, op), case.before(before, op)]
+        summary = f"{clients([before, op])} both held the lock{case.when(op)}."
     if later:
-        because.append(f"{name(before)} tried to release it only{case.at(later[0].call_ns)} ({case.number(later[0])}).")
+        remarks = [f"{name(before)} tried to release it only{case.at(later[0].call_ns)} ({case.number(later[0])})."]
     else:
-        because.append(f"{name(before)} never tried to release it.")
+        remarks = [f"{name(before)} never tried to release it."]
     if refused:
-        because.append(f"Its release {case.number(refused[-1])} was answered fail, so it must never take effect.")
+        remarks.append(f"Its release {case.number(refused[-1])} was answered fail, so it must never take effect.")
     transitions = [Transition(writes=(("holder", "to", before.process),)), Transition((("holder", "is", None),))]
-    judged, registers = judged_as_transitions([before, op], transitions, None)
-    return Match("two-holders", because, tuple(map(Item, (before, op), judged)), registers)
+    return case.match("two-holders", summary, proof_by_transitions([before, op], transitions), *remarks)
 
 
 def _released_unheld(case: Case) -> Match | None:
@@ -118,9 +108,8 @@ def _released_unheld(case: Case) -> Match | None:
         mine = before.setdefault(op.process, [])
         if op.f == "release" and op.outcome == "ok" and not (mine and mine[-1].f == "acquire"):
             held = "had already released it" if mine else "had never tried to acquire it"
-            kept = [*mine[-2:], op]
-            because = [f"{case.opening(op)}, but it {held}.", *case.steps(*kept)]
-            return Match("released-unheld", because, tuple(map(as_judged, kept)), FencedLock())
+            proof = as_they_are([*mine[-2:], op]), FencedLock()
+            return case.match("released-unheld", f"{case.opening(op)}, but it {held}.", proof)
         if op.f != "read":
             mine.append(op)
     return None
@@ -138,14 +127,12 @@ def _misread(case: Case) -> Match | None:
         opening = case.opening(read, f"read {token} as the latest token")
         if before is not None and token < _token(before):
             known = f"{name(before)} had already {'been given' if before.f == 'acquire' else 'read'} {_token(before)}"
-            because = [f"{opening}, but {known}.", *case.steps(before, read), case.before(before, read)]
-            proof = [before, read] if before.f == "acquire" else by_call([*unseen, *granted, before, read])
-            return Match("stale-read", because, tuple(map(as_judged, proof)), FencedLock(), wrong=read)
-        if not unseen and not any(op.call < (read.ret or 0) for op in granted):
-            when = "was granted only later" if granted else "was never granted"
-            because = [f"{opening}, but that token {when}.", *case.steps(read, *granted)]
-            anomaly = "future-read" if granted else "garbage-read"
-            return Match(anomaly, because, (as_judged(read),), FencedLock(), tuple(granted), read)
+            proof = as_they_are([before, read, *(() if before.f == "acquire" else (*unseen, *granted))]), FencedLock()
+            return case.match("stale-read", f"{opening}, but {known}.", proof, wrong=read)
+        if not unseen and not any(op.call < returned(read) for op in granted):
+            anomaly, when = ("future-read", "granted only later") if granted else ("garbage-read", "never granted")
+            proof = as_they_are([read]), FencedLock()
+            return case.match(anomaly, f"{opening}, but that token was {when}.", proof, beside=granted, wrong=read)
     return None
 
 
@@ -155,13 +142,11 @@ def _misread(case: Case) -> Match | None:
 def _too_many(case: Case) -> Match | None:
     acquires = [op for op in by_call(case.happened) if op.f == "acquire"]
     releases = [op for op in by_call(case.happened) if op.f == "release"]
-    matches: list[tuple[int, Match]] = []
-    for same_word, other_word, at_start in ((acquires, releases, 2), (releases, acquires, 1)):
-        stretch = _stretch(same_word, other_word, at_start)
-        if stretch is not None:
-            inside, over, from_start = stretch
-            matches.append((len(inside) + len(over), _explain_too_many(case, inside, over, from_start=from_start)))
-    return min(matches, key=lambda pair: pair[0])[1] if matches else None
+    stretches = [stretch for stretch in (_stretch(acquires, releases, 2), _stretch(releases, acquires, 1)) if stretch]
+    if not stretches:
+        return None
+    inside, over, from_start = min(stretches, key=lambda stretch: len(stretch[0]) + len(stretch[1]))
+    return _explain_too_many(case, inside, over, from_start=from_start)
 
 
 def _stretch(
@@ -175,14 +160,14 @@ def _stretch(
     calls = sorted(op.call for op in others)
     returns = sorted(op.ret for op in others if op.ret is not None)
     best: tuple[int, list[Operation], list[Operation], bool] | None = None
-    returned = [op for op in counted_ops if op.ret is not None]
-    starts = [-1, *[op.call for op in returned]]
+    answered = [op for op in counted_ops if op.ret is not None]
+    starts = [-1, *[op.call for op in answered]]
     for number, start in enumerate(starts):
-        following = returned if not number else returned[number - 1 : number - 1 + 2 * STRETCH_MAX]
-        inside = sorted(following, key=lambda op: op.ret or 0)
+        following = answered if not number else answered[number - 1 : number - 1 + 2 * STRETCH_MAX]
+        inside = sorted(following, key=returned)
         needed = 2 if number else at_start
         for k, last in enumerate(inside, 1):
-            end = last.ret or 0
+            end = returned(last)
             if k >= bisect_left(calls, end) - bisect_right(returns, start) + needed:
                 over = [op for op in others if op.call < end and (op.ret is None or op.ret > start)]
                 if best is None or k + len(over) < best[0]:
@@ -194,38 +179,29 @@ def _stretch(
 
 
 def _explain_too_many(case: Case, inside: list[Operation], over: list[Operation], *, from_start: bool) -> Match:
-    takes = inside[0].f == "acquire"
-    last = max(inside, key=lambda op: op.ret or 0)
-    if takes and not over and len(inside) == 2:
-        because = [
-            f"{clients(inside)} both held the lock{case.when(inside[1])}.",
-            *case.steps(*inside),
-            "No release can have taken effect between the two.",
-        ]
-    elif not takes and not over:
-        because = [
-            f"{case.opening(last)}, but no client can have held it.",
-            *case.steps(*inside),
-            "No acquire can have taken effect in time.",
-        ]
-    else:
-        what, other = ("acquires", "release") if takes else ("releases", "acquire")
-        span = "Up to" if from_start else f"From{case.at(inside[0].call_ns, ' ')} ({case.number(inside[0])}) to"
-        because = [
-            f"{span}{case.at(last.return_ns, ' ')} ({case.number(last)}), {len(inside)} {what} succeeded, but at most "
-            f"{counted(len(over), other)} can have taken effect: the two must take turns.",
-            f"The first of them: {case.describe(inside[0])}.",
-            f"The last of them: {case.describe(last)}.",
-        ]
-    because += _by_owner(case) if takes and over else []
-    kept = by_call([*inside, *over])
-    inside_names = {op.identity for op in inside}
+    takes, last = inside[0].f == "acquire", inside[-1]
     # A call from before the stretch, or without a return in it, may have taken effect inside it or not.
-    judged = [op if op.identity in inside_names else cut(op) for op in kept]
-    transitions = [Transition(((None, "is", op.f == "release"),), ((None, "to", op.f == "acquire"),)) for op in kept]
-    shown, registers = judged_as_transitions(judged, transitions, False, known=from_start)
-    items = tuple(map(Item, kept, shown))
-    return Match("two-holders" if takes else "released-unheld", because, items, registers)
+    items = sorted([*as_they_are(inside), *(Item(op, cut(op)) for op in over)], key=lambda item: item.shown.call)
+    held = [item.shown.f == "release" for item in items]
+    transitions = [Transition(((None, "is", was),), ((None, "to", not was),)) for was in held]
+    judged, judge = judged_as_transitions([item.judged for item in items], transitions, False, known=from_start)
+    proof = tuple(Item(item.shown, op) for item, op in zip(items, judged, strict=True)), judge
+    if takes and not over and len(inside) == 2:
+        summary = f"{clients(inside)} both held the lock{case.when(last)}."
+        return case.match("two-holders", summary, proof, "No release can have taken effect between the two.")
+    if not takes and not over:
+        summary = f"{case.opening(last)}, but no client can have held it."
+        return case.match("released-unheld", summary, proof, "No acquire can have taken effect in time.")
+    what, other = ("acquires", "release") if takes else ("releases", "acquire")
+    span = "Up to" if from_start else f"From{case.at(inside[0].call_ns, ' ')} ({case.number(inside[0])}) to"
+    because = [
+        f"{span}{case.at(last.return_ns, ' ')} ({case.number(last)}), {len(inside)} {what} succeeded, but at most "
+        f"{counted(len(over), other)} can have taken effect: the two must take turns.",
+        f"The first of them: {case.describe(inside[0])}.",
+        f"The last of them: {case.describe(last)}.",
+        *(_by_owner(case) if takes and over else ()),
+    ]
+    return Match("two-holders" if takes else "released-unheld", because, *proof)
 
 
 def _by_owner(case: Case) -> list[str]:

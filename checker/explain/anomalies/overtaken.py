@@ -3,45 +3,169 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from capsize.checker.explain.anomalies.case import Argument, Case, ends_before, has
-from capsize.checker.explain.anomalies.phrases import STALE, client, counted, short
-from capsize.checker.explain.anomalies.write_order import WriteOrder, order_of
+from capsize.checker.explain.anomalies.case import Case, Match, Proof, ends_before, returned
+from capsize.checker.explain.anomalies.phrases import STALE, client, counted, server, short
+from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.context import place_of
 from capsize.checker.explain.effects import READS, observed, written
-from capsize.checker.models.model import same, typed
 from capsize.history.operation import Operation
 
 
 @dataclass(frozen=True, slots=True)
 class Overtaken:
-    """`read` saw the value of `before` (None: the initial value), but `after` had replaced it; `seen` proves that.
-
-    `only_by_log`: the log indices of the answers, not their times, show that `after` came later.
-    """
+    """`read` saw the value of `before` (None: the initial value), but `after` had replaced it; `seen` proves that."""
 
     read: Operation
     before: Operation | None
     after: Operation
     seen: Operation | None = None
-    only_by_log: bool = False
     later: Operation | None = None
     """A later answer with the value of `after`, if that could have been gone by the time of `read`."""
     order: WriteOrder | None = None
     """What proves that `after` came later. Without it, `read` may be right, and `seen` wrong."""
 
+    @property
+    def values(self) -> tuple[str, str]:
+        """Return the old and the new value as sentences show them."""
+        return short(observed(self.read)[0]), short(written(self.after)[0])
 
-def settled(case: Case, overtaken: Overtaken) -> Overtaken:
-    """Return `overtaken` with the order of its writes. If that is the other way round, `seen` is the wrong read."""
-    read, before, after, seen = overtaken.read, overtaken.before, overtaken.after, overtaken.seen
-    if before is None or seen is None or overtaken.only_by_log:
-        return overtaken
-    order = order_of(case, before, after, disputed=(read, seen))
+    @property
+    def replaced(self) -> str:
+        """Return what had happened to the old value."""
+        return "it had been deleted" if self.after.f == "delete" else f"{self.values[1]} had replaced it"
+
+    @property
+    def beside(self) -> tuple[Operation, ...]:
+        """Return the two writes, and the operations that prove their order."""
+        return tuple(op for op in (self.before, self.after, *(self.order.by if self.order else ())) if op is not None)
+
+
+def settled(evidence: Evidence, read: Operation, before: Operation, after: Operation, seen: Operation) -> Overtaken:
+    """Return the contradiction with the order of its writes. If `before` came last, `seen` is the wrong read."""
+    case, order = evidence.case, order_of(evidence, before, after)
     strange = _is_outvoted(case, seen) and not _is_outvoted(case, read)
     if (order is None and (strange or _lags(seen, before))) or (order is not None and order.second is before):
         return Overtaken(seen, after, before, later=read, order=order)
-    return replace(overtaken, order=order)
+    return Overtaken(read, before, after, seen, order=order)
+
+
+def argument_of(case: Case, overtaken: Overtaken, proof: Proof) -> Match:
+    """Return the first explanation that the evidence supports; a stale read needs no more evidence."""
+    return (
+        _applied_twice(case, overtaken, proof)
+        or _only_there(case, overtaken, proof)
+        or _lost_write(case, overtaken, proof)
+        or _stale_read(case, overtaken, proof)
+    )
+
+
+# --- the four explanations ---
+
+
+def _applied_twice(case: Case, overtaken: Overtaken, proof: Proof) -> Match | None:
+    """Argue that the write of the old value took effect again, after the newer one.
+
+    The revisions prove it: the value that `read` saw is newer than `after`, but its only write is older.
+    """
+    read, before, after = overtaken.read, overtaken.before, overtaken.after
+    if before is None or read.f not in READS or not _reads_name_the_write(case, read):
+        return None
+    first, second, again = (op.meta.get("revision") for op in (before, after, read))
+    if not (isinstance(first, int) and isinstance(second, int) and isinstance(again, int) and first < second < again):
+        return None
+    old, new = overtaken.values
+    summary = f"{case.opening(before)}, and it took effect twice: {old} came back after {new} had replaced it."
+    revisions = (
+        f"{old} was written only once, at revision {first}, and replaced at revision {second}. But the read found it "
+        f"at revision {again}."
+    )
+    return case.match("request-applied-twice", summary, proof, revisions, beside=(before, after))
+
+
+def _only_there(case: Case, overtaken: Overtaken, proof: Proof) -> Match | None:
+    """Argue that only nodes with wrong data had the newer value: then `read` was right."""
+    read, after, saw_new = overtaken.read, overtaken.after, _saw(case, overtaken.after)
+    if _is_outvoted(case, read) or not all(_is_outvoted(case, op) for op in (after, *saw_new)):
+        return None
+    only = f"only {server(after)} had {overtaken.values[1]}: its data differs from that of most replicas"
+    because = [f"{case.opening(after)}, but {only}.", *case.steps(after, *saw_new[:1], read)]
+    return Match("diverged-reads", because, *proof, (after,), after)
+
+
+def _lost_write(case: Case, overtaken: Overtaken, proof: Proof) -> Match | None:
+    """Argue that the acknowledged write is gone: from some moment on, clients found only the old value."""
+    read, after, order, saw_new = overtaken.read, overtaken.after, overtaken.order, _saw(case, overtaken.after)
+    if overtaken.seen and overtaken.before and not (order and order.evident):
+        return None  # the reads are in question, not the write
+    last = max((op for op in (after, *saw_new) if ends_before(op, read)), key=returned, default=after)
+    since = last.ret or last.call  # until then the new value was there
+    saw_old = [op for op in case.register[observed(read)[0]].seen if op.call > since]
+    if (
+        after.outcome != "ok"
+        or any(returned(op) > since for op in saw_new)
+        or not _is_lost(case, after, saw_old, since)
+    ):
+        return None
+    saw, state = ("found it deleted", "still there") if after.f == "delete" else ("saw it", "missing")
+    never = f"{saw}{case.at(last.return_ns, ' after ') or ' after that'}" if saw_new else f"ever {saw}"
+    first = min(saw_old, key=returned)
+    where = f" It was {state} on {server(first)}{case.at(first.return_ns)}." if server(first) else ""
+    because = [f"{case.opening(after)}, but no client {never}.{where}", *_course(case, overtaken, overtaken.replaced)]
+    if not saw_new:
+        later = counted(sum(op.call > since for entry in case.register for op in entry.seen), "later answer")
+        because.append(f"No client ever saw {overtaken.values[1]}: {later} showed something else.")
+    because += [*_behind(read, after), *case.fate(after, None)]
+    return Match("lost-write", because, *proof, overtaken.beside, after)
+
+
+def _stale_read(case: Case, overtaken: Overtaken, proof: Proof) -> Match:
+    """Argue that `read` is stale; or that it or `seen` is, if nothing shows which write came later."""
+    read, after, seen, (old, new) = overtaken.read, overtaken.after, overtaken.seen, overtaken.values
+    newer_term = _newer_term(read, seen) if seen and overtaken.order is None else []
+    replaced = overtaken.replaced
+    wrong: Operation | None = read
+    if seen and overtaken.before and not (overtaken.order or newer_term or _lags(read, after)):
+        replaced, wrong = f"{client(seen)} had already read {new} in its place{STALE}", None
+    because = [
+        f"{case.opening(read, f'read {old}')}, but {replaced}.",
+        *_course(case, overtaken, replaced),
+        *newer_term,
+    ]
+    if nodes := sorted({op.node for op in _saw(case, after) if op.node}):
+        because.append(f"{new} was seen on {', '.join(nodes)}.")
+    because += [*_behind(read, after), *case.fate(after, read.return_ns)]
+    return Match("stale-read", because, *proof, overtaken.beside, wrong)
+
+
+def _course(case: Case, overtaken: Overtaken, replaced: str) -> list[str]:
+    """Return the sentences about the newer write and the read, and why that write came after the other one."""
+    before, after, order, (old, new) = overtaken.before, overtaken.after, overtaken.order, overtaken.values
+    sentences = case.steps(after)
+    if overtaken.seen is not None:
+        effect = "the deletion" if after.f == "delete" else new
+        sentences.append(f"{case.describe(overtaken.seen)}, so {effect} had taken effect.")
+    origin = "the initial value" if before is None else f"the value of {case.number(before)}"
+    sentences.append(f"Then {case.describe(overtaken.read)}: {old} is {origin}, but {replaced}.")
+    if overtaken.later is not None:
+        sentences.append(f"{new} was still there later: {case.describe(overtaken.later)}.")
+    if before is not None and ends_before(before, after):
+        sentences.append(case.before(before, after))
+    elif order is not None:
+        sentences.append(order.why)
+        if order.evident and overtaken.seen is None and overtaken.later is None:  # the proof does not rely on the log
+            readers = [item.shown for item in case.proof if item.shown in _saw(case, after)]
+            sentences += [f"{old} was not written last either: {case.describe(op)}." for op in readers[:1]]
+    return sentences
+
+
+# --- the evidence ---
+
+
+def _saw(case: Case, write: Operation) -> list[Operation]:
+    """Return the operations that found the value of `write`."""
+    return case.register[written(write)[0]].seen
 
 
 def _lags(read: Operation, write: Operation) -> bool:
@@ -52,128 +176,28 @@ def _lags(read: Operation, write: Operation) -> bool:
 
 def _is_outvoted(case: Case, op: Operation) -> bool:
     """Return whether `op` was answered by a node whose data differed in the end from that of most replicas."""
-    return (op.meta.get("served_by") or op.node) in case.context.outvoted
-
-
-def _only_there(case: Case, overtaken: Overtaken, saw_new: Sequence[Operation]) -> Argument | None:
-    """Return the argument that only nodes with wrong data had the newer value: then `read` was right."""
-    read, after = overtaken.read, overtaken.after
-    if _is_outvoted(case, read) or not all(_is_outvoted(case, op) for op in (after, *saw_new)):
-        return None
-    new, node = short(written(after)[0]), after.meta.get("served_by") or after.node
-    because = [
-        f"{case.opening(after)}, but only {node} had {new}: its data differs from that of most replicas.",
-        *case.steps(after, *saw_new[:1], read),
-    ]
-    return Argument("diverged-reads", because, [after], after)
-
-
-def _applied_twice(case: Case, overtaken: Overtaken) -> Argument | None:
-    """Return the argument that the write of the old value took effect again, after the newer one.
-
-    The revisions prove it: the value that `read` saw is newer than `after`, but its only write is older.
-    """
-    read, before, after = overtaken.read, overtaken.before, overtaken.after
-    if before is None or read.f not in READS or not _reads_name_the_write(case, read):
-        return None
-    first, second, again = (op.meta.get("revision") for op in (before, after, read))
-    if not (isinstance(first, int) and isinstance(second, int) and isinstance(again, int) and first < second < again):
-        return None
-    old, new = short(observed(read)[0]), short(written(after)[0])
-    because = [
-        f"{case.opening(before)}, and it took effect twice: {old} came back after {new} had replaced it.",
-        *case.steps(before, after, read),
-        f"{old} was written only once, at revision {first}, and replaced at revision {second}. But the read found it "
-        f"at revision {again}.",
-    ]
-    return Argument("request-applied-twice", because, [before, after])
+    return server(op) in case.context.outvoted
 
 
 def _reads_name_the_write(case: Case, accused: Operation) -> bool:
     """Return whether reads answer with the revision of the write that they saw, not with the store's newest one."""
-    writes = {typed(value): op.meta.get("revision") for op in case.happened for value in written(op)}
-    reads = (op for op in case.happened if op.f in READS and op.outcome == "ok" and observed(op))
-    others = [op for op in reads if not same(observed(op)[0], observed(accused)[0])]
-    known = [(op.meta.get("revision"), at) for op in others if (at := writes.get(typed(observed(op)[0]))) is not None]
-    return 2 * sum(one == other for one, other in known) > len(known)
+    old = case.register[observed(accused)[0]]
+    revisions = [(entry, entry.puts[-1].meta.get("revision")) for entry in case.register if entry.puts]
+    agree = [
+        op.meta.get("revision") == revision
+        for entry, revision in revisions if entry is not old and revision is not None
+        for op in entry.seen if op.f in READS
+    ]  # fmt: skip
+    return 2 * sum(agree) > len(agree)
 
 
-def argument_of(case: Case, overtaken: Overtaken) -> Argument:
-    """Return the argument: the read is wrong, the write was lost, or one of two reads is wrong."""
-    read, before, after = overtaken.read, overtaken.before, overtaken.after
-    old, new = short(observed(read)[0]), short(written(after)[0])
-    saw_new = [op for op in case.happened if op.outcome == "ok" and has(observed(op), written(after)[0])]
-    other_cause = _applied_twice(case, overtaken) or _only_there(case, overtaken, saw_new)
-    if other_cause is not None:
-        return other_cause
-    known = [op for op in (after, overtaken.seen, *saw_new) if op is not None and ends_before(op, read)]
-    last = max(known, key=lambda op: op.ret or 0, default=after)  # until then the new value was there
-    since = last.ret or last.call
-    later = [op for op in case.happened if op.outcome == "ok" and op.call > since and observed(op)]
-    saw_old = [op for op in later if has(observed(op), observed(read)[0])]
-    seen_later = any(op.ret is None or op.ret > since for op in saw_new)
-    lost = after.outcome == "ok" and not seen_later and _is_lost(case, after, saw_old, since)
-    deleted = after.f == "delete"
-    replaced = "it had been deleted" if deleted else f"{new} had replaced it"
-    order, seen = overtaken.order, overtaken.seen
-    is_open = seen is not None and before is not None and order is None and not overtaken.only_by_log
-    newer_term = None if seen is None else _newer_term(read, seen)
-    if seen is not None and (is_open or (order is not None and not order.evident)):
-        lost = False  # the reads are in question, not the write
-    if seen is not None and is_open and newer_term is None and not _lags(read, after):
-        replaced = f"{client(seen)} had already read {new} in its place{STALE}"
-    else:
-        is_open = False
-    if lost:
-        first = min(saw_old, key=lambda op: op.ret or 0)
-        because = [f"{case.opening(after)}, but {_never_seen(case, last, deleted=deleted, seen=bool(saw_new))}."]
-        if server := first.meta.get("served_by") or first.node:
-            state = "still there" if deleted else "missing"
-            because[0] += f" It was {state} on {server}{case.at(first.return_ns)}."
-    else:
-        because = [f"{case.opening(read, f'read {old}')}, but {replaced}."]
-    because += case.steps(after)
-    if overtaken.seen is not None:
-        effect = "the deletion" if deleted else new
-        because.append(f"{case.describe(overtaken.seen)}, so {effect} had taken effect.")
-    origin = "the initial value" if before is None else f"the value of {case.number(before)}"
-    because.append(f"Then {case.describe(read)}: {old} is {origin}, but {replaced}.")
-    if overtaken.later is not None:
-        because.append(f"{new} was still there later: {case.describe(overtaken.later)}.")
-    if overtaken.only_by_log and before is not None:
-        places = before.meta["log_index"], after.meta["log_index"]
-        because.append(f"In the log, {old} is at index {places[0]} and {new} at index {places[1]}.")
-        readers = [item.judged for item in case.proof if has(observed(item.judged), written(after)[0])]
-        because += [f"{old} was not written last either: {case.describe(op)}." for op in readers if op is not read][:1]
-    elif order is not None and before is not None and not ends_before(before, after):
-        because.append(order.why)
-    elif before is not None and before.return_ns is not None and overtaken.seen is None and ends_before(before, after):
-        because.append(case.before(before, after))
-    because += [newer_term] if newer_term and order is None else []
-    if lost and not saw_new:
-        because.append(f"No client ever saw {new}: {counted(len(later), 'later answer')} showed something else.")
-    elif saw_new and not lost and (nodes := sorted({op.node for op in saw_new if op.node})):
-        because.append(f"{new} was seen on {', '.join(nodes)}.")
-    because += behind(read, after)
-    because += case.fate(after, None if lost else read.return_ns)
-    beside = [op for op in (before, after, *(() if order is None else order.by)) if op is not None]
-    wrong = after if lost else None if is_open else read
-    return Argument("lost-write" if lost else "stale-read", because, beside, wrong)
-
-
-def _newer_term(read: Operation, earlier: Operation) -> str | None:
-    """Return the sentence that another node had answered in a newer term before `read` was called."""
+def _newer_term(read: Operation, earlier: Operation) -> list[str]:
+    """Return the sentence that another node had answered in a newer term before `read` was called, if it had."""
     term, newer = read.meta.get("term"), earlier.meta.get("term")
     if not isinstance(term, int) or not isinstance(newer, int) or term >= newer or not ends_before(earlier, read):
-        return None
-    nodes = [op.meta.get("served_by") or op.node for op in (read, earlier)]
-    return f"{nodes[0]} answered {read.f} in term {term}, although {nodes[1]} had already answered in term {newer}."
-
-
-def _never_seen(case: Case, last: Operation, *, deleted: bool, seen: bool) -> str:
-    """Return since when no client saw a lost write; `last` is the last operation that knew of it."""
-    saw = "found it deleted" if deleted else "saw it"
-    return f"no client {saw}{case.at(last.return_ns, ' after ') or ' after that'}" if seen else f"no client ever {saw}"
+        return []
+    already = f"{server(earlier)} had already answered in term {newer}"
+    return [f"{server(read)} answered {read.f} in term {term}, although {already}."]
 
 
 def _is_lost(case: Case, after: Operation, saw_old: Sequence[Operation], since: int) -> bool:
@@ -199,15 +223,14 @@ def _only_one_led(case: Case, nodes: set[str], since: int) -> str:
     refusing = {op.node for op in case.everything if op.meta.get("refused")}
     if len(nodes - refusing) > 1:
         return ""
-    answers = sorted((op for op in case.happened if op.outcome == "ok" and op.call > since), key=lambda op: op.ret or 0)
+    answers = sorted((op for op in case.happened if op.outcome == "ok" and op.call > since), key=returned)
     changed = next((number for number, op in enumerate(answers, 1) if written(op)), len(answers))
     answering = {op.node for op in answers[:changed]}
     return (answering.pop() or "") if len(answering) == 1 else ""
 
 
-def behind(read: Operation, after: Operation) -> list[str]:
+def _behind(read: Operation, after: Operation) -> list[str]:
     """Return what the terms and log indices of the two answers say."""
-    place, index = place_of(after), read.meta.get("log_index")
     term, written_term = read.meta.get("term"), after.meta.get("term")
     reader, writer = read.meta.get("served_by"), after.meta.get("served_by")
     sentences: list[str] = []
@@ -215,6 +238,7 @@ def behind(read: Operation, after: Operation) -> list[str]:
         sentences.append(
             f"{writer} acknowledged the write in term {written_term}; {reader} answered later in term {term}."
         )
-    if reader and place is not None and isinstance(index, int) and index < place[0] and read.f in READS:
-        sentences.append(f"{reader} answered from log index {index}, but the write was at {place[0]}.")
+    if reader and _lags(read, after):
+        index, written_at = read.meta["log_index"], after.meta["log_index"]
+        sentences.append(f"{reader} answered from log index {index}, but the write was at {written_at}.")
     return sentences

@@ -112,8 +112,6 @@ def times(number: int) -> str:
     return {0: "never", 1: "once", 2: "twice"}.get(number, f"{number} times")
 
 
-def missed_by(reads: int, *, visible_before: bool) -> str:
-    """Return that no later read showed "it", an element that is lost; `visible_before`: earlier reads did."""
-    if visible_before:
-        return "the last read did not show it" if reads == 1 else f"the last {reads:,} reads did not show it"
-    return "the only later read did not show it" if reads == 1 else f"none of the {reads:,} later reads showed it"
+def server(op: Operation) -> str:
+    """Return the node that answered `op`; "" if that is not known."""
+    return str(op.meta.get("served_by") or op.node or "")

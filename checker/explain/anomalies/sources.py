@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from capsize.checker.explain.anomalies.case import Argument, Case
-from capsize.checker.explain.anomalies.phrases import client, short
+from capsize.checker.explain.anomalies.case import Case, Match, Proof, ends_before, returned
+from capsize.checker.explain.anomalies.ledger import Entry
+from capsize.checker.explain.anomalies.phrases import client, server, short
 from capsize.checker.models.model import kind_of, plain, same
 from capsize.history.operation import Operation, Value
 
@@ -18,49 +19,42 @@ FOUND = {"cas": "found", "dequeue": "dequeued"}
 
 
 def from_nowhere(
-    case: Case,
-    read: Operation,
-    value: Value,
-    writers: Sequence[Operation],
-    refused: Sequence[Operation],
-    verb: str = "write",
-) -> Argument | None:
-    """Return the argument if `read` cannot have seen `value` from any of `writers`.
+    case: Case, entries: Iterable[Entry], verb: str, prove: Callable[[Sequence[Operation], Entry], Proof]
+) -> Match | None:
+    """Match the first answer with one of `entries` that no client can have written by then.
 
-    `writers` are all operations that wrote it or may have; `refused` those that tried, and failed. `verb` is what the
-    writers do.
+    `verb` is what the writers do. `prove` returns the proof that some operations give about one entry.
     """
-    shown = short(value)
+    first_seen = ((entry, min(entry.seen, key=returned)) for entry in entries if entry.seen)
+    early = [(entry, op) for entry, op in first_seen if all(put is op or ends_before(op, put) for put in entry.puts)]
+    if not early:
+        return None
+    entry, read = min(early, key=lambda pair: returned(pair[1]))
+    shown, writers = short(entry.value), [op for op in entry.puts if op is not read][:1]
     opening = case.opening(read, f"{FOUND.get(read.f, 'read')} {shown}")
+    proof = prove([read, *writers], entry)
     if writers:
-        if read.ret is None or any(op.call <= read.ret for op in writers):
-            return None
-        first = min(writers, key=lambda op: op.call)
-        because = [
-            f"{opening}, but no client had tried to {verb} it yet.",
-            *case.steps(read),
-            f"The first attempt to {verb} {shown} came later: {case.describe(first)}.",
-        ]
-        return Argument("future-read", because, [first], read)
-    if refused:
-        attempt = refused[0]
-        answer = "fail" if attempt.outcome == "fail" else "false"
-        error = f" ({attempt.error})" if attempt.error else ""
-        attempts = "the only attempt" if len(refused) == 1 else "every attempt"
-        warning = list(recorded_as_certain(attempt))
-        answering = attempt.meta.get("served_by") or attempt.node
-        because = [
-            f"{answering} answered fail to the only attempt to {verb} {shown}{error}, but {client(read)} found {shown}"
-            f"{case.when(read)}."
-            if warning and answering and len(refused) == 1
-            else f"{opening}, but {attempts} to {verb} it had failed{error}.",
-            *case.steps(read),
-            f"{case.describe(attempt)}; it was answered {answer}{error}, so it must never take effect.",
-            *warning,
-        ]
-        return Argument("dirty-read", because, list(refused[:3]), read)
-    because = [f"{opening}, but no client ever tried to {verb} it.", *case.steps(read), *_looks_alike(case, value)]
-    return Argument("garbage-read", because, [], read)
+        summary = f"{opening}, but no client had tried to {verb} it yet."
+        remark = f"{case.number(writers[0])} was the first attempt to {verb} {shown}."
+        return case.match("future-read", summary, proof, remark, wrong=read)
+    if not entry.refused:
+        summary = f"{opening}, but no client ever tried to {verb} it."
+        return case.match("garbage-read", summary, proof, *_looks_alike(case, entry.value), wrong=read)
+    attempt, only = entry.refused[0], len(entry.refused) == 1
+    answer = "fail" if attempt.outcome == "fail" else "false"
+    error = f" ({attempt.error})" if attempt.error else ""
+    warning = list(recorded_as_certain(attempt))
+    answering = server(attempt)
+    because = [
+        f"{answering} answered fail to the only attempt to {verb} {shown}{error}, but {client(read)} found {shown}"
+        f"{case.when(read)}."
+        if warning and answering and only
+        else f"{opening}, but {'the only attempt' if only else 'every attempt'} to {verb} it had failed{error}.",
+        *case.steps(read),
+        f"{case.describe(attempt)}; it was answered {answer}{error}, so it must never take effect.",
+        *warning,
+    ]
+    return Match("dirty-read", because, *proof, tuple(entry.refused[:3]), read)
 
 
 def recorded_as_certain(refused: Operation) -> Iterator[str]:

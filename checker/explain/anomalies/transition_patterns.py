@@ -10,10 +10,17 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Any
 
-from capsize.checker.explain.anomalies.case import Case, Match, as_judged, by_call, ends_before
+from capsize.checker.explain.anomalies.case import (
+    Case,
+    Match,
+    as_they_are,
+    by_call,
+    ends_before,
+    may_lie_between,
+    returned,
+)
 from capsize.checker.explain.anomalies.phrases import STALE, clients, name, short, times
-from capsize.checker.explain.smallest import Item
-from capsize.checker.explain.transitions import Transition, as_transitions, judged_as_transitions
+from capsize.checker.explain.transitions import Transition, as_transitions, proof_by_transitions, reading
 from capsize.checker.models import Model, MultiRegister
 from capsize.checker.models.model import same, typed
 from capsize.history.operation import Operation, Value
@@ -77,7 +84,7 @@ def _came_back(key: Translated, ops: Sequence[Operation]) -> Match | None:
                 if left is None or same(left[0], value):
                     continue
                 writers = key.writers(register, value, but=(proof, read))
-                if not any(op.call < (read.ret or 0) and not ends_before(op, proof) for op in writers):
+                if not any(may_lie_between(op, proof, read) for op in writers):
                     return _explain_came_back(key, proof, read, register, left[0], value, writers)
     return None
 
@@ -92,70 +99,56 @@ def _explain_came_back(
     did = "deleted it" if proof.f == "delete" else f"replaced it with {new}" if changed else f"already found {new}"
     verb = "read" if read.f in ("read", "get", "txn") else "found"
     earlier = [op for op in writers if ends_before(op, proof)]
-    newer = [op for op in key.writers(register, left, but=(read,)) if op.call < (proof.ret or 0)]
+    newer = [op for op in key.writers(register, left, but=(read,)) if op.call < returned(proof)]
     # A read proves the order only if what it found was certainly written after the old value.
     certain = changed or (bool(newer) and all(ends_before(op, other) for op in earlier for other in newer))
-    because = [
-        f"{case.opening(read, f'{verb} {old}{of}')}, but {name(proof)} had {did}{'' if certain else STALE}.",
-        *case.steps(proof, read),
-        case.before(proof, read),
-    ]
-    beside: list[Operation] = []
+    summary = f"{case.opening(read, f'{verb} {old}{of}')}, but {name(proof)} had {did}{'' if certain else STALE}."
+    last = [max(earlier, key=returned)] if earlier else []
+    remarks = [f"No other operation can have written {old} again between the two."]
     if earlier:
-        last = max(earlier, key=lambda op: op.ret or 0)
-        beside.append(last)
         number = f"{times(len(earlier))}, the last time" if len(earlier) > 1 else "only"
-        because.append(f"{old} had been written {number} by {name(last)}: {case.before(last, proof)}")
+        remarks.insert(0, f"{old} had been written {number} by {case.number(last[0])}.")
     elif same(key.initial, value):
-        because.append(f"{old} was there only at the start.")
-    because.append(f"No other operation can have written {old} again between the two.")
-    if not changed:
-        beside += newer[-1:]
+        remarks.insert(0, f"{old} was there only at the start.")
     shown = [Transition(writes=((register, "to", left),)), Transition(((register, "is", value),))]
-    return Match("stale-read", because, *_judged([proof, read], shown), tuple(beside), read if certain else None)
+    return case.match(
+        "stale-read", summary, proof_by_transitions([proof, read], shown, known=False), *remarks,
+        beside=last if changed else [*last, *newer[-1:]], wrong=read if certain else None,
+    )  # fmt: skip
 
 
 def _two_at_once(key: Translated, ops: Sequence[Operation]) -> Match | None:
     """Return two overlapping reads of different values, neither of which can have been written meanwhile."""
-    case = key.case
-    for read, other in combinations([op for op in ops if not key.of(op).changes], 2):
-        if ends_before(read, other) or ends_before(other, read) or read.ret is None or other.ret is None:
+    for read, other in combinations([op for op in ops if op.f == "cas" or not key.of(op).changes], 2):
+        if ends_before(read, other) or ends_before(other, read):
             continue
-        start, end = min(read.call, other.call), max(read.ret, other.ret)
+        end = max(returned(read), returned(other))  # `read` was called first
+        found = {typed(register): value for register, word, value in key.of(other).preconditions if word == "is"}
         for register, word, value in key.of(read).preconditions:
-            left = key.left(other, register)
-            if word != "is" or left is None or same(left[0], value):
+            its_value = found.get(typed(register), value)
+            if word != "is" or same(value, its_value):
                 continue
-            writers = [key.writers(register, seen, but=(read, other)) for seen in (value, left[0])]
-            if any(op.call < end and (op.ret is None or op.ret > start) for ops in writers for op in ops):
+            writers = [key.writers(register, seen, but=()) for seen in (value, its_value)]
+            if any(op.call < end and not ends_before(op, read) for ops in writers for op in ops):
                 continue
-            earlier = [[op for op in ops if op.ret is not None and op.ret < start] for ops in writers]
-            last = [max(before, key=lambda op: op.ret or 0) for before in earlier if before]
-            first, second = short(value), short(left[0])
+            earlier = [[op for op in ops if ends_before(op, read)] for ops in writers]
+            first, second = short(value), short(its_value)
             at_start = [op for op, before in zip((read, other), earlier, strict=True) if not before]
             wrong = at_start[0] if len(at_start) == 1 else None
+            summary = (
+                f"{clients([read, other])} read different values, {first} and {second}, at the same time, but neither "
+                "can have been written meanwhile."
+            )
             last_written = (
                 f"Whichever of {first} and {second} was written last had replaced the other value for good."
                 if wrong is None
                 else f"{first if wrong is read else second} was there only at the start."
             )
-            because = [
-                f"{clients([read, other])} read different values, {first} and {second}, at the same time, but neither "
-                "can have been written meanwhile.",
-                *case.steps(*last, read, other),
-                last_written,
-            ]
-            shown = [
-                Transition(((register, "is", seen),), ((register, "to", seen),), False) for seen in (value, left[0])
-            ]
-            return Match("stale-read", because, *_judged([read, other], shown), tuple(last), wrong)
+            shown = [reading((register, value)), reading((register, its_value))]
+            proof = proof_by_transitions([read, other], shown, known=False)
+            last = [max(before, key=returned) for before in earlier if before]
+            return key.case.match("stale-read", summary, proof, last_written, beside=last, wrong=wrong)
     return None
-
-
-def _judged(ops: Sequence[Operation], shown: Sequence[Transition]) -> tuple[tuple[Item, ...], Model[Any]]:
-    """Return the operations, each judged by its transition in `shown` from any state before, and the model for that."""
-    judged, registers = judged_as_transitions(ops, shown, None, known=False)
-    return tuple(map(Item, ops, judged)), registers
 
 
 # --- a transaction that saw only a part of another one ---
@@ -187,13 +180,10 @@ def _explain_half_seen(
     before = key.writers(register, seen, but=(reader,))
     if any(not ends_before(op, writer) for op in before) or (not before and not same(seen, key.initial)):
         return None
-    items = by_call([*before[-1:], writer, reader])
     origin = f"of {case.number(before[-1])}" if before else "from the start"
     saw = f"saw {short(new[1])} in {short(new[0])} without {short(wrote)} in {short(register)}"
-    because = [
-        f"{case.opening(reader, saw)}, but one transaction wrote both.",
-        *case.steps(*items),
-        f"In {short(register)}, {name(reader)} still found {short(seen)} {origin}, which {case.number(writer)} had "
-        "replaced.",
-    ]
-    return Match("fractured-read", because, tuple(as_judged(op) for op in items), key.model, wrong=reader)
+    summary = f"{case.opening(reader, saw)}, but one transaction wrote both."
+    still = f"In {short(register)}, {name(reader)} still found {short(seen)} {origin}"
+    remark = f"{still}, which {case.number(writer)} had replaced."
+    proof = as_they_are([*before[-1:], writer, reader]), key.model
+    return case.match("fractured-read", summary, proof, remark, wrong=reader)
