@@ -305,6 +305,10 @@ def test_the_first_value_is_not_taken_for_that_of_a_later_delete(text: str) -> N
     assert register_patterns.argue(replace(case, proof=as_they_are(case.happened)), model) is None
 
 
+def test_a_set_that_contains_what_no_client_added_shows_garbage() -> None:
+    assert explained(one_by_one([("contains", 7, True)]), MODELS["set"]()).name == "garbage-read"
+
+
 def lock(process: int, f: str, call: int, ret: int, token: int | None = None) -> Operation:
     return Operation(process, f, None, None, call, ret, "ok", token)
 

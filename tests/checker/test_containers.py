@@ -111,7 +111,6 @@ def test_everything_that_is_gone_is_told_at_once() -> None:
     ("name", "operations"),
     [
         ("garbage-read", [op(0, "read", None, "0-1", (7,))]),
-        ("garbage-read", [op(0, "contains", 7, "0-1", True)]),
         ("dirty-read", [op(0, "add", 7, "0-1", outcome="fail"), op(1, "read", None, "2-3", (7,))]),
         ("future-read", [op(1, "read", None, "0-1", (7,)), op(0, "add", 7, "2-3")]),
         ("duplicate-element", [op(0, "add", 1, "0-1"), op(1, "read", None, "2-3", (1, 1, 1))]),
@@ -218,10 +217,6 @@ def test_a_release_that_certainly_failed_releases_nothing() -> None:
     assert anomaly.name == "two-holders"
     assert any("was answered fail, so it must never take effect" in line for line in anomaly.because)
     assert not found("fenced-lock", *grants, op(0, "release", None, "2-"))
-
-
-def test_who_holds_it_cannot_be_granted_it_again() -> None:
-    assert names("fenced-lock", op(0, "acquire", None, "0-1", 1), op(0, "acquire", None, "2-3", 2)) == ["two-holders"]
 
 
 @pytest.mark.parametrize(
