@@ -3,35 +3,33 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from pathlib import Path
-from typing import Any
 
 from capsize.campaign.finding import HuntFinding
 from capsize.campaign.real_nodes import anomaly_names
 from capsize.campaign.shrink import SETTINGS
 from capsize.campaign.trial import TRIAL
-from capsize.checker.explain.story import tell
-from capsize.errors import CapsizeError
+from capsize.checker.explain.story.parts import without_rule
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.report.issue import to_repeat, what_happened, where
-from capsize.report.page.meaning import anomaly_name, meaning_of_finding
+from capsize.report.issue import proof, to_repeat, where
+from capsize.report.page.meaning import anomaly_name, meaning_of, meaning_of_finding
 from capsize.report.plain import count, visible
+from capsize.report.stored import StoredRun
 
 
 def issue(finding: HuntFinding, system: str, command: str) -> str:
     """Return the issue in Markdown. `system` describes what was tested; `command` repeats the finding."""
     best = finding.best
     system = " ".join([system, *(f"{name}={value}" for name, value in best.trial.options.get(SETTINGS, {}).items())])
-    run, anomaly = _seen(finding.run(best), finding.name)
-    title, *reasons = what_happened(system, finding.name, anomaly)
-    title = f"# {system}: {finding.sentence.rstrip('.')}" if finding.sentence else title
-    lines = [title, *reasons, "", "## How often", "", _how_often(finding)]
+    run = StoredRun.read(finding.run(best))
+    anomaly = _seen(run.verdict, finding.name)
+    deed = without_rule(next(iter(anomaly.because), finding.name))
+    title = finding.sentence or meaning_of(anomaly.name, anomaly.details).sentence or deed
+    lines = [f"# {system}: {title.rstrip('.')}", *proof(anomaly), "", "## How often", "", _how_often(finding)]
     name, text = store.SCHEDULE, best.trial.schedule.to_text()
     if finding.exact:
         name, text = TRIAL, json.dumps(best.trial.to_json())
-    lines += [*to_repeat(command, file=name, text=text), *where(system, run)]
+    lines += [*to_repeat(command, file=name, text=text), *where(system, run.facts)]
     if finding.beside:
         others = ", ".join(f"{anomaly_name(name)} ({runs})" for name, runs in finding.beside.most_common(8))
         lines += ["", f"The same runs also showed: {others}. Whether they have the same cause is unknown."]
@@ -40,14 +38,9 @@ def issue(finding: HuntFinding, system: str, command: str) -> str:
 
 def what_was_seen(finding: HuntFinding) -> str:
     """Return what went wrong in the finding's smallest run, in one sentence, or else what its anomaly means."""
-    try:
-        verdict = Verdict.from_json(store.read_json(finding.run(finding.best) / store.VERDICT))
-        for chapter in tell(verdict).chapters:
-            shown = verdict.anomalies[chapter.shown_by[0]]
-            if _is_called(shown, finding.name) and chapter.sentence not in shown.because:
-                return visible(chapter.sentence, 300)
-    except (CapsizeError, IndexError, KeyError, TypeError, ValueError):
-        pass
+    for chapter in StoredRun.read(finding.run(finding.best)).story.chapters:
+        if chapter.sentence and chapter.sums_up and _is_called(chapter.lead, finding.name):
+            return visible(chapter.sentence, 300)
     return meaning_of_finding(finding.name)
 
 
@@ -68,20 +61,12 @@ def _how_often(finding: HuntFinding) -> str:
     return f"{seen} {again}{smaller}."
 
 
-def _seen(evidence: Path, name: str) -> tuple[Mapping[str, Any], Anomaly | None]:
-    """Return run.json of a run and the anomaly that gave the finding its name; {} and None if they are missing."""
-    try:
-        run = store.read_json(evidence / store.RUN)
-        verdict = Verdict.from_json(store.read_json(evidence / store.VERDICT))
-    except (CapsizeError, KeyError, TypeError, ValueError):
-        return {}, None
-    for anomaly in verdict.anomalies:
-        if _is_called(anomaly, name):
-            return run, anomaly
-    if verdict.anomalies:  # the explanation gave the anomaly a more specific name
-        return run, verdict.anomalies[0]
-    because = tuple(visible(reason, 600) for finding in verdict.axes.values() for reason in finding.because)
-    return run, Anomaly(name, because)
+def _seen(verdict: Verdict, name: str) -> Anomaly:
+    """Return the anomaly that gave a finding its name; without anomalies, one with the reasons of all axes."""
+    called = [anomaly for anomaly in verdict.anomalies if _is_called(anomaly, name)]
+    if verdict.anomalies:  # the explanation may have given the anomaly a more specific name
+        return (called or verdict.anomalies)[0]
+    return Anomaly(name, tuple(visible(why, 600) for finding in verdict.axes.values() for why in finding.because))
 
 
 def _is_called(anomaly: Anomaly, name: str) -> bool:

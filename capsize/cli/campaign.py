@@ -15,11 +15,13 @@ import click
 
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
+from capsize.cli.run import as_data
 from capsize.config import DEFAULT, DEFAULT_RUNS, USUAL, RunConfig
+from capsize.history.store import ISSUE
+from capsize.report.plain import count
 
 if TYPE_CHECKING:
     from capsize.campaign import RunOutcome
-    from capsize.history.verdict import Verdict
     from capsize.report.result import Result
     from capsize.run.runner import Finished
 
@@ -78,7 +80,8 @@ def campaign(
             interruption.gentle = True
             for outcome in carry_out(configs, store, argv=argv, listener=progress, workers=crew):
                 outcomes.append(outcome)
-                results.append(outputs.of_outcome(outcome, time.monotonic() - began))
+                seconds = time.monotonic() - began
+                results.append(outputs.of_run(outcome.config, outcome.finished, seconds, outcome.error))
                 began = time.monotonic()
                 progress.say(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
@@ -124,31 +127,19 @@ def table(
     outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[str] = ()
 ) -> str:  # fmt: skip
     """Return the text for stdout. Each line names the system if there are `several`."""
-    from capsize.report.plain import count
-    from capsize.report.text import faults_landed
+    from capsize.report.text import faults_landed, first_line, operations_of
 
-    operations, faults, seen = 0, dict[str, dict[str, int]](), Counter[str]()
-    for outcome in outcomes:
-        if outcome.finished is not None:
-            health = outcome.finished.verdict.figures.get("health", {})
-            operations += health.get("operations", 0)
-            seen.update({anomaly.name for anomaly in outcome.finished.verdict.anomalies})
-            for kind, by in health.get("faults", {}).items():
-                total = faults.setdefault(kind, {})
-                for word, number in by.items():
-                    total[word] = total.get(word, 0) + number
-    finished = sum(outcome.finished is not None for outcome in outcomes)
-    head = f"{WORDS.get(code, 'ERROR'):<8} campaign · {finished} of {planned} runs"
-    lines = [f"{head} · {operations:,} operations · {faults_landed(faults)}"]
+    verdicts = [outcome.finished.verdict for outcome in outcomes if outcome.finished is not None]
+    seen = Counter(name for verdict in verdicts for name in {anomaly.name for anomaly in verdict.anomalies})
+    totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
+    lines = [first_line(WORDS.get(code, "ERROR"), "campaign", *totals)]
     lines += [f"  seen    {name} in {count(runs, 'run')}" for name, runs in seen.most_common()]
     explained = set[str]()
     for outcome in outcomes:
         lines.append(f"  {_row(outcome, several=several)}")
         if outcome.finished is not None and outcome.exit_code != 0:
             names = {anomaly.name for anomaly in outcome.finished.verdict.anomalies}
-            again = bool(names) and names <= explained
-            run = outcome.finished
-            lines += _reasons(run.verdict, run.folder, run.config.command(), again=again)
+            lines += _reasons(outcome.finished, again=bool(names) and names <= explained)
             explained |= names
     lines += [f"  note    {note}" for note in notes]
     lines.append(f"  repeat  {repeat}")
@@ -157,40 +148,27 @@ def table(
 
 def _row(outcome: RunOutcome, *, several: bool) -> str:
     """Return the line of one run."""
-    from capsize.report.text import headline
+    from capsize.report.text import first_line, headline
 
     config = outcome.config
     what = f"{config.system} · {config.workload}" if several else config.workload
     if outcome.finished is None:
-        return f"{'ERROR':<8} {what} · seed {config.seed} · could not run: {outcome.error}"
+        return first_line("error", what, f"seed {config.seed}", f"could not run: {outcome.error}")
     where: Path = outcome.finished.report or outcome.finished.folder
     return f"{headline(outcome.finished.verdict, workload=what, seed=config.seed)} · {where}"
 
 
-def _reasons(verdict: Verdict, folder: Path, repeat: str, *, again: bool = False) -> list[str]:
+def _reasons(run: Finished, *, again: bool) -> list[str]:
     """Return what is wrong in one run, and what to do next; if other runs showed it before, only what differs."""
-    from capsize.checker.explain.story import tell
-    from capsize.history.store import ISSUE
-    from capsize.report.text import one_of_each
+    from capsize.report.text import problems
 
-    cause = tell(verdict).sentence if verdict.anomalies else ""
-    reasons = [cause] if cause and cause not in verdict.anomalies[0].because else []
-    for anomaly in one_of_each(verdict.anomalies)[:3]:
-        key = "" if anomaly.key is None else f" key {anomaly.key}"
-        reasons.append(f"{anomaly.name}{key}: {(anomaly.because or ('',))[0]}")
-    for axis, finding in verdict.axes.items():
-        if axis == "safety" and reasons:
-            continue
-        reasons += [f"{axis}: {reason}" for reason in finding.because[:2] if finding.valid is not True]
-    lines = reasons[:1] if again else reasons[:5]
-    if (folder / ISSUE).is_file() and not again:
-        lines += [f"issue   {folder / ISSUE}", f"shrink  capsize replay {folder} --shrink"]
-    return [f"      {line}" for line in (*lines, f"repeat  {repeat}")]
+    lines = problems(run.verdict, in_full=0)[: 1 if again else 5]
+    if (run.folder / ISSUE).is_file() and not again:
+        lines += [f"issue   {run.folder / ISSUE}", f"shrink  capsize replay {run.folder} --shrink"]
+    return [f"      {line}" for line in (*lines, f"repeat  {run.config.command()}")]
 
 
 def _data(outcomes: list[RunOutcome], code: int, repeat: str) -> dict[str, object]:
-    from capsize.cli.run import as_data
-
     rows: list[dict[str, object]] = []
     for outcome in outcomes:
         if outcome.finished is not None:

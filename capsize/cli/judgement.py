@@ -9,18 +9,21 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.checker.models import MODELS
+from capsize.checker.models.model import plain
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
+from capsize.history.folders import is_run
 from capsize.history.garbage import uncollected
+from capsize.history.store import HISTORY, RUN, read_json
+from capsize.history.verdict import Verdict, word_of
+from capsize.report.plain import count
+from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problems
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
     from capsize.history.columns import History
     from capsize.history.formats.chosen import Chosen
-    from capsize.history.verdict import Verdict
     from capsize.run.criterion import Criterion
-
-ANOMALIES_SHOWN = 5
-REASONS_SHOWN = 6
 
 COARSE = "many events have equal times and count as concurrent, which can hide anomalies"
 ONLY_ORDER = "; if the lines are in order, leave the times out"
@@ -54,51 +57,26 @@ class Judgement:
     @property
     def word(self) -> str:
         """VALID, INVALID, UNKNOWN or ERROR."""
-        if self.verdict is None:
-            return "ERROR"
-        from capsize.history.verdict import word_of
-
-        return word_of(self.verdict.valid).upper()
+        return "ERROR" if self.verdict is None else word_of(self.verdict.valid).upper()
 
     def lines(self) -> list[str]:
         """Return the text for stdout: the headline, then the reasons."""
         if self.verdict is None:
-            return [f"{self.word:<8} {self.path}"]
-        from capsize.report.plain import count
-        from capsize.report.text import not_tested, story_lines
-
-        engines = self.verdict.figures.get("engines", {})
-        parts = [
-            str(self.path), self.model, f"{count(self.operations, 'operation')} on {count(self.keys, 'key')}",
-            "+".join(engines),
-            f"read {self.seconds[0]:.2f} s, judged {self.seconds[1]:.2f} s",
-        ]  # fmt: skip
-        lines = [f"{self.word:<8} {' · '.join(part for part in parts if part)}"]
-        open_questions = self._open_questions(self.verdict)
-        if self.verdict.valid == "unknown":  # first, because an isolation level may allow the anomalies
-            lines += open_questions
-        lines += story_lines(self.verdict, in_full=ANOMALIES_SHOWN, rest="(--json has all)")
-        if self.verdict.valid != "unknown":
-            lines += open_questions
-        if back := self.verdict.figures.get("clock_ran_back"):
-            events = "1 event" if back == 1 else f"{back:,} events"
-            lines.append(f"  note    the clock ran backwards at {events}; docs/history-format.md explains their order")
+            return [first_line(self.word, str(self.path))]
         figures = self.verdict.figures
-        notes = [figures.get("also_possible", ""), *self.notes, not_tested(self.verdict.valid, figures)]
+        facts = [
+            str(self.path), self.model, f"{count(self.operations, 'operation')} on {count(self.keys, 'key')}",
+            "+".join(figures.get("engines", {})), f"read {self.seconds[0]:.2f} s, judged {self.seconds[1]:.2f} s",
+        ]  # fmt: skip
+        lines = [first_line(self.word, *facts)]
+        lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
+        if back := figures.get("clock_ran_back"):
+            events = count(back, "event")
+            lines.append(f"  note    the clock ran backwards at {events}; docs/history-format.md explains their order")
+        notes = [figures.get("also_possible", ""), *self.notes, not_tested(self.verdict)]
         lines += [f"  note    {note}" for note in notes if note]
         if self.report is not None:
             lines.append(f"  report  {self.report}")
-        return lines
-
-    @staticmethod
-    def _open_questions(verdict: Verdict) -> list[str]:
-        lines: list[str] = []
-        for axis, finding in verdict.axes.items():
-            if finding.valid == "unknown" or (finding.valid is False and not verdict.anomalies):
-                lines += [f"  {axis}: {reason}" for reason in finding.because[:REASONS_SHOWN]]
-                if len(finding.because) > REASONS_SHOWN:
-                    more = len(finding.because) - REASONS_SHOWN
-                    lines.append(f"  {axis}: … and {more} more reasons (--json has all)")
         return lines
 
     def to_json(self) -> dict[str, Any]:
@@ -139,7 +117,8 @@ def judge_path(
         if not path.exists():
             raise UsageError(f"{path}: there is no such file or folder")
         run = path if path.is_dir() else run_of(path)
-        if run is not None and (path.is_dir() or (chosen is None and _is_judged_as_run(run, model, level, checker))):
+        as_usual = chosen is None and not model and not level
+        if run is not None and (path.is_dir() or (as_usual and checker in ("", _workload_of(run)))):
             return _judge_run(path, run, checker, budget, on_verdict)
         judgement = _judge_file(path, model, level, checker, format, chosen, budget, on_verdict, progress)
         if run is None:
@@ -160,9 +139,6 @@ def judge_path(
 
 def run_of(path: Path) -> Path | None:
     """Return the folder of the run if `path` is the history of one, else None."""
-    from capsize.history.folders import is_run
-    from capsize.history.store import HISTORY, RUN, read_json
-
     if path.name != HISTORY or not is_run(path.parent):
         return None
     try:
@@ -172,21 +148,16 @@ def run_of(path: Path) -> Path | None:
     return path.parent
 
 
-def _is_judged_as_run(run: Path, model: str, level: str, checker: str) -> bool:
-    """Return whether the options ask for nothing but the run's own workload."""
-    from capsize.history.store import RUN, read_json
-
-    own = str(read_json(run / RUN).get("config", {}).get("workload", ""))
-    return not (model or level) and checker in ("", own)
+def _workload_of(run: Path) -> str:
+    return str(read_json(run / RUN).get("config", {}).get("workload", ""))
 
 
 def _judge_run(path: Path, run: Path, checker: str, budget: Budget | None, on_verdict: OnVerdict | None) -> Judgement:
     """Judge a run by everything in its folder `run`; `path` is what the user named."""
-    from capsize.history.store import RUN, read_json
     from capsize.run.judge import judge
 
     began = time.perf_counter()
-    workload = str(read_json(run / RUN).get("config", {}).get("workload", ""))
+    workload = _workload_of(run)
 
     def judgement(verdict: Verdict) -> Judgement:
         figures = verdict.figures["health"]
@@ -263,7 +234,7 @@ def _judge_file(
         notes += [COARSE + advice] if _has_coarse_times(history) else []
     elif criterion.model is not None and (first := first_value(history, criterion.model)):
         option = shlex.quote(f"{criterion.model.name}={first}")
-        usual = "empty" if criterion.model.init() is None else _plain(criterion.model.init())
+        usual = "empty" if criterion.model.init() is None else plain(criterion.model.init())
         notes.append(f"if keys start as {first}, not {usual}, use --model {option}")
     if hint := hint_for_nil_reads(judged.verdict, criterion.model, format):
         notes.append(hint)
@@ -272,8 +243,6 @@ def _judge_file(
 
 def _refuse_other_shapes(history: History, criterion: Criterion) -> None:
     """Raise HistoryError if no answer can be right because of its shape; a user's own model may know any shape."""
-    from capsize.checker.models import MODELS
-
     if criterion.model is None and criterion.options[:1] == ("--checker",):
         return
     if criterion.model is None or (type(criterion.model) in MODELS.values() and "append" not in history.asked):
@@ -305,9 +274,3 @@ def _with_first_verdict(
 
     verdict = judge(take)
     return replace(first[0], verdict=verdict)
-
-
-def _plain(key: Any) -> str:
-    from capsize.checker.models.model import plain
-
-    return plain(key)

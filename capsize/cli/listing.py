@@ -10,6 +10,9 @@ from typing import Any
 import click
 
 from capsize.cli import options
+from capsize.errors import CapsizeError, no_such
+from capsize.history.store import runs
+from capsize.report.plain import terminal_line
 
 SHELVES = ("systems", "workloads", "faults", "models", "mutants", "runs")
 
@@ -23,9 +26,6 @@ def listing(shelf: str, store: Path, as_json: bool) -> int:
 
     Also lists mutants, and the runs in the store. Without an argument, lists everything but the runs.
     """
-    from capsize.errors import no_such
-    from capsize.report.plain import terminal_line
-
     if shelf and shelf not in SHELVES:
         raise no_such("list", shelf, SHELVES)
     wanted = [shelf] if shelf else [name for name in SHELVES if name != "runs"]
@@ -59,7 +59,6 @@ def _shelf(name: str, store: Path) -> list[dict[str, Any]]:
 
 def _systems() -> list[dict[str, Any]]:
     from capsize.cluster.loading.find import load_system, system_words
-    from capsize.errors import CapsizeError
 
     rows: list[dict[str, Any]] = []
     for word, place in system_words().items():
@@ -132,18 +131,11 @@ def _mutants() -> list[dict[str, Any]]:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from capsize.errors import StoreError
-    from capsize.history.store import RUN, VERDICT, read_json, runs
-    from capsize.history.verdict import word_of
+    from capsize.report.stored import StoredRun
 
     rows: list[dict[str, Any]] = []
     for folder in runs(store):
-        try:
-            run = read_json(folder / RUN)
-            judged = (folder / VERDICT).exists()
-            word = (word_of(read_json(folder / VERDICT).get("valid")).upper() or "?") if judged else "not judged"
-            more = str(run.get("repeat", ""))
-        except StoreError as error:
-            word, more = "unreadable", str(error)
-        rows.append({"name": str(folder), "says": word, "more": more})
+        run = StoredRun.read(folder)
+        word = run.word.upper() if run.state == run.word else run.state
+        rows.append({"name": str(folder), "says": word, "more": next(iter(run.problems), run.facts.text("repeat"))})
     return rows

@@ -8,12 +8,13 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from capsize.campaign import RunOutcome
     from capsize.cli.judgement import Judgement
+    from capsize.config import RunConfig
     from capsize.report.result import Result
     from capsize.run.runner import Finished
 
@@ -45,37 +46,20 @@ def deliver(
             _write(Path(step), text, STEP_SUMMARY, append=True)
 
 
-def of_run(finished: Finished, seconds: float) -> Result:
-    """Return the result of a run."""
+def of_run(config: RunConfig, finished: Finished | None, seconds: float, error: object = "") -> Result:
+    """Return the result of a run; without `finished`, the `error` that kept it from running."""
     from capsize.report.result import Result
-    from capsize.report.text import faults_landed
+    from capsize.report.text import faults_landed, operations_of
 
-    config, verdict = finished.config, finished.verdict
-    health = verdict.figures.get("health", {})
-    faults = ", ".join(config.faults) or "no faults"
-    return Result(
-        suite=f"{config.system}.{config.workload}", name=f"{config.workload} under {faults}, seed {config.seed}",
-        exit_code=verdict.exit_code, verdict=verdict, seconds=seconds, repeat=config.command(),
-        folder=str(finished.folder), report="" if finished.report is None else str(finished.report),
-        facts=(
-            ("system", config.system), ("operations", f"{health.get('operations', 0):,}"),
-            ("faults landed", faults_landed(health.get("faults", {})).removeprefix("faults landed ")),
-        ),
-    )  # fmt: skip
-
-
-def of_outcome(outcome: RunOutcome, seconds: float) -> Result:
-    """Return the result of a run of a campaign, or why it could not run."""
-    from capsize.report.result import Result
-
-    if outcome.finished is not None:
-        return of_run(outcome.finished, seconds)
-    config = outcome.config
-    return Result(
-        suite=f"{config.system}.{config.workload}", exit_code=outcome.exit_code,
-        error=f"could not run: {outcome.error}",
-        name=f"{config.workload} under {', '.join(config.faults) or 'no faults'}, seed {config.seed}",
-        seconds=seconds, repeat=config.command(), facts=(("system", config.system),),
+    name = f"{config.workload} under {', '.join(config.faults) or 'no faults'}, seed {config.seed}"
+    facts = [("system", config.system)]
+    result = Result(f"{config.system}.{config.workload}", name, seconds=seconds, repeat=config.command(), facts=facts)
+    if finished is None:
+        return replace(result, error=f"could not run: {error}")
+    landed = faults_landed(finished.verdict).removeprefix("faults landed ")
+    return replace(
+        result, verdict=finished.verdict, folder=str(finished.folder), report=str(finished.report or ""),
+        facts=[*facts, ("operations", f"{operations_of(finished.verdict):,}"), ("faults landed", landed)],
     )  # fmt: skip
 
 
@@ -85,7 +69,7 @@ def of_judgement(judgement: Judgement) -> Result:
 
     known = (("model", judgement.model), ("operations", f"{judgement.operations:,}"))
     return Result(
-        suite=f"check.{judgement.model or 'history'}", name=str(judgement.path), exit_code=judgement.exit_code,
+        suite=f"check.{judgement.model or 'history'}", name=str(judgement.path),
         verdict=judgement.verdict, error=judgement.error, seconds=sum(judgement.seconds),
         repeat=f"capsize check {judgement.path}", facts=() if judgement.verdict is None else known,
     )  # fmt: skip

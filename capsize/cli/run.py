@@ -39,8 +39,8 @@ def run(store: Path, junit: Path | None, summary: Path | None, as_json: bool, qu
     began = time.monotonic()
 
     def deliver(finished: Finished) -> None:
-        result = outputs.of_run(finished, time.monotonic() - began)
-        note = not_tested(finished.verdict.valid, finished.verdict.figures)
+        result = outputs.of_run(finished.config, finished, time.monotonic() - began)
+        note = not_tested(finished.verdict)
         outputs.deliver(
             [result], title=f"capsize run {config.workload}", repeat="", junit=junit, summary=summary, note=note
         )
@@ -78,40 +78,30 @@ def carried_out(
 
 def as_text(finished: Finished) -> str:
     """Return the text for stdout."""
-    from capsize.history import store
+    from capsize.report.stored import StoredRun
     from capsize.report.text import render
 
-    config, run = finished.config, finished.folder / store.RUN
+    config, run = finished.config, StoredRun.read(finished.folder)
     return render(
         finished.verdict, workload=config.workload, seed=config.seed, report=finished.report, repeat=config.command(),
-        note=_on_repeating(finished), run=store.read_json(run) if run.is_file() else None,
+        note=_on_repeating(finished), run=run.facts,
     )  # fmt: skip
 
 
 def _on_repeating(finished: Finished) -> str:
     """Return a note that a seed does not repeat everything if this run, or an earlier one of this seed, is invalid."""
-    from capsize.history import store
+    from capsize.report.stored import StoredRun
 
     folder, words = finished.folder, "a seed repeats the faults and requests, but not the timing"
     if finished.verdict.valid is not False:
         earlier = sorted(folder.parent.glob(f"*-s{finished.config.seed}"))
-        invalid = [path for path in earlier if path != folder and _is_invalid(path / store.VERDICT)]
+        invalid = [path for path in earlier if path != folder and StoredRun.read(path).word == "invalid"]
         if not invalid:
             return ""
         again = f"capsize replay {invalid[-1]}" if finished.config.faults else finished.config.command()
         return f"this seed gave INVALID before, and one valid run can be luck: repeat {again} a few times"
     same = f"; capsize replay {folder} repeats its faults" if finished.config.faults else ""
     return f"{words}: the anomaly may need several tries{same}"
-
-
-def _is_invalid(verdict: Path) -> bool:
-    from capsize.errors import CapsizeError
-    from capsize.history import store
-
-    try:
-        return store.read_json(verdict).get("valid") is False
-    except CapsizeError:  # it was never judged, or is damaged
-        return False
 
 
 def as_data(finished: Finished) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from capsize.cli import options
+from capsize.errors import StoreError
 
 HOST, PORT = "127.0.0.1", 8080
 
@@ -23,7 +24,6 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
 
     Lists runs and campaigns, with their reports and logs. Changes nothing. Press Ctrl-C to end it.
     """
-    from capsize.errors import StoreError
     from capsize.report.serve.server import is_loopback, listen
     from capsize.report.serve.server import serve as carry_out
 

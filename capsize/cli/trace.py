@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 import click
 
 from capsize.cli import options
+from capsize.errors import StoreError, UsageError, no_such
+from capsize.history.store import explained, run_folder
 
 if TYPE_CHECKING:
     from capsize.checker.invariants.trace import TraceEvent
@@ -30,8 +32,6 @@ def trace(
     Shows append, fsync, AppendEntries, checks, acknowledgements, majority and apply. DIR is a run in the store; without
     it, the newest.
     """
-    from capsize.errors import UsageError
-    from capsize.history.store import explained
     from capsize.report.entry.output import as_html, as_text
     from capsize.report.entry.output import as_json as as_object
     from capsize.report.entry.trace import commands, trace_entry
@@ -65,8 +65,6 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
     from capsize.checker.invariants.causality import causal_order
     from capsize.checker.invariants.clock_offsets import on_one_clock, one_way_delays
     from capsize.checker.invariants.trace import parse_trace
-    from capsize.errors import StoreError
-    from capsize.history.store import run_folder
 
     files = sorted(run_folder(folder).glob("nodes/*/trace.jsonl"))
     if not files:
@@ -88,7 +86,6 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 
 def _played(name: str) -> Sequence[TraceEvent]:
     """Return the events of a simulator scenario, run on the reference Raft without bugs."""
-    from capsize.errors import no_such
     from capsize.selftest.scenarios import SCENARIOS, play
 
     if name not in SCENARIOS:

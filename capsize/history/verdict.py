@@ -16,7 +16,8 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Literal
 
-from capsize.history.operation import Operation, freeze
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import OUTCOMES, Operation, freeze
 
 Validity = bool | Literal["unknown"]
 
@@ -30,10 +31,14 @@ class Axis(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The result of one axis; `because` has the reasons why it is not valid."""
+    """The result of one axis; `because` has the reasons why it is not valid.
+
+    `merge` fills `checkers`: for each reason, the name of the checker that gave it.
+    """
 
     valid: Validity
     because: tuple[str, ...] = ()
+    checkers: Mapping[str, str] = field(default_factory=dict[str, str], compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +90,11 @@ class Verdict:
         """0 valid, 1 invalid, 2 unknown."""
         return {True: 0, False: 1, "unknown": 2}[self.valid]
 
+    def reasons(self, axis: Axis) -> list[tuple[str, str]]:
+        """Return the reasons of an axis, each with the name of the checker that gave it."""
+        finding = self.axes.get(axis, Finding(True))
+        return [(reason, finding.checkers.get(reason, self.checker)) for reason in finding.because]
+
     def to_json(self) -> dict[str, Any]:
         """Return the content of `verdict.json` (version 1)."""
         return {
@@ -92,7 +102,11 @@ class Verdict:
             "checker": self.checker,
             "valid": self.valid,
             "axes": {
-                str(axis): {"valid": finding.valid, "because": list(finding.because)}
+                str(axis): {
+                    "valid": finding.valid,
+                    "because": list(finding.because),
+                    "checkers": [checker for _, checker in self.reasons(axis)],
+                }
                 for axis, finding in self.axes.items()
             },
             "anomalies": [
@@ -110,34 +124,42 @@ class Verdict:
         }
 
     @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> Verdict:
-        """Return the verdict from `to_json`'s output. Raises KeyError, TypeError or ValueError for anything else."""
+    def from_json(cls, data: object) -> Verdict:
+        """Return the verdict from `to_json`'s output. A damaged axis is unknown; other damaged parts are left out."""
+        stored = JsonObject.of(data)
+        axes = stored.child("axes")
         return cls(
-            checker=str(data.get("checker", "")),
-            axes={
-                Axis(word): Finding(finding["valid"], tuple(finding["because"]))
-                for word, finding in data["axes"].items()
-            },
-            anomalies=tuple(
-                Anomaly(
-                    name=item["name"],
-                    key=item.get("key"),
-                    because=tuple(item["because"]),
-                    operations=tuple(_operation(fields) for fields in item.get("operations", ())),
-                    events=tuple(item.get("events", ())),
-                    details=dict(item.get("details", {})),
-                )
-                for item in data["anomalies"]
-            ),
-            figures=dict(data.get("figures", {})),
+            checker=stored.text("checker"),
+            axes={Axis(name): _finding(axes.child(name)) for name in axes if name in tuple(Axis)},
+            anomalies=tuple(map(_anomaly, stored.children("anomalies"))),
+            figures=stored.child("figures"),
         )
 
 
-def _operation(fields: Mapping[str, Any]) -> Operation:
-    frozen = {word: freeze(fields.get(word)) for word in ("key", "value", "result")}
-    meta = {word: freeze(value) for word, value in (fields.get("meta") or {}).items()}
-    given: dict[str, Any] = {**fields, **frozen, "meta": meta}
-    return Operation(**given)
+def _finding(stored: JsonObject) -> Finding:
+    valid, because = stored.get("valid"), tuple(stored.texts("because"))
+    checkers = dict(zip(because, stored.texts("checkers"), strict=False))
+    return Finding(valid if isinstance(valid, bool) else "unknown", because, checkers)
+
+
+def _anomaly(stored: JsonObject) -> Anomaly:
+    return Anomaly(
+        stored.text("name") or "anomaly", tuple(stored.texts("because")),
+        tuple(map(operation_of, stored.children("operations"))), tuple(stored.children("events")), stored.get("key"),
+        stored.child("details"),
+    )  # fmt: skip
+
+
+def operation_of(stored: JsonObject) -> Operation:
+    """Return an operation as `Verdict.to_json` writes it."""
+    key, value, result = (freeze(stored.get(name)) for name in ("key", "value", "result"))
+    outcome = next((word for word in OUTCOMES if word == stored.get("outcome")), OUTCOMES[-1])
+    return Operation(
+        stored.whole("process") or 0, stored.text("f"), key, value, stored.whole("call_ns") or 0,
+        stored.whole("return_ns"), outcome, result, stored.whole("call") or 0, stored.whole("ret"),
+        stored.text("node") or None, stored.text("error") or None,
+        {name: freeze(fact) for name, fact in stored.child("meta").items()},
+    )  # fmt: skip
 
 
 def gravest(values: Iterable[Validity]) -> Validity:
@@ -180,8 +202,8 @@ def merge(name: str, verdicts: Iterable[Verdict]) -> Verdict:
     for axis in Axis:
         findings = [part.axes[axis] for part in parts if axis in part.axes]
         if findings:
-            because = tuple(dict.fromkeys(reason for finding in findings for reason in finding.because))
-            axes[axis] = Finding(gravest(finding.valid for finding in findings), because)
+            checkers = dict(pair for part in parts for pair in part.reasons(axis))
+            axes[axis] = Finding(gravest(finding.valid for finding in findings), tuple(checkers), checkers)
     return Verdict(
         checker=name,
         axes=axes,

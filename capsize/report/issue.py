@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
-from capsize.checker.explain.story import RULE, Chapter, Story, tell
+from capsize.checker.explain.story import Chapter, Story
 from capsize.config import RunConfig
 from capsize.history import store
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.meaning import meaning_of
 from capsize.report.plain import several_lines, visible
+from capsize.report.stored import StoredRun
 from capsize.report.text import counted_names
 from capsize.version import __version__
 
@@ -27,25 +28,24 @@ CHAPTERS_MOST = 4
 
 def write_issue(folder: Path) -> None:
     """Write the issue about the run in `folder` from its files; if the run is not invalid, remove an old issue."""
-    verdict = Verdict.from_json(store.read_json(folder / store.VERDICT))
+    stored = StoredRun.read(folder)
+    run, verdict, story = stored.facts, stored.verdict, stored.story
     if verdict.valid is not False:
         (folder / store.ISSUE).unlink(missing_ok=True)
         return
-    run = store.read_json(folder / store.RUN)
-    config = RunConfig.from_json(run.get("config", {}))
+    config = RunConfig.from_json(run.child("config"))
     system = tested(config, run)
-    story = tell(verdict)
-    lines = [f"# {system}: {visible(_title(story, verdict), 300).rstrip('.')}"]
+    lines = [f"# {system}: {visible(_title(story), 300).rstrip('.')}"]
     for number, chapter in enumerate(story.chapters[:CHAPTERS_MOST]):
         if number:
             lines += ["", f"## Also seen: {visible(chapter.sentence, 300).rstrip('.')}"]
-        lines += _evidence(chapter, verdict.anomalies)
+        lines += _evidence(chapter)
     if len(story.chapters) > 1:
         more = len(story.chapters) - CHAPTERS_MOST
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
         lines += ["", "Whether these problems have the same cause is unknown."]
     lines += _after_that(verdict)
-    needed = _own_files(config, (run.get("client") or {}).get("command", ""))
+    needed = _own_files(config, run.child("client").text("command"))
     if config.faults or config.schedule:
         schedule = (folder / store.SCHEDULE).read_text(encoding="utf-8")
         command = replace(config, name="", schedule=store.SCHEDULE).command()
@@ -56,15 +56,14 @@ def write_issue(folder: Path) -> None:
     store.write_text(folder / store.ISSUE, "\n".join(lines) + "\n")
 
 
-def _title(story: Story, verdict: Verdict) -> str:
+def _title(story: Story) -> str:
     """Return the story's sentence; for a single anomaly, whose sentence has values and times, what its name means."""
-    first = verdict.anomalies[story.chapters[0].shown_by[0]] if story.chapters else None
-    if first is None or story.sentence not in first.because:
+    if not story.chapters or story.chapters[0].sums_up:
         return story.sentence
-    return meaning_of(first.name, first.details).sentence or story.sentence
+    return meaning_of(story.order[0].name, story.order[0].details).sentence or story.sentence
 
 
-def tested(config: RunConfig, run: Mapping[str, Any]) -> str:
+def tested(config: RunConfig, run: JsonObject) -> str:
     """Return what was tested: "etcd 3.6.17", with the options of capsize's own adapter in brackets."""
     product = visible(str(run.get("tested") or config.system), 80)
     if ":" in config.system or config.system.endswith(".toml"):
@@ -88,21 +87,18 @@ def _own_files(config: RunConfig, client: str) -> dict[str, str]:
     return files
 
 
-def _evidence(chapter: Chapter, anomalies: Sequence[Anomaly]) -> Iterator[str]:
+def _evidence(chapter: Chapter) -> Iterator[str]:
     """Yield the proof of a problem, and what clients saw of it."""
-    first, follow = anomalies[chapter.shown_by[0]], [anomalies[place] for place in chapter.follow]
-    yield from _reasons(first)
-    if len(chapter.shown_by) > 1:
-        again = len(chapter.shown_by) - 1
+    yield from proof(chapter.lead)
+    if again := len(chapter.shown_by) - 1:
         yield from ("", f"The same was seen {'once more' if again == 1 else f'{again} more times'}.")
-    seen = next((anomaly for anomaly in follow if anomaly.operations), None)
-    if follow:
-        yield from ("", f"It can explain what came later: {counted_names(follow)}.")
-    if seen is not None:
-        yield from ("", "What clients saw of it:", *_reasons(seen))
+    if chapter.follow:
+        yield from ("", f"It can explain what came later: {counted_names(chapter.follow)}.")
+    if chapter.seen:
+        yield from ("", "What clients saw of it:", *proof(chapter.seen))
 
 
-def _reasons(anomaly: Anomaly) -> Iterator[str]:
+def proof(anomaly: Anomaly) -> Iterator[str]:
     """Yield the reasons that prove an anomaly as a list, and the last lines of a server that crashed."""
     yield ""
     for reason in anomaly.because[:REASONS_MOST]:
@@ -119,14 +115,6 @@ def _after_that(verdict: Verdict) -> list[str]:
     return ["", "The system also did not recover:", "", *(f"- {visible(why, 600)}" for why in finding.because[:3])]
 
 
-def what_happened(system: str, name: str, anomaly: Anomaly | None) -> list[str]:
-    """Return the title, and the reasons that prove the anomaly."""
-    deed = RULE.sub("", anomaly.because[0]) if anomaly and anomaly.because else ""
-    meaning = meaning_of(anomaly.name, anomaly.details).sentence if anomaly else ""
-    reasons = () if anomaly is None else _reasons(anomaly)
-    return [f"# {system}: {meaning.rstrip('.') or deed or name}", *reasons]
-
-
 def to_repeat(command: str, *, file: str = "", text: str = "", others: Mapping[str, str] | None = None) -> list[str]:
     """Return the section with the command, and with the files that it needs; long ones are folded."""
     needed = [f"With this as `{file}`:", "", "```json", text.rstrip(), "```", ""] if file else []
@@ -136,7 +124,7 @@ def to_repeat(command: str, *, file: str = "", text: str = "", others: Mapping[s
     return ["", "## To repeat", "", *needed, "```", command, "```"]
 
 
-def where(system: str, run: Mapping[str, Any]) -> list[str]:
+def where(system: str, run: JsonObject) -> list[str]:
     """Return the section with the versions, and the place of the run whose run.json is given."""
     commit = f" ({run['commit']})" if run.get("commit") else ""
     lines = [
@@ -146,11 +134,10 @@ def where(system: str, run: Mapping[str, Any]) -> list[str]:
         f"- {system}",
         f"- capsize {__version__}{commit} started the servers, the clients and the faults",
     ]
-    backend: Any = run.get("backend") or {}
-    if client := run.get("client"):
-        program = visible(str(client["command"]), 200)
+    if client := run.child("client"):
+        program = visible(client.text("command"), 200)
         lines.append(f"- `{program}` sent the operations, not capsize's own client")
-    if backend:
+    if backend := run.child("backend"):
         kernel = f", kernel {run['kernel']}" if run.get("kernel") else ""
-        lines.append(f"- {len(run.get('nodes', []))} nodes on {backend.get('name')}{kernel}")
+        lines.append(f"- {len(run.array('nodes'))} nodes on {backend.get('name')}{kernel}")
     return lines

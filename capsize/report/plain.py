@@ -64,6 +64,11 @@ def value_text(value: Any, longest: int = LONGEST) -> str:
     return visible(text, longest)
 
 
+def word_text(value: Any, longest: int = LONGEST) -> str:
+    """Return a key, a name or a setting as text: a string without quotes, "" for None, anything else as JSON."""
+    return "" if value is None else visible(value, longest) if isinstance(value, str) else value_text(value, longest)
+
+
 def middle_out(text: str, longest: int = 36) -> str:
     """Return `text`, shortened in its middle if it is longer than `longest`.
 

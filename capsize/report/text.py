@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.checker.models.model import plain
+from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
-from capsize.history.verdict import Anomaly, Verdict, word_of
+from capsize.history.verdict import Anomaly, Axis, Verdict, word_of
+from capsize.report.plain import count
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
@@ -29,28 +31,38 @@ LONG_GAP_S = 15
 """Most systems recover from one fault faster."""
 
 
+def health_of(verdict: Verdict) -> JsonObject:
+    """Return the figures of a run's health: operations, faults, outcomes …"""
+    return JsonObject.of(verdict.figures.get("health"))
+
+
+def operations_of(*verdicts: Verdict) -> int:
+    return sum(health_of(verdict).whole("operations") or 0 for verdict in verdicts)
+
+
 def headline(verdict: Verdict, *, workload: str, seed: int) -> str:
     """Return the first line: verdict, workload, seed, number of operations, faults that landed."""
-    health = verdict.figures.get("health", {})
-    parts = [f"{workload}", f"seed {seed}"]
-    operations = f"{_operations(verdict):,} operations"
+    operations = f"{operations_of(verdict):,} operations"
     if verdict.anomalies:
-        count = len(verdict.anomalies)
-        operations = f"{count} {'anomaly' if count == 1 else 'anomalies'} in {operations}"
-    parts.append(operations)
-    parts.append(faults_landed(health.get("faults", {})))
-    return f"{word_of(verdict.valid).upper():<8} {' · '.join(part for part in parts if part)}"
+        operations = f"{count(len(verdict.anomalies), 'anomaly', 'anomalies')} in {operations}"
+    return first_line(word_of(verdict.valid), workload, f"seed {seed}", operations, faults_landed(verdict))
 
 
-def faults_landed(faults: Mapping[str, Mapping[str, int]]) -> str:
-    """Return "faults landed 8/9, 1 skipped", or "no faults" if the run had none.
+def first_line(word: str, *facts: str) -> str:
+    """Return the word of a verdict, and the facts that are not empty.
 
-    >>> faults_landed({"kill": {"intended": 3, "landed": 3, "skipped": 1, "failed": 0}})
-    'faults landed 3/3, 1 skipped'
+    >>> first_line("valid", "register", "", "seed 7")
+    'VALID    register · seed 7'
     """
-    if not faults:
+    return f"{word.upper():<8} {' · '.join(filter(None, facts))}"
+
+
+def faults_landed(*verdicts: Verdict) -> str:
+    """Return "faults landed 8/9, 1 skipped", or "no faults" if the runs had none."""
+    kinds = [JsonObject.of(by) for verdict in verdicts for by in health_of(verdict).child("faults").values()]
+    if not kinds:
         return "no faults"
-    intended, landed, skipped = (sum(by.get(w, 0) for by in faults.values()) for w in ("intended", "landed", "skipped"))
+    intended, landed, skipped = (sum(by.whole(w) or 0 for by in kinds) for w in ("intended", "landed", "skipped"))
     return f"faults landed {landed}/{intended}" + (f", {skipped} skipped" if skipped else "")
 
 
@@ -59,22 +71,12 @@ def render(
     run: Mapping[str, Any] | None = None,
 ) -> str:  # fmt: skip
     """Return the whole text, without a last newline; `note` is one more note, `run` the content of run.json."""
-    lines = [headline(verdict, workload=workload, seed=seed)]
-    lines += story_lines(verdict)
-    for axis, finding in verdict.axes.items():
-        if finding.valid is True or (finding.valid is False and str(axis) == "safety" and verdict.anomalies):
-            continue
-        word = "not valid" if finding.valid is False else "unknown"
-        for reason in finding.because[:REASONS_SHOWN]:
-            lines.append(f"  {axis} {word}: {reason}")
-        if len(finding.because) > REASONS_SHOWN:
-            lines.append(f"  {axis} {word}: … and {len(finding.because) - REASONS_SHOWN} more reasons, in verdict.json")
-    lines += [f"  note    {note}" for note in (*skip_reasons(verdict), *missed_faults(verdict))]
     notes = (
-        suspect_client(verdict, run or {}), low_rate(verdict), few_succeeded(verdict), long_gap(verdict, repeat),
-        simulated(verdict),
+        *skip_reasons(verdict), *missed_faults(verdict), suspect_client(verdict, run or {}), low_rate(verdict),
+        few_succeeded(verdict), long_gap(verdict, repeat), simulated(verdict), not_tested(verdict), note,
     )  # fmt: skip
-    lines += [f"  note    {note}" for note in (*notes, not_tested(verdict.valid, verdict.figures), note) if note]
+    lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
+    lines += [f"  note    {note}" for note in notes if note]
     if report is not None:
         lines.append(f"  report  {report}")
         if (issue := report.with_name(ISSUE)).is_file():
@@ -83,69 +85,93 @@ def render(
     return "\n".join(lines)
 
 
-def story_lines(verdict: Verdict, *, in_full: int = 1, rest: str = "in the report") -> list[str]:
-    """Return what is wrong: the cause in one sentence, the anomaly that shows it, then what follows from it.
+def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report") -> list[str]:
+    """Return why a verdict is not valid, in lines: its anomalies by cause, and the reasons of the other axes.
 
-    The first `in_full` anomalies get all their reasons, those that clients saw before others. `rest` says where the
-    others are.
+    The first `in_full` anomalies get all their reasons. `rest` says where that is which is left out.
     """
-    if not verdict.anomalies:
-        return []
+    reasons: list[str] = []
+    for axis, finding in verdict.axes.items():
+        if finding.valid is True or (finding.valid is False and axis == Axis.SAFETY and verdict.anomalies):
+            continue
+        because = reasons_of(verdict, axis)
+        if (more := len(because) - REASONS_SHOWN) > 0:
+            because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
+        reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
+    story = _story_lines(verdict, in_full, rest) if verdict.anomalies else []
+    # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
+    return story + reasons if verdict.valid is False else reasons + story
+
+
+def reasons_of(verdict: Verdict, axis: Axis) -> list[str]:
+    """Return the reasons of an axis; if the verdict is unknown, each names the checker that gave it."""
+    unknown = verdict.valid == "unknown"
+    return [f"{reason} (checker: {name})" if unknown and name else reason for reason, name in verdict.reasons(axis)]
+
+
+class ShownAxis(NamedTuple):
+    name: str
+    word: str
+    because: list[str]
+
+
+def axes_of(verdict: Verdict) -> list[ShownAxis]:
+    """Return all four axes for a page."""
+    words = {axis: word_of(finding.valid) for axis, finding in verdict.axes.items()}
+    return [ShownAxis(axis, words.get(axis, "not judged"), reasons_of(verdict, axis)) for axis in Axis]
+
+
+def _story_lines(verdict: Verdict, in_full: int, rest: str) -> list[str]:
+    """Return each cause in one sentence, the anomaly that shows it, then what follows from it.
+
+    Of a cause and what clients saw of it, the latter is explained in full.
+    """
     from capsize.checker.explain.story import tell
 
     lines: list[str] = []
     shown = 0
     for chapter in tell(verdict).chapters:
-        if shown >= ANOMALIES_SHOWN:
+        if shown >= max(ANOMALIES_SHOWN, in_full):
             break
-        lead, follow = verdict.anomalies[chapter.shown_by[0]], [verdict.anomalies[place] for place in chapter.follow]
-        if chapter.sentence not in lead.because[:1]:
-            lines.append(f"  {chapter.sentence}")
-        seen = next((anomaly for anomaly in follow if anomaly.operations), None)
-        lines += _explained(lead, in_full=shown < in_full and seen is None)
-        if follow:
-            lines.append(f"  follows from this: {counted_names(follow)}")
-        if seen is not None:
-            lines += _explained(seen, in_full=shown < in_full)
-        shown += 1 + (seen is not None)
+        lines += [chapter.sentence] if chapter.sums_up else []
+        lines += _explained(chapter.lead, in_full=shown < in_full and not chapter.seen)
+        if chapter.follow:
+            lines.append(f"follows from this: {counted_names(chapter.follow)}")
+        if chapter.seen:
+            lines += _explained(chapter.seen, in_full=shown < in_full)
+        shown += 2 if chapter.seen else 1
     if len(verdict.anomalies) > shown:
-        lines.append(f"  … and {len(verdict.anomalies) - shown} more{',' if rest.startswith('in') else ''} {rest}")
+        lines.append(f"… and {len(verdict.anomalies) - shown} more{rest}")
     return lines
 
 
 def _explained(anomaly: Anomaly, *, in_full: bool) -> list[str]:
-    """Return an anomaly's name and first reason; in full, also its other reasons."""
+    return [anomaly_line(anomaly), *(f"    {reason}" for reason in anomaly.because[1:] if in_full)]
+
+
+def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
+    """Return an anomaly's name, key and first reason, or `sentence`. The time of a broken rule is added."""
     key = "" if anomaly.key is None else f"  key {plain(anomaly.key)}"
-    because = list(anomaly.because) or ["(no reason given)"]
-    first = because[0].removeprefix(f"key {anomaly.key}: ")
-    when = _when(anomaly)
-    lines = [f"  {anomaly.name}{key}{'' if when in first else when}: {first}"]
-    return lines + [f"      {reason}" for reason in because[1:]] if in_full else lines
+    first = (sentence or next(iter(anomaly.because), "(no reason given)")).removeprefix(f"key {anomaly.key}: ")
+    at_s = JsonObject(anomaly.details).number("at_s")
+    when = "" if at_s is None else f" at {at_s:.3f} s" if at_s >= 0 else f" {-at_s:.3f} s before the load"
+    return f"{anomaly.name}{key}{'' if when in first else when}: {first}"
 
 
 def counted_names(anomalies: Iterable[Anomaly]) -> str:
     """Return "5 stale-read, lost-write"."""
     counts = Counter(anomaly.name for anomaly in anomalies)
-    return ", ".join(f"{count} {name}" if count > 1 else name for name, count in counts.items())
+    return ", ".join(f"{times} {name}" if times > 1 else name for name, times in counts.items())
 
 
-def _when(anomaly: Anomaly) -> str:
-    """Return when a node broke a rule, in words; "" for anomalies that clients saw, whose reasons have the times."""
-    at_s = anomaly.details.get("at_s")
-    if not isinstance(at_s, int | float):
-        return ""
-    return f" at {at_s:.3f} s" if at_s >= 0 else f" {-at_s:.3f} s before the load"
-
-
-def not_tested(valid: object, figures: Any) -> str:
+def not_tested(verdict: Verdict) -> str:
     """Return what a valid run did not test, with the command that does; "" for other runs."""
-    untested = figures.get("untested") if valid is True and isinstance(figures, Mapping) else None
-    return str(untested.get("note", "")) if isinstance(untested, Mapping) else ""
+    return JsonObject.of(verdict.figures.get("untested")).text("note") if verdict.valid is True else ""
 
 
 def simulated(verdict: Verdict) -> str:
     """Return a note on the simulated runs of the system's Raft library beside this run, else ""."""
-    library: Any = verdict.figures.get("library") or {}
+    library = JsonObject.of(verdict.figures.get("library"))
     if library.get("error"):
         return f"its Raft library was not simulated: {library['error']}"
     if not library.get("runs") or any(anomaly.name.startswith("library-") for anomaly in verdict.anomalies):
@@ -155,21 +181,22 @@ def simulated(verdict: Verdict) -> str:
 
 def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
     """Return a note if clients saw something wrong and the user's own program sent the operations, else ""."""
-    client: Any = run.get("client") or {}
+    client = JsonObject.of(run.get("client"))
     if verdict.valid is not False or not client or not any(anomaly.operations for anomaly in verdict.anomalies):
         return ""
-    who = f"your program `{client['command']}` sent the operations, so the mistake may be in it"
+    who = f"your program `{client.text('command')}` sent the operations, so the mistake may be in it"
     if not client.get("known"):
         return f"{who}, not in the servers"
+    system = JsonObject.of(run.get("config")).text("system")
     return (
-        f"{who}: remove `command` from {run.get('config', {}).get('system')} and repeat the faults a few times; if "
+        f"{who}: remove `command` from {system} and repeat the faults a few times; if "
         f"capsize's own client for {client['known']} finds nothing, the servers are right"
     )
 
 
 def low_rate(verdict: Verdict) -> str:
     """Return a note if clients sent far fewer operations than the user asked for, or hardly any, else ""."""
-    rate: Any = verdict.figures.get("health", {}).get("rate") or {}
+    rate, failures = map(health_of(verdict).child, ("rate", "failures"))
     wanted, asked = rate.get("wanted"), rate.get("asked")
     if wanted is None or asked is None:
         return ""
@@ -178,7 +205,6 @@ def low_rate(verdict: Verdict) -> str:
 
     if asked >= (HARDLY_ANY if wanted in (USUAL_RATE, FORMER_RATE) else LOW_RATE) * wanted:
         return ""
-    failures: Any = verdict.figures["health"].get("failures") or {}
     waits = f" ({failures[NO_ANSWER]:,} operations got none in time)" if NO_ANSWER in failures else ""
     shorter = " and shorter timeouts in your client" if waits else ""
     return (
@@ -189,64 +215,46 @@ def low_rate(verdict: Verdict) -> str:
 
 def few_succeeded(verdict: Verdict) -> str:
     """Return a note with the reasons if a run is valid but most operations did not succeed, else ""."""
-    health: Any = verdict.figures.get("health", {})
-    outcomes = health.get("outcomes") or {}
+    outcomes, failures = map(health_of(verdict).child, ("outcomes", "failures"))
     ok, asked = (sum(by.get("ok", 0) for by in outcomes.values()), sum(sum(by.values()) for by in outcomes.values()))
     if verdict.valid is not True or asked - ok <= MANY_FAILED * asked:
         return ""
     from capsize.checker.failures import NOT_LEADER
 
-    failures: Any = health.get("failures") or {}
     if failures.get(NOT_LEADER, 0) > USUAL_REFUSALS * (asked - ok) and ok >= ENOUGH:
         return f"{failures[NOT_LEADER]:,} of {asked:,} operations asked other nodes than the leader, which refused them"
-    why = "; ".join(f"{reason} ({count:,})" for reason, count in failures.items())
+    why = "; ".join(f"{reason} ({times:,})" for reason, times in failures.items())
     little = ", so this run proves little" if ok < FEW_SUCCEEDED * asked else ""
     return f"only {ok:,} of {asked:,} operations succeeded{little}{why and f': {why}'}"
 
 
 def long_gap(verdict: Verdict, repeat: str) -> str:
     """Return a note if nothing succeeded for long and several kinds of faults may have overlapped, else ""."""
-    health: Any = verdict.figures.get("health", {})
+    health = health_of(verdict)
     gap_s = health.get("longest_gap_s") or 0
-    if gap_s < LONG_GAP_S or len(health.get("faults") or {}) < 2 or "--mix" in repeat or "--schedule" in repeat:
+    if gap_s < LONG_GAP_S or len(health.child("faults")) < 2 or "--mix" in repeat or "--schedule" in repeat:
         return ""
     return f"no operation succeeded for {gap_s:.0f} s; --mix turns injects one fault at a time"
 
 
 def skip_reasons(verdict: Verdict) -> list[str]:
     """Return why faults were skipped, for kinds that landed at least once. The axes name the other kinds."""
-    health: Any = verdict.figures.get("health", {})
+    health = health_of(verdict)
     notes: list[str] = []
-    for kind, reasons in (health.get("skipped_because") or {}).items():
-        by = (health.get("faults") or {}).get(kind, {})
+    for kind, reasons in health.child("skipped_because").items():
+        by = health.child("faults").child(kind)
         if by.get("landed") and reasons:
-            others = f"{len(reasons) - 1} other reason{'s' if len(reasons) > 2 else ''}"
-            more = f" (and {others}, in the report)" if len(reasons) > 1 else ""
+            more = f" (and {count(len(reasons) - 1, 'other reason')}, in the report)" if len(reasons) > 1 else ""
             notes.append(f"{kind}: {by.get('skipped', 0)} skipped: {reasons[0]}{more}")
     return notes[:REASONS_SHOWN]
 
 
 def missed_faults(verdict: Verdict) -> list[str]:
     """Return which faults did not land, for kinds that mostly did."""
-    health: Any = verdict.figures.get("health", {})
+    health = health_of(verdict)
     notes: list[str] = []
-    for kind, seen in (health.get("missed_because") or {}).items():
-        landed = (health.get("faults") or {}).get(kind, {}).get("landed", 0)
+    for kind, seen in health.child("missed_because").items():
+        landed = health.child("faults").child(kind).get("landed", 0)
         if landed >= len(seen):
             notes.append(f"{kind}: {len(seen)} of {landed + len(seen)} did not land, {seen[0]}")
     return notes[:REASONS_SHOWN]
-
-
-def one_of_each(anomalies: Sequence[Anomaly]) -> list[Anomaly]:
-    """Return the anomalies with the first of each name in front, because different names tell more."""
-    turns: dict[str, int] = {}
-    ranked: list[tuple[int, Anomaly]] = []
-    for anomaly in anomalies:
-        turns[anomaly.name] = turns.get(anomaly.name, 0) + 1
-        ranked.append((turns[anomaly.name], anomaly))
-    return [anomaly for _, anomaly in sorted(ranked, key=lambda pair: pair[0])]
-
-
-def _operations(verdict: Verdict) -> int:
-    health: Any = verdict.figures.get("health", {})
-    return int(health.get("operations", 0))

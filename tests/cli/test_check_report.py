@@ -170,7 +170,7 @@ def test_odd_nemesis_events_stop_neither_verdict_nor_report(
 def test_a_page_that_breaks_leaves_the_verdict(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def broken(_: Path) -> str:
+    def broken(*_: object) -> str:
         raise KeyError("font")
 
     monkeypatch.setattr("capsize.report.page.html.render", broken)

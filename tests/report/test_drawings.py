@@ -7,7 +7,7 @@ import json
 import random
 import re
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -22,10 +22,10 @@ from capsize.history.verdict import Anomaly
 from capsize.report.page.cycle import OVER, READ, START, TIME, shortest_cycle
 from capsize.report.page.drawings import Drawings, _draw_orders
 from capsize.report.page.meaning import MEANINGS, meaning_of
-from capsize.report.page.messages import around_operations, before_a_breach, in_order
+from capsize.report.page.messages import Traces, around_operations, before_a_breach, in_order
 from capsize.report.page.sequence import Mark, as_svg
 from capsize.report.page.traces import events_between
-from capsize.report.page.witness import ShownAnomaly, bar_of
+from capsize.report.page.witness import Bar
 from capsize.report.page.witness import place as place_bars
 
 MODEL = MODELS["cas-register"]()
@@ -49,10 +49,10 @@ STALE = [op(1, "write", 1, None, 0, 1), op(2, "write", 2, None, 2, 3), op(3, "re
 
 def orders(operations: Sequence[Operation], model: str = "cas-register") -> Drawings:
     """Return what is drawn of how far the operations of an anomaly can be ordered."""
-    steps = [bar_of(number, asdict(one), {}) for number, one in enumerate(operations, 1)]
+    steps = [Bar(number, None, one) for number, one in enumerate(operations, 1)]
     place_bars(steps)
     made = Drawings()
-    _draw_orders(made, Anomaly("x", (), tuple(operations)), ShownAnomaly("x", "", [], steps), {"model": model})
+    _draw_orders(made, Anomaly("x", (), tuple(operations)), steps, model)
     return made
 
 
@@ -268,7 +268,7 @@ def test_an_arrow_for_what_arrived_and_a_cross_for_what_did_not(tmp_path: Path) 
         "n3": trace(tmp_path, "n3", [{"mono": 10, "ev": "recover"}]),
     }  # fmt: skip
     clients = [Mark(90, "n1", "client", "p1 asks"), Mark(200, "n1", "client", "p1 is told")]
-    diagram = around_operations(files, 0, ["n1", "n2", "n3"], clients, [(5, 1)])
+    diagram = around_operations(Traces(files, 0), clients, {5})
     assert diagram is not None
     assert [mark.kind for mark in diagram.marks] == ["turn", "client", "append", "send", "send", "recv", "client"]
     svg = as_svg(diagram, "x")
@@ -291,7 +291,7 @@ def test_no_row_of_the_picture_is_empty(tmp_path: Path) -> None:
             {"mono": 207_000_000, "ev": "recv", "msg": append(6, name="late")},
         ]),
     }  # fmt: skip
-    diagram = before_a_breach(files, 0, ["n1", "n2"], [accused])
+    diagram = before_a_breach(Traces(files, 0), [accused])
     assert diagram is not None
     assert [mark.kind for mark in diagram.marks] == ["recv", "commit"]
     assert "receives AppendEntries 5" in as_svg(diagram, "x")
@@ -308,7 +308,7 @@ def test_what_the_accused_node_did_is_drawn_up_to_the_breach(tmp_path: Path) -> 
         ]),
         "n2": trace(tmp_path, "n2", [{"mono": 115, "ev": "apply", "e": [{"i": 4}]}]),
     }  # fmt: skip
-    diagram = before_a_breach(files, 0, ["n1", "n2"], [accused])
+    diagram = before_a_breach(Traces(files, 0), [accused])
     assert diagram is not None
     assert [mark.text for mark in diagram.marks if mark.accused] == ["commits up to 5"]
     assert {mark.node for mark in diagram.marks} == {"n1"}
@@ -334,7 +334,7 @@ def test_a_long_exchange_is_cut_to_what_tells_most_and_says_so(tmp_path: Path) -
     got = [{"mono": 100_000 + k, "ev": "recv", "msg": append(5, name=f"m{k}")} for k in range(200)]
     files = {"n1": trace(tmp_path, "n1", sent), "n2": trace(tmp_path, "n2", got)}
     clients = [Mark(90, "n1", "client", "p1 asks"), Mark(300, "n1", "client", "p1 is told")]
-    diagram = around_operations(files, 0, ["n1", "n2"], clients, [(5, 1)])
+    diagram = around_operations(Traces(files, 0), clients, {5})
     assert diagram is not None
     assert diagram.left_out > 150
     assert sum(mark.kind == "client" for mark in diagram.marks) == 2
@@ -358,4 +358,4 @@ def test_every_rule_and_every_name_of_the_checkers_has_a_meaning() -> None:
     assert len(documented) > 5
     for name in documented:
         assert name in MEANINGS, name
-    assert meaning_of("no-such-name", None).word == ""
+    assert meaning_of("no-such-name", {}).word == ""

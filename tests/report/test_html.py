@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from capsize.checker.explain.story.parts import parts_of
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.report.page.data import lay_out
@@ -161,11 +162,9 @@ def test_sentences_link_to_their_operations(reports: dict[str, Path]) -> None:
 
 
 def test_a_time_before_the_load_or_before_a_call_is_no_moment_of_the_timeline() -> None:
-    from capsize.report.page.witness import linked
-
     for told in ("n2, 0.178 s before the load began, cut its log", "n1 had said 0.300 s before #9 was called"):
-        assert not any(kind == "at" for _, kind, _ in linked(told, []))
-    assert ("0.178 s", "at", "0.178") in linked("answered at 0.178 s, before #9", [])
+        assert not any(part.kind == "time" for part in parts_of(told))
+    assert ("0.178 s", "time", "0.178") in parts_of("answered at 0.178 s, before #9")
 
 
 def test_a_nodes_own_event_is_told_in_words_and_linked_to_its_moment(
@@ -295,8 +294,6 @@ def test_a_client_of_another_tools_history_stands_in_a_lane_of_its_own(tmp_path:
 def test_a_run_that_nobody_judged_says_so_and_complains_of_nothing_else(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:
-    from capsize.report.page.html import render
-
     folder = build(tmp_path, "valid")
     (folder / "verdict.json").unlink()
     page = render(folder)

@@ -263,14 +263,14 @@ def test_a_file_that_cannot_be_written_is_a_warning(
 def result(**fields: Any) -> Result:
     anomaly = Anomaly(HOSTILE, (HOSTILE, HOSTILE), key=HOSTILE)
     verdict = Verdict("run", {Axis.SAFETY: Finding(False, (HOSTILE,))}, (anomaly,))
-    given: dict[str, Any] = {"suite": HOSTILE, "name": HOSTILE, "exit_code": 1, "verdict": verdict, "repeat": HOSTILE,
+    given: dict[str, Any] = {"suite": HOSTILE, "name": HOSTILE, "verdict": verdict, "repeat": HOSTILE,
                              "folder": HOSTILE, "report": HOSTILE, "facts": ((HOSTILE, HOSTILE),)}  # fmt: skip
     return Result(**given | fields)
 
 
 def test_hostile_words_stay_words_in_xml() -> None:
     unknown = Verdict("run", {Axis.COVERAGE: Finding("unknown", (HOSTILE,))})
-    results = [result(), result(verdict=None, error=HOSTILE, exit_code=255), result(verdict=unknown, exit_code=2)]
+    results = [result(), result(verdict=None, error=HOSTILE), result(verdict=unknown)]
     text = junit_xml(results, name=HOSTILE)
     root = ElementTree.fromstring(text.encode("utf-8", "strict"))
     assert [len(root.findall(f".//{tag}")) for tag in ("testcase", "failure", "error", "script")] == [3, 1, 2, 0]

@@ -132,8 +132,8 @@ def test_a_changed_verdict_is_read_again_and_an_unchanged_one_is_not(
     catalogue = Catalogue(Confined(tmp_path))
     assert [row.state for row in catalogue.rows()] == ["valid"]
     reads: list[str] = []
-    read = Catalogue.object
-    monkeypatch.setattr(Catalogue, "object", lambda self, *parts: (reads.append(parts[-1]), read(self, *parts))[1])
+    read = Confined.read
+    monkeypatch.setattr(Confined, "read", lambda self, *parts: (reads.append(parts[-1]), read(self, *parts))[1])
     catalogue.rows()
     assert reads == []
     verdict = json.loads((folder / "verdict.json").read_text()) | {"valid": False}
@@ -240,8 +240,7 @@ def test_two_runs_are_compared_in_what_differs(store: Path) -> None:
     assert right is not None
     made = compare(catalogue, left, right)
     assert [line.word for line in made.setting if line.differs] == ["seed"]
-    assert made.axes[0][1][0] == "valid"
-    assert made.axes[0][2][0] == "invalid"
+    assert [safety.word for safety in made.axes[0]] == ["valid", "invalid"]
     assert [(name, len(a), len(b)) for name, a, b in made.anomalies] == [("lost-write", 0, 1)]
     assert [(a.name, b.name) for a, b in made.faults if a and b] == [
         (word, word) for word in ("kill-leader", "partition", "pause-disk")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict
+from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, merge
 from capsize.report.text import render
 
 REPEAT = "capsize run --system raft --workload register --seed 7"
@@ -16,9 +16,9 @@ HEALTH: dict[str, Any] = {
 }  # fmt: skip
 
 
-def verdict(safety: Validity, *anomalies: Anomaly, coverage: Finding | None = None, **health: Any) -> Verdict:
+def verdict(safety: Validity, *anomalies: Anomaly, **health: Any) -> Verdict:
     reasons = tuple(reason for anomaly in anomalies for reason in anomaly.because)
-    axes = {Axis.SAFETY: Finding(safety, reasons), Axis.COVERAGE: coverage or Finding(True)}
+    axes = {Axis.SAFETY: Finding(safety, reasons), Axis.COVERAGE: Finding(True)}
     return Verdict("run", axes, anomalies, {"health": HEALTH | health})
 
 
@@ -114,11 +114,14 @@ def test_what_the_nodes_events_show_is_told_with_its_second() -> None:
     assert told[2] == "  unsafe-read at 1.250 s: n3 let it be served"
 
 
-def test_what_is_missing_for_valid_is_told() -> None:
+def test_an_unknown_verdict_names_the_checker_of_each_reason() -> None:
     missing = Finding("unknown", ("partition never landed: no node is 'leader' now",))
-    told = text(verdict(True, coverage=missing), report=None).splitlines()
+    health = Verdict("health", {Axis.COVERAGE: missing})
+    stored = merge("run", [verdict(True), merge("inner", [health])]).to_json()
+    assert stored["axes"]["coverage"]["checkers"] == ["health"]
+    told = text(Verdict.from_json(stored), report=None).splitlines()
     assert told[0].startswith("UNKNOWN  register")
-    assert told[1] == "  coverage unknown: partition never landed: no node is 'leader' now"
+    assert told[1] == "  coverage unknown: partition never landed: no node is 'leader' now (checker: health)"
     assert told[-1] == f"  repeat  {REPEAT}"
 
 

@@ -54,7 +54,7 @@ def test_only_valid_runs_have_the_note(tmp_path: Path) -> None:
     verdict = carry_out(tmp_path, world, able=("processes",)).verdict
     assert verdict.valid is not True
     assert verdict.figures["untested"]["faults"] == ["kill", "pause-process"]
-    assert not_tested(verdict.valid, verdict.figures) == ""
+    assert not_tested(verdict) == ""
 
 
 @pytest.mark.slow

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from capsize.checker.invariants.trace import Entry, TraceEvent
-from capsize.report.page.sequence import mark_of
+from capsize.report.page.sequence import Event, mark_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ class _Draft:
             phase = "back-up"
         self.steps.append(
             TraceStep(event.mono or event.wall, event.node, kind, text, message.get("id", ""), message.get("from", ""),
-                 message.get("to", ""), phase, mark_of(event.to_json()).text)
+                 message.get("to", ""), phase, mark_of(Event.of(event.to_json())).text)
         )  # fmt: skip
 
     def phase_of(self, message: str) -> str:

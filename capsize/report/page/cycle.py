@@ -66,11 +66,11 @@ READS = frozenset({"read", "get"})
 WRITES = frozenset({"write", "put", "delete", "cas"})
 
 
-Cells = list[tuple[Value, Value]]
+Contents = list[tuple[Value, Value]]
 """(register, value) pairs."""
 
 
-def written(op: Operation) -> Cells:
+def written(op: Operation) -> Contents:
     """Return what `op` wrote or may have written; [] if it writes no register, map or transaction."""
     if op.outcome == "fail":
         return []
@@ -81,17 +81,17 @@ def written(op: Operation) -> Cells:
     return [(op.key, None if op.f == "delete" else op.value)] if op.f in WRITES else []
 
 
-def observed(op: Operation) -> Cells:
+def observed(op: Operation) -> Contents:
     """Return what `op` read, except values that its own transaction had written."""
     if op.f == "txn":
         own: set[Value] = set()
-        cells: Cells = []
+        contents: Contents = []
         for part in _parts(op.result) if op.outcome == "ok" else ():
             if part[0] == "write":
                 own.add(part[1])
             elif part[0] == "read" and part[1] not in own:
-                cells.append((part[1], part[2]))
-        return cells
+                contents.append((part[1], part[2]))
+        return contents
     if op.f in READS:
         return [(op.key, op.result)] if op.outcome == "ok" else []
     return [(op.key, op.value[0])] if op.f == "cas" and written(op) else []  # type: ignore[index]
@@ -234,7 +234,7 @@ def cycle_svg(cycle: Sequence[Arrow], bars: Sequence[Bar]) -> str:
 
 def _labels(bar: Bar) -> tuple[str, str]:
     number = "" if bar.row is None else f"#{bar.row} · "
-    return middle_out(bar.text, 22), f"{number}p{bar.process}{f' on {bar.node}' if bar.node else ''}"
+    return middle_out(bar.text, 22), number + bar.client
 
 
 def _edge(x: float, y: float, to_x: float, to_y: float) -> tuple[float, float]:

@@ -18,7 +18,7 @@ from capsize.report.page.drawings import Drawings
 from capsize.report.page.faults import FaultRow, nemesis_events
 from capsize.report.page.nodes import NodeLane, natural
 from capsize.report.page.witness import ShownAnomaly
-from capsize.report.plain import value_text, visible
+from capsize.report.plain import value_text, visible, word_text
 
 MOST_SHOWN = 250_000
 """Operations drawn. Of a longer history: the keys with anomalies, and every n-th other operation."""
@@ -31,7 +31,7 @@ EMPTY = {"error": -1, "extra": -1, "final": 0}
 """A column with only this value is sent as one number."""
 
 
-class Table:
+class Codebook:
     """Keeps each word or value once; columns hold its place in the table, or -1 for None."""
 
     def __init__(self) -> None:
@@ -49,7 +49,7 @@ class Table:
 
 def _text(item: Any) -> str | None:
     """Return a key, a node or an error as text; strings stand without quotes."""
-    return None if item is None else visible(item) if isinstance(item, str) else value_text(item)
+    return None if item is None else word_text(item)
 
 
 def chosen(history: History, anomalies: list[ShownAnomaly], notes: list[str]) -> Sequence[int]:
@@ -74,7 +74,7 @@ def page_data(
 ) -> dict[str, Any]:  # fmt: skip
     """Return all data of the page's script; `data.js` reads it."""
     lanes = lay_out(history, [node.name for node in nodes])
-    words, values = Table(), Table()
+    words, values = Codebook(), Codebook()
     columns = _columns(history, np.array(rows, dtype=np.int64), words, values)
     calls = columns["call_us"]
     columns["call_us"] = [after - before for before, after in zip([0, *calls], calls, strict=False)]
@@ -107,8 +107,7 @@ def page_data(
         "anomalies": [
             {
                 "name": a.name, "key": a.key, "operations": [bar.row for bar in a.bars if bar.row is not None],
-                "moments": [[int(float(m.at) * 1e6), m.node] for m in a.events if m.at not in ("", "before")],
-                "orders": _orders(drawn), "wrong": _accused(a),
+                "moments": a.moments, "orders": _orders(drawn), "wrong": _accused(a),
             }
             for a, drawn in zip(anomalies, drawings, strict=True)
         ],
@@ -117,12 +116,11 @@ def page_data(
 
 def _accused(anomaly: ShownAnomaly) -> int:
     """Return the number of the operation whose answer is wrong; -1 if that is open."""
-    wrong = anomaly.details.get("wrong")
-    row = str(wrong.get("row", "")) if isinstance(wrong, dict) else ""
+    row = anomaly.details.child("wrong").text("row")
     return int(row[1:]) if row[:1] == "#" and row[1:].isdecimal() else -1
 
 
-def _columns(history: History, rows: npt.NDArray[np.int64], words: Table, values: Table) -> dict[str, list[int]]:
+def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, values: Codebook) -> dict[str, list[int]]:
     """Return the operations of these rows as columns of numbers. Each distinct value becomes text only once."""
     shown, table = history.columns.take(rows), history.table
     call_us = shown.call_ns // 1000
@@ -150,7 +148,7 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Table, values
     return columns | {name: [line[place] for line in evidence] for place, name in enumerate(EVIDENCE)}
 
 
-def _evidence(extra: dict[str, Any], words: Table) -> tuple[int, ...]:
+def _evidence(extra: dict[str, Any], words: Codebook) -> tuple[int, ...]:
     """Return an operation's error and the meta data of its answer, in the order of `EVIDENCE`."""
     meta: dict[str, Any] = extra.get("meta", {})
     final = meta.pop("final", False) is True

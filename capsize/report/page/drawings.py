@@ -6,11 +6,10 @@ A drawing that fails becomes a note; the rest of the report is written.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from capsize.checker.explain.linearizations import (
     PartialLinearization,
@@ -19,12 +18,12 @@ from capsize.checker.explain.linearizations import (
 )
 from capsize.checker.models import MODELS, infer_model
 from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
-from capsize.history.verdict import Anomaly, Verdict
-from capsize.report.page.faults import FaultRow
-from capsize.report.page.messages import around_operations, before_a_breach
+from capsize.history.verdict import Anomaly
+from capsize.report.page.messages import Traces, around_operations, before_a_breach
 from capsize.report.page.sequence import Mark, as_svg
-from capsize.report.page.witness import MOST_DRAWN, Bar, ShownAnomaly
+from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import middle_out, moment, visible
 
 if TYPE_CHECKING:
@@ -76,31 +75,22 @@ class Drawings:
 
 
 def draw(
-    verdict: Mapping[str, Any], anomalies: Sequence[ShownAnomaly], run: Mapping[str, Any],
-    traces: Mapping[str, Sequence[Path]], origin: int | None, notes: list[str],
-    shifts: Mapping[str, int] | None = None,
+    anomalies: Sequence[Anomaly], shown: Sequence[ShownAnomaly], opened: Collection[int], model: str, traces: Traces,
+    notes: list[str],
 ) -> list[Drawings]:  # fmt: skip
-    """Return one `Drawings` for each of `anomalies`, which are those of `verdict` in the same order.
-
-    `origin` and the events of `verdict` use one clock; `shifts` convert the traces' clocks to it.
-    """
+    """Return one `Drawings` for each anomaly. `opened` are the places of those that are shown in full."""
     drawn = [Drawings() for _ in anomalies]
-    if not anomalies:
-        return drawn
-    parsed = tried(lambda: Verdict.from_json(verdict).anomalies, notes, "The anomalies could not be drawn")
-    if parsed is None or len(parsed) != len(anomalies):
-        return drawn
     pictures = 0
-    for shown, anomaly, made in sorted(zip(anomalies, parsed, drawn, strict=True), key=lambda item: not item[0].leads):
+    for place in sorted(range(len(anomalies)), key=lambda place: place not in opened):
+        anomaly, made, bars, name = anomalies[place], drawn[place], shown[place].bars, shown[place].name
         # Only a checked proof has operations that are impossible by themselves.
         proven = anomaly.details.get("proven_by") and anomaly.operations
         if proven:
-            tried(partial(_draw_orders, made, anomaly, shown, run), notes, f"{shown.name}: no order drawn")
+            tried(partial(_draw_orders, made, anomaly, bars, model), notes, f"{name}: no order drawn")
         if proven or anomaly.details.get("cycle"):
-            tried(partial(_draw_cycle, made, anomaly, shown), notes, f"{shown.name}: no cycle drawn")
-        if origin is not None and traces and pictures < MOST_PICTURES:
-            draw_messages = partial(_draw_messages, made, anomaly, shown, traces, origin, shifts)
-            tried(draw_messages, notes, f"{shown.name}: no messages drawn")
+            tried(partial(_draw_cycle, made, anomaly, bars), notes, f"{name}: no cycle drawn")
+        if traces.files and pictures < MOST_PICTURES:
+            tried(partial(_draw_messages, made, anomaly, bars, traces), notes, f"{name}: no messages drawn")
             pictures += bool(made.messages)
     return drawn
 
@@ -115,36 +105,22 @@ def tried(make: Callable[[], T], notes: list[str], problem: str) -> T | None:
         return None
 
 
-def faults_at(faults: Sequence[FaultRow], start_us: float, end_us: float) -> list[FaultRow]:
-    """Return the faults that were active at any time of the interval."""
-    return [
-        fault for fault in faults
-        if fault.landed and fault.start_us <= end_us and (fault.healed_us is None or fault.healed_us >= start_us)
-    ]  # fmt: skip
-
-
-def _operations(anomaly: Anomaly) -> list[Operation]:
-    """Return the operations in the order of the bars that show them."""
-    return sorted(anomaly.operations, key=lambda op: op.call_ns)[:MOST_DRAWN]
-
-
 # -- orders ------------------------------------------------------------------------------------------------------------
 
 
-def _draw_orders(made: Drawings, anomaly: Anomaly, shown: ShownAnomaly, run: Mapping[str, Any]) -> None:
-    operations = _operations(anomaly)
-    name = run.get("model")
-    name = name if isinstance(name, str) and name in MODELS else infer_model(History.of(operations))
+def _draw_orders(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], model: str) -> None:
+    operations = [bar.op for bar in bars]
+    name = model if model in MODELS else infer_model(History.of(operations))
     orders = None if name is None else partial_linearizations(operations, MODELS[name]())
     if orders is not None:
         made.start, made.as_writes, made.complete = visible(orders.start, 60), orders.as_writes, orders.complete
-        made.lines = [_line(order, shown.bars) for order in orders.each]
+        made.lines = [_line(order, bars) for order in orders.each]
         made.line_of, made.longest = orders.of, _accusing(orders, operations, anomaly)
 
 
 def _accusing(orders: PartialLinearizations, operations: Sequence[Operation], anomaly: Anomaly) -> int:
     """Return the longest order that ends at the answer which the sentences call wrong; else the longest of all."""
-    details: Any = anomaly.details.get("wrong") or {}
+    details = JsonObject.of(anomaly.details.get("wrong"))
     wrong = details.get("process"), details.get("call_ns")
     accused = [place for place, op in enumerate(operations) if (op.process, op.call_ns) == wrong]
     ends = [number for number, order in enumerate(orders.each) if [place for place, _ in order.refused] == accused]
@@ -173,13 +149,13 @@ def _line(order: PartialLinearization, bars: Sequence[Bar]) -> OrderLine:
 # -- the cycle ---------------------------------------------------------------------------------------------------------
 
 
-def _draw_cycle(made: Drawings, anomaly: Anomaly, shown: ShownAnomaly) -> None:
+def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar]) -> None:
     from capsize.report.page.cycle import cycle_svg, shortest_cycle  # networkx takes longer to load than most pages
 
-    names = [f"({bar.number})" if bar.row is None else f"#{bar.row}" for bar in shown.bars]
-    cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle(_operations(anomaly), names)
+    names = [f"({bar.number})" if bar.row is None else f"#{bar.row}" for bar in bars]
+    cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle([bar.op for bar in bars], names)
     if len(cycle) > 1:
-        made.cycle = cycle_svg(cycle, shown.bars)
+        made.cycle = cycle_svg(cycle, bars)
         made.reasons = [(arrow.kind, arrow.why) for arrow in cycle]
 
 
@@ -187,8 +163,8 @@ def _cycle_of_transactions(anomaly: Anomaly, names: Sequence[str]) -> list[Arrow
     """Return the cycle that the checker of transactions recorded, each arrow with its sentence."""
     from capsize.report.page.cycle import OVER, READ, TIME, Arrow
 
-    steps: Any = anomaly.details.get("cycle")
-    if not isinstance(steps, list) or len(anomaly.because) <= len(steps):
+    steps = JsonObject(anomaly.details).children("cycle")
+    if len(anomaly.because) <= len(steps):
         return []
     kinds = {"wr": READ, "time": TIME, "session": TIME}
     try:
@@ -203,28 +179,24 @@ def _cycle_of_transactions(anomaly: Anomaly, names: Sequence[str]) -> list[Arrow
 # -- messages ----------------------------------------------------------------------------------------------------------
 
 
-def _draw_messages(
-    made: Drawings, anomaly: Anomaly, shown: ShownAnomaly, traces: Mapping[str, Sequence[Path]], origin: int,
-    shifts: Mapping[str, int] | None,
-) -> None:  # fmt: skip
+def _draw_messages(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], traces: Traces) -> None:
     if anomaly.events:
-        diagram = before_a_breach(traces, origin, list(traces), anomaly.events, shifts)
+        diagram = before_a_breach(traces, anomaly.events)
     else:
-        operations = _operations(anomaly)
-        clients = [mark for op, bar in zip(operations, shown.bars, strict=True) for mark in _client_marks(op, bar)]
-        places = [(op.meta.get("log_index"), op.meta.get("term")) for op in operations if op.value is not None]
-        entries = {(index, term) for index, term in places if isinstance(index, int) and isinstance(term, int)}
-        keys = [op.key for op in operations]
-        diagram = around_operations(traces, origin, list(traces), clients, entries, keys, shifts)
+        clients = [mark for bar in bars for mark in _client_marks(bar)]
+        places = [(bar.op.meta.get("log_index"), bar.op.meta.get("term")) for bar in bars if bar.op.value is not None]
+        indices = {index for index, term in places if isinstance(index, int) and isinstance(term, int)}
+        diagram = around_operations(traces, clients, indices, [bar.op.key for bar in bars])
     if diagram is not None:
-        made.messages = as_svg(diagram, f"Messages between the nodes around {shown.name}")
+        made.messages = as_svg(diagram, f"Messages between the nodes around {visible(anomaly.name, 80)}")
         made.messages_left_out, made.messages_from = diagram.left_out, moment(diagram.start_ns)
 
 
-def _client_marks(op: Operation, bar: Bar) -> Iterator[Mark]:
+def _client_marks(bar: Bar) -> Iterator[Mark]:
     """Yield the marks of a client's request and of its answer."""
+    op = bar.op
     node = str(op.meta.get("served_by") or op.node or "")
-    yield Mark(op.call_ns, node, "client", f"p{bar.process} sends: {middle_out(bar.text.split(' → ')[0], 28)}")
+    yield Mark(op.call_ns, node, "client", f"p{op.process} sends: {middle_out(bar.text.split(' → ')[0], 28)}")
     if op.return_ns is not None:
         answer = bar.short if " → " in bar.text and op.f != "cas" else "done" if op.outcome == "ok" else op.outcome
-        yield Mark(op.return_ns, node, "client", f"p{bar.process} receives: {visible(answer, 40)}")
+        yield Mark(op.return_ns, node, "client", f"p{op.process} receives: {visible(answer, 40)}")

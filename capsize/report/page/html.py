@@ -10,35 +10,34 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-import logging
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from jinja2 import Template
 from markupsafe import Markup
 
-from capsize.checker.explain.story import Story
-from capsize.errors import StoreError
 from capsize.history.columns import History
 from capsize.history.formats import read_history
+from capsize.history.json_object import JsonObject
 from capsize.history.pairing import OUTCOME_CODES
-from capsize.history.store import check_version
-from capsize.history.verdict import Verdict, word_of
-from capsize.report.page.chapters import ShownChapter, by_cause, chapters, counted
+from capsize.history.store import HISTORY, REPORT, SCHEDULE
+from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
-from capsize.report.page.drawings import Drawings, draw, faults_at, tried
+from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows, nemesis_events
 from capsize.report.page.meaning import meaning_of
+from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import node_lanes
-from capsize.report.page.traces import on_one_clock, trace_files
+from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
-from capsize.report.plain import command_line, count, duration, in_micro, seconds, value_text, visible
+from capsize.report.plain import command_line, count, duration, in_micro, seconds, value_text, visible, word_text
+from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import not_tested, suspect_client
+from capsize.report.text import axes_of, not_tested, suspect_client
 
-log = logging.getLogger(__name__)
 TEMPLATES = Path(__file__).parent / "templates"
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
@@ -68,7 +67,7 @@ def write_html(folder: Path) -> Path:
     Cost: linear in the history and the traces; about 20 µs an operation.
     """
     page = render(folder)
-    path = folder / "report.html"
+    path = folder / REPORT
     path.write_text(page, encoding="utf-8", errors="backslashreplace")
     return path
 
@@ -80,32 +79,29 @@ def template() -> Template:
     return environment.get_template("report.html.j2")
 
 
-def render(folder: Path) -> str:
-    """Return the page for the store folder `folder`."""
-    notes: list[str] = []
-    run = _object(folder / "run.json", notes)
-    recorded = run.get("notes")
-    notes += [visible(str(note)) for note in recorded] if isinstance(recorded, list) else []
-    verdict = _object(folder / "verdict.json", notes)
-    if not verdict:
-        notes.append("This run has not been judged: run `capsize check` on its folder.")
-    schedule = _read(folder / "schedule.json", notes)
-    history = _history(folder / "history.jsonl", notes)
+def render(folder: Path, files: Files | None = None, history: History | None = None) -> str:
+    """Return the page for the store folder `folder`; `files` and `history` stand in for those in the folder."""
+    files = files or files_in(folder)
+    run = StoredRun.of(files)
+    verdict, problems = run.verdict, list(run.problems)
+    schedule = read_stored(files, SCHEDULE, problems, kind=dict | list)
+    notes = [*(f"{problem}." for problem in problems), *map(visible, run.facts.texts("notes"))]
+    if not run.word:
+        notes.append("This run has not been judged (verdict.json is missing or unreadable): run `capsize check` on it.")
+    history = _history(folder / HISTORY, notes) if history is None else history
     faults = fault_rows(history)
-    nodes, origin, shifts = node_lanes(folder, run, history, faults, notes)
-    files = trace_files(folder, run, [node.name for node in nodes])
-    parsed = tried(lambda: Verdict.from_json(verdict), notes, "The verdict could not be read") if verdict else None
-    if parsed is not None and (suspect := suspect_client(parsed, run)):
+    nodes, origin, shifts = node_lanes(folder, run.facts, history, faults, notes)
+    placed = [node.name for node in nodes if not shifts or node.name in shifts]
+    traces = Traces(trace_files(folder, run.facts, placed), origin, shifts)
+    if suspect := suspect_client(verdict, run.facts):
         notes.append(visible(suspect, 600))
-    verdict, story = by_cause(on_one_clock(verdict, shifts), parsed)
-    files = {node: paths for node, paths in files.items() if not shifts or node in shifts}
-    anomalies = shown_anomalies(verdict, history, origin)
-    shown_chapters = chapters(story, anomalies, MOST_EXPLAINED)
+    anomalies = shown_anomalies(run.story.order, history, traces)
+    shown_chapters = chapters(run.story, anomalies, MOST_EXPLAINED)
     rows = chosen(history, anomalies, notes)
-    drawings = draw(verdict, anomalies, run, files, origin, notes, shifts)
-    unavailable = tried(
-        lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability could not be explained"
-    )
+    opened = {place for chapter in shown_chapters for place in chapter.open}
+    drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
+    explain = partial(unavailability, verdict.to_json(), history, nodes, faults)
+    unavailable = tried(explain, notes, "The unavailability could not be explained")
     same = next((place for place, anomaly in enumerate(anomalies) if anomaly.name == DID_NOT_RECOVER), None)
     if unavailable is not None and same is not None:
         anomalies[same] = replace(unavailable, name=DID_NOT_RECOVER)
@@ -120,17 +116,18 @@ def render(folder: Path) -> str:
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings))),
-        summary=_summary(folder, run, verdict, history, faults, anomalies, story),
-        axes=_axes(verdict),
+        summary=_summary(folder, run, history, faults, anomalies),
+        axes=axes_of(verdict),
+        axis_meanings=AXES,
         anomalies=anomalies,
         drawings=drawings,
         chapters=shown_chapters,
         meanings=[meaning_of(anomaly.name, anomaly.details) for anomaly in anomalies],
         active_faults=[_active_faults(anomaly, faults) for anomaly in anomalies],
         faults=faults,
-        schedule=schedule if isinstance(schedule, list) else _list_in(schedule),
-        figures=verdict.get("figures") if isinstance(verdict.get("figures"), dict) else {},
-        run=run,
+        schedule=_steps(schedule),
+        figures=verdict.figures,
+        run=run.facts,
         nodes=nodes,
         notes=list(dict.fromkeys(notes)),
         outcomes={word: int((history.columns.outcome == code).sum()) for word, code in OUTCOME_CODES.items()},
@@ -170,65 +167,18 @@ def _source(name: str) -> str:
     return (TEMPLATES / name).read_text(encoding="utf-8")
 
 
-def _read(path: Path, notes: list[str]) -> Any:
-    if not path.is_file():
-        notes.append(f"{path.name} is missing.")
-        return None
-    try:
-        data = json.loads(path.read_bytes().decode("utf-8", "replace"))
-        check_version(data if isinstance(data, dict) else {}, path.name)
-        return data
-    except StoreError as error:
-        notes.append(f"{error}.")
-        return None
-    except (OSError, ValueError, RecursionError) as error:
-        notes.append(f"{path.name} could not be read: {visible(str(error), 200)}.")
-        return None
-
-
-def _object(path: Path, notes: list[str]) -> dict[str, Any]:
-    data = _read(path, notes)
-    if data is not None and not isinstance(data, dict):
-        notes.append(f"{path.name} does not contain a JSON object.")
-    return data if isinstance(data, dict) else {}
-
-
-def _list_in(schedule: Any) -> list[Any]:
-    """Return the first list in a schedule that is a JSON object."""
-    if isinstance(schedule, dict):
-        return next((value for value in schedule.values() if isinstance(value, list)), [])
-    return []
-
-
-def _axes(verdict: dict[str, Any]) -> list[dict[str, Any]]:
-    given = verdict.get("axes")
-    axes = given if isinstance(given, dict) else {}
-    shown: list[dict[str, Any]] = []
-    for name, meaning in AXES.items():
-        finding = axes.get(name)
-        finding = finding if isinstance(finding, dict) else {}
-        because = finding.get("because")
-        reasons = [visible(str(reason), 1000) for reason in because] if isinstance(because, list) else []
-        word = word_of(finding.get("valid")) or "not judged"
-        shown.append({"name": name, "meaning": meaning, "word": word, "because": reasons})
-    return shown
+def _steps(schedule: Any) -> list[Any]:
+    """Return a schedule that is a list, or the first list in one that is an object."""
+    return next((value for value in (schedule, *JsonObject.of(schedule).values()) if isinstance(value, list)), [])
 
 
 def _summary(
-    folder: Path, run: dict[str, Any], verdict: dict[str, Any], history: History,
-    faults: list[FaultRow], anomalies: list[ShownAnomaly], story: Story | None,
-) -> dict[str, Any]:  # fmt: skip
-    config = run.get("config")
-    settings: dict[str, Any] = config if isinstance(config, dict) else {}
-    word = word_of(verdict.get("valid")) or "unknown"
+    folder: Path, run: StoredRun, history: History, faults: list[FaultRow], anomalies: list[ShownAnomaly]
+) -> dict[str, Any]:
+    word, settings = run.word or "unknown", run.facts | run.facts.child("config")
+    system, workload, seed = (word_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     tried = [fault for fault in faults if fault.state != "skipped"]
-
-    def setting(name: str) -> str:
-        value = settings.get(name, run.get(name))
-        return "" if value is None else visible(value if isinstance(value, str) else value_text(value), 200)
-
-    facts = [counted(anomalies, story)] if word == "invalid" else []
-    facts += [setting("system"), setting("workload"), f"seed {setting('seed')}" if setting("seed") else ""]
+    facts = [counted(anomalies, run.story) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
     facts += [count(len(history), "operation"), f"{history.last_ns / 1e9:.1f} s"]
     recorded = sum(fault.state == RECORDED for fault in tried)
     landed = f"faults landed {sum(fault.landed for fault in tried)}/{len(tried)}"
@@ -239,34 +189,27 @@ def _summary(
         "word": word,
         "headline": {
             "valid": "No anomaly was found.",
-            "invalid": _what_happened(anomalies, story),
-            "unknown": "There is not enough evidence to say valid or invalid." if verdict else NOT_JUDGED,
+            "invalid": visible(run.story.sentence, 400) or "The sections below say what is wrong.",
+            "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
         }[word],
         "facts": [fact for fact in facts if fact],
-        "not_tested": visible(not_tested(verdict.get("valid"), verdict.get("figures")), 1000),
-        "title": visible(f"{word} · {setting('workload') or folder.parent.name} · {folder.name}", 200),
-        "repeat": command_line(run.get("repeat") or run.get("command") or run.get("argv")),
+        "not_tested": visible(not_tested(run.verdict), 1000),
+        "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),
+        "repeat": command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         "folder": visible(folder.name, 200),
-        "started": visible(str(run.get("started_at", "")), 60),
-        "missing": [axis["name"] for axis in _axes(verdict) if verdict and axis["word"] != "valid"],
+        "started": visible(run.facts.text("started_at"), 60),
+        "missing": [axis.name for axis in axes_of(run.verdict) if run.word and axis.word != "valid"],
     }
-
-
-def _what_happened(anomalies: list[ShownAnomaly], story: Story | None) -> str:
-    """Return the first line under "invalid"."""
-    if story is not None and story.sentence:
-        return visible(story.sentence, 400)
-    if anomalies and anomalies[0].sentences:
-        return "".join(part[0] for part in anomalies[0].sentences[0])
-    return "No single anomaly; the sections below say what is wrong."
 
 
 def _active_faults(anomaly: ShownAnomaly, faults: list[FaultRow]) -> list[str]:
     """Return the faults active when a rule of Raft was broken. Other anomalies name them in their sentences."""
-    times = [float(event.at) * 1e6 for event in anomaly.events if event.at not in ("", "before")]
-    if not times:
+    times = [time_us for time_us, _ in anomaly.moments]
+    if not times or not faults:
         return []
+    start_us, end_us = min(times) - 1_000, max(times) + 1_000
     return [
         f"{fault.name} of {', '.join(fault.targets) or 'the cluster'}"
-        for fault in faults_at(faults, min(times) - 1_000, max(times) + 1_000)
-    ] or (["none"] if faults else [])
+        for fault in faults
+        if fault.landed and fault.start_us <= end_us and (fault.healed_us is None or fault.healed_us >= start_us)
+    ] or ["none"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -129,13 +130,12 @@ def meaning_of_finding(name: str) -> str:
     return meaning_of("crashed" if name.startswith("crashed-") else anomaly_name(name), {}).sentence
 
 
-def meaning_of(name: str, details: Any) -> Meaning:
+def meaning_of(name: str, details: Mapping[str, Any]) -> Meaning:
     """Return the meaning of an anomaly name; for an unknown name, the `means` of its details.
 
     >>> meaning_of("stale-read", {}).word, meaning_of("unsafe-read", {"invariant": "I19"}).title
     ('stale read', 'ReadIndex reads')
     """
-    details = details if isinstance(details, dict) else {}
     word, sentence = MEANINGS.get(name, ("", visible(str(details.get("means", "")), 300)))
     rule = INVARIANTS.get(str(details.get("invariant")))
     if rule is None:

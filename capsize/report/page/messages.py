@@ -6,13 +6,14 @@ For a broken rule of Raft: what the node that broke it did, sent and received ju
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from capsize.report.page.sequence import ELECTIONS, TURNS, Diagram, Mark, entries_of, mark_of
+from capsize.history.json_object import JsonObject
+from capsize.report.page.sequence import ELECTIONS, TURNS, Diagram, Event, Mark, mark_of, sent_entries
 from capsize.report.page.traces import events_between
 
 MOST_ROWS = 60
@@ -23,78 +24,75 @@ QUIET = frozenset({"client_submit", "client_reply", "persist", "become_follower"
 """Events shown only for the node that broke a rule."""
 
 
+@dataclass(frozen=True, slots=True)
+class Traces:
+    """The nodes' trace files. `shifts` bring their clocks to a common one, on which the run began at `origin`."""
+
+    files: Mapping[str, Sequence[Path]]
+    origin: int | None
+    shifts: Mapping[str, int] = field(default_factory=dict[str, int])
+
+    def time_ns(self, event: Mapping[str, Any]) -> int | None:
+        """Return the time in the run of an event as its node recorded it; None if that is unknown."""
+        mono, shift = JsonObject(event).whole("mono"), self.shifts.get(str(event.get("node"))) if self.shifts else 0
+        return None if mono is None or shift is None or self.origin is None else mono + shift - self.origin
+
+    def between(self, start_ns: int, end_ns: int) -> list[Event]:
+        """Return the events of a period of the run, in order of time."""
+        if self.origin is None:
+            return []
+        events = events_between(self.files, self.origin + start_ns, self.origin + end_ns, self.shifts)
+        return [Event.of(event, event["mono"] - self.origin) for event in events]
+
+
 def around_operations(
-    traces: Mapping[str, Sequence[Path]], origin: int, nodes: Sequence[str], clients: Sequence[Mark],
-    entries: Iterable[tuple[int, int]], keys: Sequence[Any] = (), shifts: Mapping[str, int] | None = None,
-) -> Diagram | None:  # fmt: skip
-    """Return the diagram of `entries` (index, term) during the clients' operations on `keys`; None if it is empty."""
+    traces: Traces, clients: Sequence[Mark], indices: set[int], keys: Sequence[Any] = ()
+) -> Diagram | None:
+    """Return the diagram of the entries at `indices` during the clients' operations on `keys`; None if it is empty."""
     if not clients:
         return None
-    start, end = origin + min(mark.at_ns for mark in clients), origin + max(mark.at_ns for mark in clients)
-    wanted = {index for index, _ in entries}
+    start, end = min(mark.at_ns for mark in clients), max(mark.at_ns for mark in clients)
+    until = end + AROUND_NS // 10
     marks = list(clients)
     committed: set[tuple[str, int]] = set()
     served = {mark.node for mark in clients}
-    for event in events_between(traces, start - AROUND_NS // 10, end + AROUND_NS, shifts):
-        mark = _of_operations(event, wanted, committed, served)
-        extra = event.get("x")
-        if event["ev"] == "read_served" and isinstance(extra, dict) and extra.get("key") not in keys:
+    for event in traces.between(start - AROUND_NS // 10, end + AROUND_NS):
+        if event.word == "read_served" and event.extra and event.extra.get("key") not in keys:
             continue
-        if mark is not None and (mark.kind == "recv" or mark.at_ns <= end + AROUND_NS // 10):
-            mark.at_ns -= origin
-            marks.append(mark)
-    return _diagram(nodes, _without_later_messages(marks, end + AROUND_NS // 10 - origin))
+        if _concerns(event, indices, committed, served) and (event.word == "recv" or event.at_ns <= until):
+            marks.append(mark_of(event))
+    return _diagram(list(traces.files), _without_later_messages(marks, until))
 
 
-def before_a_breach(
-    traces: Mapping[str, Sequence[Path]], origin: int, nodes: Sequence[str], accused: Sequence[Mapping[str, Any]],
-    shifts: Mapping[str, int] | None = None,
-) -> Diagram | None:  # fmt: skip
+def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]]) -> Diagram | None:
     """Return the diagram of the last accused event's node, until it broke the rule; None if it is empty."""
-    known = [event for event in accused if isinstance(event.get("mono"), int)]
+    known = [Event.of(event, at_ns) for event in accused if (at_ns := traces.time_ns(event)) is not None]
     if not known:
         return None
-    last = known[-1]
-    names = {(str(event.get("node")), event.get("inc"), event.get("lc")) for event in known}
-    accused_nodes = {str(event.get("node")) for event in known}
-    reads = any(str(event.get("ev")).startswith("read") or _kind(event) in ("RI", "RIR") for event in known)
+    start, until = known[-1].at_ns - BEFORE_A_BREACH_NS, known[-1].at_ns + AROUND_NS // 30
+    names = {(event.node, event.place) for event in known}
+    accused_nodes = {event.node for event in known}
+    reads = any(event.word.startswith("read") or event.message.get("type") in ("RI", "RIR") for event in known)
     known_up_to: dict[tuple[str, str], dict[Any, Any]] = {}
-    marks: list[Mark] = []
-    for event in known:  # an accused event before the drawn period stands alone
-        if event["mono"] < last["mono"] - BEFORE_A_BREACH_NS and isinstance(event.get("ev"), str):
-            early = mark_of({**event, "node": str(event.get("node"))})
-            marks.append(replace(early, at_ns=early.at_ns - origin, kind="turn", accused=True, message=""))
-    until = last["mono"] + AROUND_NS // 30
-    for event in events_between(traces, last["mono"] - BEFORE_A_BREACH_NS, until + AROUND_NS, shifts):
-        if (
-            event["mono"] > until and event["ev"] != "recv"
-        ):  # after the breach, only arrivals of earlier messages matter
+    # An accused event before the drawn period stands alone.
+    marks = [replace(mark_of(event), kind="turn", accused=True, message="") for event in known if event.at_ns < start]
+    for event in traces.between(start, until + AROUND_NS):
+        if event.at_ns > until and event.word != "recv":  # after the breach, only arrivals of earlier messages matter
             continue
-        mine = (event["node"], event.get("inc"), event.get("lc")) in names
-        message = event.get("msg")
-        if not reads and not mine and isinstance(message, dict) and _is_repeated_heartbeat(message, known_up_to):
+        mine, message = (event.node, event.place) in names, event.message
+        if not mine and not reads and _is_repeated_heartbeat(message, known_up_to):
             continue
-        if isinstance(message, dict) and message.get("matters") is False and not mine:
+        if not mine and (message.get("matters") is False or event.word in QUIET):
             continue
-        parties = {str(message.get("from")), str(message.get("to"))} if isinstance(message, dict) else {event["node"]}
-        if not (parties & accused_nodes) or (event["ev"] in QUIET and not mine):
-            continue
-        mark = mark_of(event)
-        mark.accused = mine
-        mark.at_ns -= origin
-        marks.append(mark)
-    return _diagram(nodes, _without_later_messages(marks, until - origin), keep_last=True)
+        if accused_nodes & ({message.text("from"), message.text("to")} if message else {event.node}):
+            marks.append(replace(mark_of(event), accused=mine))
+    return _diagram(list(traces.files), _without_later_messages(marks, until), keep_last=True)
 
 
 def _without_later_messages(marks: Sequence[Mark], until_ns: int) -> list[Mark]:
     """Return the marks without messages that were both sent and received after `until_ns`."""
     sent = {mark.message for mark in marks if mark.kind == "send"}
     return [mark for mark in marks if mark.at_ns <= until_ns or mark.kind != "recv" or mark.message in sent]
-
-
-def _kind(event: Mapping[str, Any]) -> str:
-    message = event.get("msg")
-    return str(message.get("type")) if isinstance(message, Mapping) else ""
 
 
 def _is_repeated_heartbeat(message: dict[str, Any], known: dict[tuple[str, str], dict[Any, Any]]) -> bool:
@@ -180,27 +178,22 @@ def _rank(mark: Mark) -> int:
     return order.index(mark.kind) if mark.kind in order else len(order)
 
 
-def _of_operations(
-    event: dict[str, Any], wanted: set[int], committed: set[tuple[str, int]], served: set[str]
-) -> Mark | None:
-    """Return the mark of an event that concerns the entries `wanted` or the nodes that `served`; else None."""
-    word, node, message = event["ev"], event["node"], event.get("msg")
-    state, indices = event.get("st"), {entry.get("i") for entry in entries_of(event)}
-    reached = state.get("commit") if isinstance(state, dict) else None
-    if word == "commit" and isinstance(reached, int):
-        fresh = {index for index in wanted if reached >= index and (node, index) not in committed}
-        committed.update((node, index) for index in fresh)
-        return mark_of(event) if fresh else None
-    relevant = (
+def _concerns(event: Event, wanted: set[int], committed: set[tuple[str, int]], served: set[str]) -> bool:
+    """Return whether an event concerns the entries `wanted` or the nodes that `served`; `committed` is updated."""
+    word, node = event.word, event.node
+    if word == "commit" and (reached := event.state.whole("commit")) is not None:
+        fresh = {(node, index) for index in wanted if reached >= index} - committed
+        committed |= fresh
+        return bool(fresh)
+    return (
         word in TURNS
-        or (word in ("send", "recv") and isinstance(message, dict) and _touches(message, wanted))
-        or (word in ("append", "apply") and bool(wanted & indices))
+        or (word in ("send", "recv") and _touches(event.message, wanted))
+        or (word in ("append", "apply") and not wanted.isdisjoint(event.indices))
         or (word == "read_served" and node in served)
     )
-    return mark_of(event) if relevant else None
 
 
-def _touches(message: dict[str, Any], wanted: set[int]) -> bool:
+def _touches(message: JsonObject, wanted: set[int]) -> bool:
     """Return whether a message belongs to an election or carries one of the entries `wanted`.
 
     The simulator of other Raft libraries does not know entries; it says itself which messages matter.
@@ -208,9 +201,6 @@ def _touches(message: dict[str, Any], wanted: set[int]) -> bool:
     kind = message.get("type")
     if kind in ELECTIONS or message.get("matters") is True:
         return True
-    prev, count = message.get("prev"), message.get("n")
-    if kind == "AE" and isinstance(prev, list) and prev and isinstance(prev[0], int) and isinstance(count, int):
-        return any(prev[0] < index <= prev[0] + count for index in wanted)
     if kind == "AER":
         return message.get("idx") in wanted or message.get("ok") is False
-    return False
+    return any(index in (sent_entries(message) or ()) for index in wanted)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from html import escape
 from typing import Any
 
+from capsize.history.json_object import JsonObject
 from capsize.report.plain import visible
 
 LANE, ROW, STEP_ROW, TOP, LEFT, RIGHT = 150, 23, 34, 44, 106, 260
@@ -37,6 +38,31 @@ NAMES = {
 }  # fmt: skip
 
 
+@dataclass(frozen=True, slots=True)
+class Event:
+    """One event of a node's trace. Fields that are missing or malformed are empty."""
+
+    at_ns: int
+    node: str
+    word: str
+    place: tuple[int, int]
+    """Boot and number of the event: the node's own order of events with equal times."""
+    state: JsonObject
+    message: JsonObject
+    extra: JsonObject
+    indices: list[int | None]
+    """Of the log entries that it names."""
+
+    @classmethod
+    def of(cls, recorded: Mapping[str, Any], at_ns: int = 0) -> Event:
+        event = JsonObject(recorded)
+        return cls(
+            at_ns, event.text("node"), event.text("ev"), (event.whole("inc") or 0, event.whole("lc") or 0),
+            event.child("st"), event.child("msg"), event.child("x"),
+            [entry.whole("i") for entry in event.children("e")],
+        )  # fmt: skip
+
+
 @dataclass(slots=True)
 class Mark:
     """One row of the diagram: an event on a node, a message, or a client's request or answer."""
@@ -51,7 +77,7 @@ class Mark:
     others: list[str] = field(default_factory=list[str])
     """Other nodes to which the same message was sent at the same time, also without a recorded arrival."""
     place: tuple[int, int] = (0, 0)
-    """Boot and number of the event: the node's own order of events with equal times."""
+    """As in `Event`."""
     phase: str = ""
     """The CSS class of its colour, on the page of `capsize trace`."""
 
@@ -70,71 +96,65 @@ class Diagram:
 # -- words -------------------------------------------------------------------------------------------------------------
 
 
-def mark_of(event: Mapping[str, Any]) -> Mark:
-    """Return an event of a trace in words; malformed fields are left out."""
-    word, message = str(event["ev"]), event.get("msg")
-    boot, number = (given if isinstance(given := event.get(name), int) else 0 for name in ("inc", "lc"))
-    mark = Mark(int(event["mono"]), str(event["node"]), "turn" if word in TURNS else word, "", place=(boot, number))
-    if word in ("send", "recv") and isinstance(message, dict):
-        mark.text, mark.message, mark.to = (
-            _message_text(message),
-            str(message.get("id", "")),
-            str(message.get("to", "")),
-        )
-    else:
-        mark.text = _event_text(word, event)
-    mark.text = visible(mark.text, 120)
-    return mark
+def mark_of(event: Event) -> Mark:
+    """Return an event in words."""
+    message = event.message if event.word in ("send", "recv") else JsonObject()
+    kind = "turn" if event.word in TURNS else event.word
+    text = visible(_message_text(message) if message else _event_text(event), 120)
+    return Mark(event.at_ns, event.node, kind, text, message.text("id"), message.text("to"), place=event.place)
 
 
-def _event_text(word: str, event: Mapping[str, Any]) -> str:
+def sent_entries(message: JsonObject) -> range | None:
+    """Return the indices of the entries in an AppendEntries; None for other messages, or if it does not say."""
+    previous, count = next(iter(message.array("prev")), None), message.whole("n")
+    if message.get("type") != "AE" or not isinstance(previous, int) or count is None:
+        return None
+    return range(previous + 1, previous + 1 + count)
+
+
+def _short(value: object) -> str:
+    return visible(str(value), 20)
+
+
+def _event_text(event: Event) -> str:
+    word, state, extra, indices = event.word, event.state, event.extra, event.indices
     text = WORDS.get(word) or visible(word, 40).replace("_", " ")
-    state, extra = (given if isinstance(given := event.get(name), dict) else {} for name in ("st", "x"))
-    entries = [str(entry.get("i")) for entry in entries_of(event)]
-    if word in ("append", "apply") and entries:
-        text += f" {entries[0]}" + (f" to {entries[-1]}" if len(entries) > 1 else "")
+    if word in ("append", "apply") and indices:
+        text += f" {indices[0]}" + (f" to {indices[-1]}" if len(indices) > 1 else "")
     elif word == "commit" and "commit" in state:
-        text += f" up to {visible(str(state['commit']), 20)}"
+        text += f" up to {_short(state['commit'])}"
     elif word == "truncate" and "to" in extra:
-        text += f" back to {visible(str(extra['to']), 20)}"
+        text += f" back to {_short(extra['to'])}"
     elif word == "vote_granted" and "to" in extra:
         text += f" for {visible(str(extra['to']), 40)}"
     elif word == "read_index" and "index" in extra:
-        text += f", {visible(str(extra['index']), 20)}"
+        text += f", {_short(extra['index'])}"
     elif word == "read_served" and "applied" in extra:
-        text += f", applied {visible(str(extra['applied']), 20)}"
-    elif word == "recover" and isinstance(extra.get("last"), list | tuple) and extra["last"]:
-        text += f", its log ends at {visible(str(extra['last'][0]), 20)}"
+        text += f", applied {_short(extra['applied'])}"
+    elif word == "recover" and extra.array("last"):
+        text += f", its log ends at {_short(extra['last'][0])}"
     if "term" in state and word in ("become_leader", "become_candidate", "term_changed", "recover"):
-        text += f", term {visible(str(state['term']), 20)}"
+        text += f", term {_short(state['term'])}"
     return text
 
 
-def _message_text(message: Mapping[str, Any]) -> str:
-    kind = str(message.get("type"))
-    text = NAMES.get(kind, visible(kind, 20))
+def _message_text(message: JsonObject) -> str:
+    kind = message.text("type")
+    text = NAMES.get(kind, _short(kind))
     if kind == "AE":
-        previous, count = message.get("prev"), message.get("n")
-        if isinstance(previous, list | tuple) and previous and isinstance(previous[0], int) and isinstance(count, int):
-            first = previous[0] + 1
-            text += f" {first}" + (f" to {previous[0] + count}" if count > 1 else "")
-            text = text if count else f"heartbeat after {previous[0]}"
-        text += f", commit {visible(str(message.get('commit')), 20)}"
+        if sent := sent_entries(message):
+            text += f" {sent[0]}" + (f" to {sent[-1]}" if sent[-1] > sent[0] else "")
+        elif sent is not None:
+            text = f"heartbeat after {sent.start - 1}"
+        text += f", commit {_short(message.get('commit'))}"
     elif kind == "AER":
-        text = f"has up to {visible(str(message.get('idx')), 20)}" if message.get("ok") else "refuses"
-        conflict = message.get("conflict")
-        if isinstance(conflict, list | tuple) and len(conflict) == 2:
-            term, begins = (visible(str(part), 20) for part in conflict)
+        text = f"has up to {_short(message.get('idx'))}" if message.get("ok") else "refuses"
+        if len(conflict := message.array("conflict")) == 2:
+            term, begins = map(_short, conflict)
             text += f": term {term} from {begins}" if conflict[0] is not None else f": ends before {begins}"
     elif kind in ("RVR", "PVR"):
         text += " granted" if message.get("granted", message.get("ok")) else " refused"
-    return text + (f", term {visible(str(message.get('term')), 20)}" if kind in ELECTIONS else "")
-
-
-def entries_of(event: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the log entries that an event names."""
-    entries = event.get("e")
-    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list | tuple) else []
+    return text + (f", term {_short(message.get('term'))}" if kind in ELECTIONS else "")
 
 
 # -- the drawing -------------------------------------------------------------------------------------------------------

@@ -5,23 +5,24 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
+from capsize.checker.explain.story.parts import Part, parts_of, without_rule
 from capsize.history.columns import History
-from capsize.history.pairing import OUTCOME_CODES
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import Operation
+from capsize.history.verdict import Anomaly, operation_of
+from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import ROLES
-from capsize.report.page.sequence import NAMES
-from capsize.report.plain import middle_out, seconds, several_lines, value_text, visible
+from capsize.report.page.sequence import NAMES, Event
+from capsize.report.plain import middle_out, seconds, several_lines, value_text, visible, word_text
 
 MOST_DRAWN = 40
 TICK_WIDTH = 20.0
 """Percent of the axis that the text of a time may take."""
-_RULE = re.compile(r" \(breaks I\d+, [^\n]*\)\.$")
-_LINK = re.compile(r"#(\d{1,12})\b|\b(\d{1,9}\.\d{3}) s\b(?! before (?:the load|#))")
 
 
 @dataclass(slots=True)
@@ -30,53 +31,72 @@ class Bar:
 
     number: int
     row: int | None
-    process: str
-    node: str
-    text: str
-    short: str
-    outcome: str
-    call_ns: int
-    return_ns: int | None
-    error: str
-    evidence: str
+    op: Operation
     x: float = 0.0
     width: float = 0.0
+
+    @property
+    def text(self) -> str:
+        return describe(self.op.f, self.op.value, self.op.result, self.op.outcome)
+
+    @property
+    def short(self) -> str:
+        return middle_out(self.text)
+
+    @property
+    def client(self) -> str:
+        return f"p{self.op.process}" + (f" on {visible(self.op.node, 40)}" if self.op.node else "")
+
+    @property
+    def evidence(self) -> str:
+        """The outcome, with the node, term and index of the answer, or the error."""
+        meta = self.op.meta
+        facts = [] if meta.get("served_by") is None else [f"served by {visible(str(meta['served_by']), 40)}"]
+        facts += [f"{w.replace('_', ' ')} {value_text(meta[w], 40)}" for w in ("term", "log_index") if w in meta]
+        return " · ".join(filter(None, (self.op.outcome, ", ".join(facts), visible(self.op.error or ""))))
+
+    @property
+    def times(self) -> list[int]:
+        return [time for time in (self.op.call_ns, self.op.return_ns) if time is not None]
 
 
 @dataclass(slots=True)
 class NodeEvent:
-    """One event of a node. `at` is its time in seconds, "before" if it was before the load, "" if unknown."""
+    """One event of a node. `at_s` is its time in the run, to the millisecond; None if unknown."""
 
-    at: str
+    at_s: float | None
     node: str
     what: str
     state: str
 
 
+Disk = tuple[str, list[tuple[float, str]]]
+"""A node, and its fsyncs in the period of an anomaly: (x in percent, time)."""
+End = tuple[str, list[str], list[tuple[str, str]]]
+"""A state in which every order fails: (state, applied operations, [(impossible operation, why)])."""
+
+
 @dataclass(slots=True)
 class ShownAnomaly:
-    """One anomaly, ready to be shown. Each sentence is a list of parts: (text, kind, target).
-
-    `disks` has for each node its fsyncs in that period: (x in percent, time).
-    `ends` has the states in which every order fails: (state, applied operations, [(impossible operation, why)]).
-    """
+    """One anomaly, ready to be shown."""
 
     name: str
     key: str
-    sentences: list[list[tuple[str, str, str]]]
+    sentences: list[list[Part]]
     bars: list[Bar] = field(default_factory=list[Bar])
     ticks: list[tuple[float, str]] = field(default_factory=list[tuple[float, str]])
-    disks: list[tuple[str, list[tuple[float, str]]]] = field(default_factory=list[tuple[str, list[tuple[float, str]]]])
+    disks: list[Disk] = field(default_factory=list[Disk])
     events: list[NodeEvent] = field(default_factory=list[NodeEvent])
-    details: dict[str, Any] = field(default_factory=dict[str, Any])
+    details: JsonObject = field(default_factory=JsonObject)
     left_out: int = 0
-    ends: list[tuple[str, list[str], list[tuple[str, str]]]] = field(
-        default_factory=list[tuple[str, list[str], list[tuple[str, str]]]]
-    )
+    ends: list[End] = field(default_factory=list[End])
     last_lines: str = ""
     """What a server wrote before it crashed."""
-    leads: bool = True
-    """Whether it is shown in full."""
+
+    @property
+    def moments(self) -> list[tuple[int, str]]:
+        """Its events on the timeline: (microseconds, node)."""
+        return [(int(e.at_s * 1e6), e.node) for e in self.events if e.at_s is not None and e.at_s >= 0]
 
 
 def describe(f: str, value: Any, result: Any, outcome: str) -> str:
@@ -121,78 +141,56 @@ def _parts(operations: Any) -> list[str]:
     return texts
 
 
-def shown_anomalies(verdict: dict[str, Any], history: History, origin: int | None = None) -> list[ShownAnomaly]:
-    """Return the anomalies of `verdict`, with their operations' numbers in `history`. Malformed parts are left out.
-
-    `origin` is when the run began on the clock of the nodes' events, in nanoseconds.
-    """
-    result: list[ShownAnomaly] = []
-    anomalies = _list(verdict.get("anomalies"))
+def shown_anomalies(anomalies: Sequence[Anomaly], history: History, traces: Traces) -> list[ShownAnomaly]:
+    """Return the anomalies, with their operations' numbers in `history`. Malformed details are left out."""
     calls = zip(history.columns.process.tolist(), history.columns.call_ns.tolist(), strict=True) if anomalies else ()
     rows = {call: row for row, call in enumerate(calls)}
-    for anomaly in anomalies:
-        if isinstance(anomaly, dict):
-            result.append(_shown(anomaly, rows, origin))
-    return result
+    return [_shown(anomaly, rows, traces) for anomaly in anomalies]
 
 
-def _shown(anomaly: dict[str, Any], rows: Mapping[tuple[int, int], int], origin: int | None) -> ShownAnomaly:
-    operations: list[dict[str, Any]] = [item for item in _list(anomaly.get("operations")) if isinstance(item, dict)]
-    operations.sort(key=lambda item: _whole(item.get("call_ns")))
-    bars = [bar_of(number, item, rows) for number, item in enumerate(operations[:MOST_DRAWN], 1)]
-    details = anomaly.get("details")
-    key = anomaly.get("key")
-    because = [str(line) for line in _list(anomaly.get("because"))]
-    if isinstance(details, dict) and "invariant" in details:  # the page shows the rule beside the name
-        because = [_RULE.sub(".", line) for line in because]
-    shown = ShownAnomaly(
-        name=visible(str(anomaly.get("name", "anomaly")), 80),
-        key="" if key is None else visible(key) if isinstance(key, str) else value_text(key),
+def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces) -> ShownAnomaly:
+    operations = sorted(anomaly.operations, key=lambda op: op.call_ns)[:MOST_DRAWN]
+    bars = [Bar(number, rows.get((op.process, op.call_ns)), op) for number, op in enumerate(operations, 1)]
+    details = JsonObject(with_references(anomaly.details))
+    # The page shows the rule beside the name.
+    because = map(without_rule, anomaly.because) if "invariant" in details else anomaly.because
+    synced = details.child("synced")
+    disks = {node: [int(at) for at in synced.array(node)[:4] if isinstance(at, int | float)] for node in synced}
+    ticks, places = place(bars, [at for times in disks.values() for at in times])
+    return ShownAnomaly(
+        name=visible(anomaly.name, 80),
+        key=word_text(anomaly.key),
         sentences=[linked(visible(line, 2000), bars) for line in because],
         bars=bars,
-        events=[_node_event(event, origin) for event in _list(anomaly.get("events")) if isinstance(event, dict)],
-        details=with_references(details) if isinstance(details, dict) else {},
-        left_out=max(0, len(operations) - MOST_DRAWN),
+        ticks=ticks,
+        disks=[(visible(node, 40), [(places[at], seconds(at)) for at in times]) for node, times in disks.items()],
+        events=[_node_event(event, traces.time_ns(event)) for event in anomaly.events],
+        details=JsonObject(item for item in details.items() if item[0] not in ("synced", "last", "last_lines")),
+        left_out=len(anomaly.operations) - len(bars),
+        ends=[_end(end) for end in details.children("last")[:8]],
+        last_lines=several_lines(details.get("last_lines")),
     )
-    given = shown.details.pop("synced", None)
-    synced = given if isinstance(given, dict) else {}
-    disks = {visible(str(node), 40): [_whole(at) for at in _list(times)[:4]] for node, times in synced.items()}
-    shown.ticks, places = place(bars, [at for times in disks.values() for at in times])
-    shown.disks = [(node, [(places[at], seconds(at)) for at in times]) for node, times in disks.items()]
-    shown.last_lines = several_lines(shown.details.pop("last_lines", None))
-    shown.ends = _ends(shown.details.pop("last", None))
-    return shown
 
 
-def _node_event(event: dict[str, Any], origin: int | None) -> NodeEvent:
+def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     """Return an event of a trace in words: what happened, and the node's state after it."""
-    given = event.get("st")
-    state: dict[str, Any] = given if isinstance(given, dict) else {}
-    words = [ROLES.get(str(state.get("role")), "")]
+    event = Event.of(recorded)
+    state = [ROLES.get(event.state.text("role"), "")]
     for name in ("term", "vote", "commit", "applied"):
-        if state.get(name) is not None:
-            words.append(f"{name} {value_text(state[name], 40)}")
+        if event.state.get(name) is not None:
+            state.append(f"{name} {value_text(event.state[name], 40)}")
     for name, text in (("last", "last entry"), ("dur", "durable up to")):
-        place = state.get(name)
-        if isinstance(place, list | tuple) and len(place) == 2:
-            words.append(f"{text} {value_text(place[0], 40)} of term {value_text(place[1], 40)}")
-    parts = [visible(str(event.get("ev", "?")), 60).replace("_", " ")]
-    message = event.get("msg")
-    if isinstance(message, dict) and message:
-        kind, sender, receiver = (visible(str(message.get(name)), 40) for name in ("type", "from", "to"))
-        parts.append(f"{NAMES.get(kind, kind)} {sender} → {receiver}")
-    for name in ("e", "x"):
-        if event.get(name):
-            parts.append(value_text(event[name], 160))
-    mono = event.get("mono")
-    time = f"{(mono - origin) / 1e9:.3f}" if isinstance(mono, int) and origin is not None else ""
-    if mono is None:  # the status of a polled node has its time in words
-        polled = re.search(r"\bat (\d{1,9}\.\d{3}) s\b", str(event.get("ev")))
-        time = polled.group(1) if polled else ""
-    return NodeEvent(
-        time if not time.startswith("-") else "before", visible(str(event.get("node", "?")), 40), " · ".join(parts),
-        ", ".join(word for word in words if word),
-    )  # fmt: skip
+        if len(entry := event.state.array(name)) == 2:
+            state.append(f"{text} {value_text(entry[0], 40)} of term {value_text(entry[1], 40)}")
+    what = [visible(event.word or "?", 60).replace("_", " ")]
+    if event.message:
+        kind, sender, receiver = (visible(event.message.text(name), 40) for name in ("type", "from", "to"))
+        what.append(f"{NAMES.get(kind, kind)} {sender} → {receiver}")
+    what += [value_text(recorded[name], 160) for name in ("e", "x") if recorded.get(name)]
+    # An event that is not from a trace has its time in words: "was polled at 9.161 s".
+    times = [b.target for a, b in pairwise(parts_of(event.word)) if a.text.endswith(" at ") and b.kind == "time"]
+    at_s = round(at_ns / 1e9, 3) if at_ns is not None else float(times[0]) if times else None
+    return NodeEvent(at_s, visible(event.node or "?", 40), " · ".join(what), ", ".join(filter(None, state)))
 
 
 NUMBERS = frozenset({"operations", "rows", "row", "at", "done", "refused"})
@@ -214,80 +212,21 @@ def with_references(item: Any, word: str = "") -> Any:
     return item
 
 
-def _ends(last: Any) -> list[tuple[str, list[str], list[tuple[str, str]]]]:
-    """Return the last possible states, each with the operations applied by then and the impossible next ones."""
-    ends: list[tuple[str, list[str], list[tuple[str, str]]]] = []
-    for end in _list(last)[:8]:
-        if isinstance(end, dict):
-            refused = [
-                (str(refusal.get("row", "")), visible(str(refusal.get("why", "")), 200))
-                for refusal in _list(end.get("refused"))
-                if isinstance(refusal, dict)
-            ]
-            done = [str(row) for row in _list(end.get("done"))[:20]]
-            ends.append((visible(str(end.get("state", "?")), 200), done, refused))
-    return ends
-
-
-def _list(value: Any) -> list[Any]:
-    return list(value) if isinstance(value, list | tuple) else []
-
-
-def _whole(value: Any) -> int:
-    return int(value) if isinstance(value, int | float) else 0
+def _end(end: JsonObject) -> End:
+    refused = [(refusal.text("row"), visible(refusal.text("why"), 200)) for refusal in end.children("refused")]
+    return visible(end.text("state"), 200), end.texts("done")[:20], refused
 
 
 def bar_of(number: int, item: Mapping[str, Any], rows: Mapping[tuple[int, int], int]) -> Bar:
     """Return the bar of an operation in `verdict.json`; `rows` maps (process, call_ns) to its number."""
-    outcome = str(item.get("outcome"))
-    row = rows.get((_whole(item.get("process")), _whole(item.get("call_ns"))))
-    meta = item.get("meta")
-    facts = meta if isinstance(meta, dict) else {}
-    words = [word for word in ("term", "log_index") if word in facts]
-    evidence = [f"{word.replace('_', ' ')} {value_text(facts[word], 40)}" for word in words]
-    if facts.get("served_by") is not None:
-        evidence.insert(0, f"served by {visible(str(facts['served_by']), 40)}")
-    back = item.get("return_ns")
-    text = describe(str(item.get("f")), item.get("value"), item.get("result"), outcome)
-    return Bar(
-        number=number,
-        row=row,
-        process=visible(str(item.get("process")), 40),
-        node=visible(str(item.get("node") or ""), 40),
-        text=text,
-        short=middle_out(text),
-        outcome=outcome if outcome in OUTCOME_CODES else "info",
-        call_ns=_whole(item.get("call_ns")),
-        return_ns=_whole(back) if isinstance(back, int | float) else None,
-        error=visible(str(item.get("error") or "")),
-        evidence=", ".join(evidence),
-    )
+    op = operation_of(JsonObject(item))
+    return Bar(number, rows.get((op.process, op.call_ns)), op)
 
 
-def linked(sentence: str, bars: list[Bar]) -> list[tuple[str, str, str]]:
-    """Split a sentence into plain parts and parts that link to an operation ("op") or a moment ("at")."""
-    known = {bar.row for bar in bars}
-    times: dict[str, Bar] = {}
-    for bar in bars:
-        for time in (bar.call_ns, bar.return_ns):
-            if time is not None and bar.row is not None:
-                times.setdefault(seconds(time), bar)
-    parts: list[tuple[str, str, str]] = []
-    position = 0
-    for match in _LINK.finditer(sentence):
-        if match.group(1):
-            kind, target = "op", str(int(match.group(1)))
-            if int(target) not in known and len(target) > 9:
-                continue
-        elif match.group() in times:
-            kind, target = "op", str(times[match.group()].row)
-        else:
-            kind, target = "at", match.group(2)
-        parts.append((sentence[position : match.start()], "", ""))
-        parts.append((match.group(), kind, target))
-        position = match.end()
-    parts.append((sentence[position:], "", ""))
-    return [part for part in parts if part[0]]
+def linked(sentence: str, bars: list[Bar]) -> list[Part]:
+    """Return the parts of a sentence. The exact time of a bar's call or answer stands for its operation."""
+    rows = {seconds(time): str(bar.row) for bar in reversed(bars) if bar.row is not None for time in bar.times}
+    return [Part(part.text, "operation", rows[part.text]) if part.text in rows else part for part in parts_of(sentence)]
 
 
 def place(bars: list[Bar], others: Iterable[int] = ()) -> tuple[list[tuple[float, str]], dict[int, float]]:
@@ -296,7 +235,7 @@ def place(bars: list[Bar], others: Iterable[int] = ()) -> tuple[list[tuple[float
     The order is exact, the lengths are not: gaps are drawn by their logarithm, so that a read of 1 ms and a write of
     4 s are both visible.
     """
-    moments = sorted({time for bar in bars for time in (bar.call_ns, bar.return_ns) if time is not None} | {*others})
+    moments = sorted({time for bar in bars for time in bar.times} | {*others})
     if not moments:
         return [], {}
     spans = [max(1, b - a) for a, b in pairwise(moments)]
@@ -307,8 +246,8 @@ def place(bars: list[Bar], others: Iterable[int] = ()) -> tuple[list[tuple[float
         x += weight * scale
         places[moment] = x
     for bar in bars:
-        bar.x = places[bar.call_ns]
-        bar.width = (places[bar.return_ns] if bar.return_ns is not None else 100.0) - bar.x
+        bar.x = places[bar.op.call_ns]
+        bar.width = (places[bar.op.return_ns] if bar.op.return_ns is not None else 100.0) - bar.x
     ticks, last = [], -100.0
     for moment in moments:
         # The page writes the time to the right of its line, but after 80 % to the left.

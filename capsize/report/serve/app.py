@@ -10,7 +10,7 @@ import asyncio
 import json
 import logging
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 from urllib.parse import quote, urlencode
@@ -31,7 +31,7 @@ from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from capsize.errors import StoreError
-from capsize.history.store import REPORT, VERDICT
+from capsize.history.store import REPORT
 from capsize.report.page.html import render
 from capsize.report.serve import logs
 from capsize.report.serve.catalogue import SORTS, STATES, Catalogue, RunRow, choose
@@ -40,6 +40,7 @@ from capsize.report.serve.confined import Absent, Confined, StoredFile, parts_of
 from capsize.report.serve.hunts import hunt_page, hunts
 from capsize.report.serve.live import Tail
 from capsize.report.serve.pages import STATIC, html
+from capsize.report.text import axes_of
 
 log = logging.getLogger(__name__)
 PAGE_POLICY = (
@@ -58,7 +59,8 @@ HEADERS = (
 PAGE_ROWS = 200
 TEXTS = {"json", "jsonl", "log", "txt", "toml", "edn", "md", "csv", "yaml", "yml", "conf", "cfg", "html", "htm", "svg"}
 TICK_S = 1.0
-Handler = Callable[[Request, "Served"], Awaitable[Response]]
+Handler = Callable[[Request, "Served"], Response]
+"""Makes a page. It may block: Starlette calls it in a thread."""
 
 
 class Served:
@@ -125,10 +127,10 @@ class _AllowedHosts:
         await self.app(scope, receive, send)
 
 
-def _guarded(page: Handler, served: Served) -> Callable[[Request], Awaitable[Response]]:
-    async def answer(request: Request) -> Response:
+def _guarded(page: Handler, served: Served) -> Callable[[Request], Response]:
+    def answer(request: Request) -> Response:
         try:
-            return await page(request, served)
+            return page(request, served)
         except Absent:
             return _not_found("The store has no such file or run.")
         except StoreError as error:  # written by a newer capsize
@@ -138,6 +140,10 @@ def _guarded(page: Handler, served: Served) -> Callable[[Request], Awaitable[Res
             return _not_found("A file of this page is damaged. The server's log has the details.")
 
     return answer
+
+
+def _page(template: str, **facts: Any) -> Response:
+    return HTMLResponse(html(f"{template}.html.j2", **facts))
 
 
 def _not_found(why: str, code: int = 404) -> Response:
@@ -172,7 +178,8 @@ def _listing(request: Request, served: Served) -> dict[str, Any]:
     chosen = choose(rows, **asked)
     number = request.query_params.get("page", "1")
     page = int(number) if number.isdecimal() and len(number) < 6 else 1
-    page = min(max(1, page), max(1, -(-len(chosen) // PAGE_ROWS)))
+    pages = max(1, -(-len(chosen) // PAGE_ROWS))
+    page = min(max(1, page), pages)
 
     def link(**changed: Any) -> str:
         query = {"q": asked["text"], **{word: asked[word] for word in ("system", "workload", "fault", "campaign")}}
@@ -182,7 +189,7 @@ def _listing(request: Request, served: Served) -> dict[str, Any]:
     counts = Counter(row.state for row in rows)
     return {
         "rows": chosen[(page - 1) * PAGE_ROWS : page * PAGE_ROWS], "count": len(chosen), "total": len(rows),
-        "page": page, "pages": max(1, -(-len(chosen) // PAGE_ROWS)), "asked": asked, "link": link, "sorts": list(SORTS),
+        "page": page, "pages": pages, "asked": asked, "link": link, "sorts": list(SORTS),
         "states": {state: counts[state] for state in STATES if counts[state]},
         "systems": sorted({row.system for row in rows if row.system}),
         "workloads": sorted({row.workload for row in rows if row.workload}),
@@ -191,39 +198,33 @@ def _listing(request: Request, served: Served) -> dict[str, Any]:
     }  # fmt: skip
 
 
-async def _index(request: Request, served: Served) -> Response:
-    listing = await run_in_threadpool(_listing, request, served)
-    return HTMLResponse(html("index.html.j2", title="runs", store=str(served.store.root), **listing))
+def _index(request: Request, served: Served) -> Response:
+    return _page("index", title="runs", store=str(served.store.root), **_listing(request, served))
 
 
-async def _index_rows(request: Request, served: Served) -> Response:
-    listing = await run_in_threadpool(_listing, request, served)
-    return HTMLResponse(html("rows.html.j2", **listing))
+def _index_rows(request: Request, served: Served) -> Response:
+    return _page("rows", **_listing(request, served))
 
 
-async def _campaigns(request: Request, served: Served) -> Response:
+def _campaigns(request: Request, served: Served) -> Response:
     del request
-    campaigns = await run_in_threadpool(served.catalogue.campaigns)
-    found = await run_in_threadpool(hunts, served.store)
-    return HTMLResponse(html("campaigns.html.j2", title="campaigns", campaigns=campaigns, hunts=found))
+    return _page("campaigns", title="campaigns", campaigns=served.catalogue.campaigns(), hunts=hunts(served.store))
 
 
-async def _hunt(request: Request, served: Served) -> Response:
+def _hunt(request: Request, served: Served) -> Response:
     parts = _parts(request)
-    hunt = await run_in_threadpool(hunt_page, served.store, parts[1]) if len(parts) == 2 else None
+    hunt = hunt_page(served.store, parts[1]) if len(parts) == 2 else None
     if hunt is None:
         raise Absent
-    return HTMLResponse(html("hunt.html.j2", title=f"hunt {hunt['name']}", hunt=hunt))
+    return _page("hunt", title=f"hunt {hunt['name']}", hunt=hunt)
 
 
-async def _campaign(request: Request, served: Served) -> Response:
+def _campaign(request: Request, served: Served) -> Response:
     parts = _parts(request)
-    campaign = await run_in_threadpool(served.catalogue.campaign, parts[1]) if len(parts) == 2 else None
+    campaign = served.catalogue.campaign(parts[1]) if len(parts) == 2 else None
     if campaign is None:
         raise Absent
-    return HTMLResponse(
-        html("campaign.html.j2", title=f"campaign {campaign['name']}", campaign=campaign, grid=grid(campaign["rows"]))
-    )
+    return _page("campaign", title=f"campaign {campaign['name']}", campaign=campaign, grid=grid(campaign["rows"]))
 
 
 def grid(rows: list[RunRow]) -> tuple[list[int], dict[tuple[str, str, str], dict[int, RunRow]]]:
@@ -235,29 +236,21 @@ def grid(rows: list[RunRow]) -> tuple[list[int], dict[tuple[str, str, str], dict
     return sorted({seed for line in lines.values() for seed in line}), lines
 
 
-async def _latest(request: Request, served: Served) -> Response:
+def _latest(request: Request, served: Served) -> Response:
     del request
-    rows = await run_in_threadpool(served.catalogue.rows)
+    rows = served.catalogue.rows()
     if not rows:
         raise Absent
     return RedirectResponse(url_of(rows[0]), 302)
 
 
-async def _compare(request: Request, served: Served) -> Response:
+def _compare(request: Request, served: Served) -> Response:
     given = [word for word in request.query_params.getlist("run") if word][:3]
-    rows = [await run_in_threadpool(_row_of, served, word) for word in given]
-    runs = [row for row in rows if row is not None]
+    runs = [row for word in given if (row := served.catalogue.row_at(word))]
     if len(given) != 2 or len(runs) != 2:
-        every = await run_in_threadpool(served.catalogue.rows)
         picked = [f"{row.name}/{row.stamp}" for row in runs]
-        return HTMLResponse(html("choose.html.j2", title="compare", rows=every[:2000], picked=picked, given=given))
-    made = await run_in_threadpool(compare, served.catalogue, *runs)
-    return HTMLResponse(html("compare.html.j2", title="compare", made=made))
-
-
-def _row_of(served: Served, word: str) -> RunRow | None:
-    parts = word.split("/")
-    return served.catalogue.row(*parts) if len(parts) == 2 else None
+        return _page("choose", title="compare", rows=served.catalogue.rows()[:2000], picked=picked, given=given)
+    return _page("compare", title="compare", made=compare(served.catalogue, *runs))
 
 
 # -- one run ---------------------------------------------------------------------------------------------------------
@@ -274,25 +267,24 @@ def _parts(request: Request) -> tuple[str, ...]:
     return parts_of(raw)
 
 
-def _chosen(request: Request, served: Served) -> tuple[RunRow, tuple[str, ...]]:
-    parts = _parts(request)
-    row = served.catalogue.row(parts[1], parts[2]) if len(parts) >= 3 else None
+def _chosen(request: Request, served: Served) -> RunRow:
+    row = served.catalogue.row_at("/".join(_parts(request)[1:3]))
     if row is None:
         raise Absent
-    return row, parts[3:]
+    return row
 
 
-async def _run(request: Request, served: Served) -> Response:
-    row, _ = await run_in_threadpool(_chosen, request, served)
-    verdict = await run_in_threadpool(served.catalogue.object, *row.path, VERDICT) or {}
-    files = await run_in_threadpool(_tree, served, row)
+def _run(request: Request, served: Served) -> Response:
+    row = _chosen(request, served)
+    verdict = served.catalogue.run(*row.path).verdict
     same = [
-        other for other in await run_in_threadpool(served.catalogue.rows)
+        other for other in served.catalogue.rows()
         if other.path != row.path and (other.system, other.workload) == (row.system, row.workload)
     ]  # fmt: skip
-    return HTMLResponse(
-        html("run.html.j2", title=f"{row.name} {row.stamp}", row=row, verdict=verdict, files=files, others=same[:200])
-    )
+    return _page(
+        "run", title=f"{row.name} {row.stamp}", row=row, verdict=verdict, axes=axes_of(verdict),
+        files=_tree(served, row), others=same[:200],
+    )  # fmt: skip
 
 
 def _tree(served: Served, row: RunRow, *inside: str) -> list[tuple[tuple[str, ...], StoredFile]]:
@@ -308,29 +300,24 @@ def _tree(served: Served, row: RunRow, *inside: str) -> list[tuple[tuple[str, ..
     return files
 
 
-async def _report(request: Request, served: Served) -> Response:
-    row, _ = await run_in_threadpool(_chosen, request, served)
-    page = await run_in_threadpool(_report_of, served, row)
+def _report(request: Request, served: Served) -> Response:
+    """Return the stored report; without one, render it in memory."""
+    row = _chosen(request, served)
+    try:
+        page = served.store.read(*row.path, REPORT, most=512 << 20)
+    except Absent:
+        with served.store.copied(*row.path) as folder:
+            page = render(folder).encode("utf-8", "backslashreplace")
     bar = html("bar.html.j2", row=row).encode()
     return HTMLResponse(page.replace(b"<body>", b"<body>" + bar, 1), headers={"content-security-policy": REPORT_POLICY})
 
 
-def _report_of(served: Served, row: RunRow) -> bytes:
-    """Return the stored report; without one, render it in memory."""
-    try:
-        return served.store.read(*row.path, REPORT, most=512 << 20)
-    except Absent:
-        with served.store.copied(*row.path) as folder:
-            return render(folder).encode("utf-8", "backslashreplace")
-
-
-async def _files(request: Request, served: Served) -> Response:
-    row, parts = await run_in_threadpool(_chosen, request, served)
-    path = parts[1:]
+def _files(request: Request, served: Served) -> Response:
+    row, path = _chosen(request, served), _parts(request)[4:]
     if not path:
         raise Absent
     if "raw" in request.query_params:
-        file = await run_in_threadpool(served.store.open, *row.path, *path)
+        file = served.store.open(*row.path, *path)
         kind = "text/plain; charset=utf-8" if _is_text(path[-1]) else "application/octet-stream"
         name = quote(path[-1], safe="", errors="surrogateescape")
         headers = {
@@ -338,9 +325,11 @@ async def _files(request: Request, served: Served) -> Response:
             "content-disposition": f"attachment; filename*=UTF-8''{name}",
         }
         return StreamingResponse(_chunks(file), media_type=kind, headers=headers)
-    shown = await run_in_threadpool(_text_page, served, row, path, request.query_params)
-    url = url_of(row, "files", *path)
-    return HTMLResponse(html("file.html.j2", title=path[-1], row=row, path=path, page=shown, url=url))
+    at = request.query_params.get("at", "0")
+    place = -1 if at == "end" else int(at) if at.isdecimal() and len(at) < 16 else 0
+    with served.store.open(*row.path, *path) as file:
+        shown = logs.page(file, at=place, find=request.query_params.get("find", "")[:200])
+    return _page("file", title=path[-1], row=row, path=path, page=shown, url=url_of(row, "files", *path))
 
 
 def _is_text(name: str) -> bool:
@@ -353,42 +342,33 @@ def _chunks(file: BinaryIO) -> Iterator[bytes]:
             yield data
 
 
-def _text_page(served: Served, row: RunRow, path: tuple[str, ...], asked: Any) -> logs.Page:
-    at = str(asked.get("at", "0"))
-    place = -1 if at == "end" else int(at) if at.isdecimal() and len(at) < 16 else 0
-    with served.store.open(*row.path, *path) as file:
-        return logs.page(file, at=place, find=str(asked.get("find", ""))[:200])
+def _live(request: Request, served: Served) -> Response:
+    row = _chosen(request, served)
+    return _page("live", title=f"live {row.name}", row=row, now=_now(Tail(served.store, row.path), served))
 
 
-async def _live(request: Request, served: Served) -> Response:
-    row, _ = await run_in_threadpool(_chosen, request, served)
-    tail = Tail(served.store, row.path)
-    while await run_in_threadpool(tail.advance):
+def _now(tail: Tail, served: Served) -> dict[str, Any]:
+    """Read a run's history to its end, and return what the live page shows."""
+    while tail.advance():
         pass
-    return HTMLResponse(html("live.html.j2", title=f"live {row.name}", row=row, now=tail.snapshot()))
+    row = served.catalogue.row(*tail.path)
+    return tail.snapshot() | {"state": "not judged" if row is None else row.state}
 
 
-async def _events(request: Request, served: Served) -> Response:
-    row, _ = await run_in_threadpool(_chosen, request, served)
+def _events(request: Request, served: Served) -> Response:
+    tail = Tail(served.store, _chosen(request, served).path)
     if "once" in request.query_params:
-        tail = Tail(served.store, row.path)
-        while await run_in_threadpool(tail.advance):
-            pass
-        return JSONResponse(tail.snapshot() | {"state": row.state})
-    return StreamingResponse(_follow(request, served, row), media_type="text/event-stream")
+        return JSONResponse(_now(tail, served))
+    return StreamingResponse(_follow(request, served, tail), media_type="text/event-stream")
 
 
-async def _follow(request: Request, served: Served, row: RunRow) -> AsyncIterator[bytes]:
+async def _follow(request: Request, served: Served, tail: Tail) -> AsyncIterator[bytes]:
     """Yield one snapshot per second until the run, the connection or the server ends."""
-    tail = Tail(served.store, row.path)
     yield b"retry: 2000\n\n"
     while not served.ending.is_set() and not await request.is_disconnected():
-        while await run_in_threadpool(tail.advance):
-            pass
-        now = await run_in_threadpool(served.catalogue.row, *row.path) or row
-        snapshot = await run_in_threadpool(tail.snapshot)
-        yield b"data: " + json.dumps(snapshot | {"state": now.state}).encode() + b"\n\n"
-        if now.state != "running":
+        now = await run_in_threadpool(_now, tail, served)
+        yield b"data: " + json.dumps(now).encode() + b"\n\n"
+        if now["state"] != "running":
             return
         try:
             await asyncio.wait_for(served.ending.wait(), TICK_S)
@@ -396,7 +376,7 @@ async def _follow(request: Request, served: Served, row: RunRow) -> AsyncIterato
             continue
 
 
-async def _static(request: Request, served: Served) -> Response:
+def _static(request: Request, served: Served) -> Response:
     del served
     name = request.path_params["name"]
     if name not in STATIC:

@@ -2,24 +2,23 @@
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import cached_property, partial
 from threading import Lock
 from typing import Any
 
-from capsize.checker.explain.story import sentence_of
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
-from capsize.history.formats.blocks import parse_object
-from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT, check_version
-from capsize.history.verdict import word_of
-from capsize.report.plain import command_line, value_text, visible
-from capsize.report.serve.confined import Absent, Confined
-from capsize.report.text import faults_landed
+from capsize.history.json_object import JsonObject
+from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT
+from capsize.report.plain import command_line, visible, word_text
+from capsize.report.serve.confined import Confined
+from capsize.report.stored import StoredRun
+from capsize.report.text import faults_landed, health_of
 
 log = logging.getLogger(__name__)
 STATES = ("invalid", "unknown", "valid", "running", "not judged", "unreadable")
@@ -28,7 +27,7 @@ FRESH_S = 15.0
 """A run on another machine is running if its history changed within this time."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class RunRow:
     """One run of the list. Its texts are escaped for display."""
 
@@ -53,7 +52,13 @@ class RunRow:
     campaign: str = ""
     commit: str = ""
     has_report: bool = False
-    words: str = field(default="", repr=False)
+
+    @cached_property
+    def words(self) -> str:
+        """What a search looks through."""
+        words = [*self.path, self.state, self.system, self.workload, *self.faults, self.options, f"seed {self.seed}"]
+        words += [self.started, self.backend, self.campaign, self.commit, *dict(self.anomalies), self.because]
+        return " ".join(words).lower()
 
     @property
     def path(self) -> tuple[str, str]:
@@ -92,19 +97,16 @@ class Catalogue:
 
     def rows(self) -> list[RunRow]:
         """Return every run, newest first."""
-        rows: list[RunRow] = []
-        for name in self._folders():
-            for stamp in self._folders(name):
-                row = self.row(name, stamp)
-                if row is not None:
-                    rows.append(row)
-        return sorted(rows, key=SORTS["started"], reverse=True)
+        rows = (self.row(name, stamp) for name in self.store.names() for stamp in self.store.names(name))
+        return sorted(filter(None, rows), key=SORTS["started"], reverse=True)
 
-    def _folders(self, *parts: str) -> Iterable[str]:
-        try:
-            return [entry.name for entry in self.store.entries(*parts) if entry.folder]
-        except Absent:
-            return []
+    def run(self, name: str, stamp: str) -> StoredRun:
+        return StoredRun.of(partial(self.store.read, name, stamp), f"{name}/{stamp}/")
+
+    def row_at(self, folder: str) -> RunRow | None:
+        """Return the run in `folder`, which is "name/stamp"; None if there is none."""
+        parts = folder.split("/")
+        return self.row(*parts) if len(parts) == 2 else None
 
     def row(self, name: str, stamp: str) -> RunRow | None:
         """Return one run, or None if it does not exist."""
@@ -118,86 +120,56 @@ class Catalogue:
         if known is not None and known[0] == marks and (judged or known[1].state != "running"):
             return known[1]
         try:
-            row = self._read(name, stamp, judged=judged, has_report=marks[2])
-        except StoreError as error:
-            words = f"{name} {stamp} unreadable {error}".lower()
-            row = RunRow(name, stamp, "unreadable", because=visible(str(error), 300), words=words)
+            row = self._read(name, stamp, has_report=marks[2])
         except Exception:  # a damaged file must not hide the other runs
             log.exception("%s/%s could not be read", name, stamp)
-            row = RunRow(name, stamp, "unreadable", has_report=marks[2], words=f"{name} {stamp} unreadable".lower())
+            row = RunRow(name, stamp, "unreadable", has_report=marks[2])
         with self._lock:
             self._known[name, stamp] = (marks, row)
         return row
 
-    def _read(self, name: str, stamp: str, *, judged: bool, has_report: bool) -> RunRow:
-        run = self.object(name, stamp, RUN)
-        if run is None:
-            return RunRow(name, stamp, "unreadable", has_report=has_report, words=f"{name} {stamp} unreadable".lower())
-        verdict = (self.object(name, stamp, VERDICT) if judged else None) or {}
-        config = mapping(run.get("config"))
-        health = mapping(mapping(verdict.get("figures")).get("health"))
+    def _read(self, name: str, stamp: str, *, has_report: bool) -> RunRow:
+        run = self.run(name, stamp)
+        facts, verdict = run.facts, run.verdict
+        config, health = facts.child("config"), health_of(verdict)
         # A hunt's config lists all faults that its runs are drawn from
-        faults = run["kinds"] if config.get("schedule") and "kinds" in run else config.get("faults")
-        names = [str(item.get("name")) for item in _list(verdict.get("anomalies")) if isinstance(item, dict)]
-        axes = {str(axis): mapping(finding) for axis, finding in mapping(verdict.get("axes")).items()}
-        reasons = [sentence_of(verdict)] if names else []
-        reasons += [str(reason) for finding in axes.values() for reason in _list(finding.get("because"))]
-        operations = health.get("operations")
-        state = word_of(verdict.get("valid")) if judged else self._state(name, stamp, run)
-        row = RunRow(
-            name, stamp, state or "unreadable",
-            started=_text(run.get("started_at"), 40),
-            system=_text(config.get("system"), 60),
-            workload=_text(config.get("workload"), 60),
-            faults=tuple(_text(word, 60) for word in _list(faults)[:40]),
-            options=" ".join(
-                f"{_text(key, 40)}={_text(value, 80)}" for key, value in mapping(config.get("options")).items()
-            ),
-            seed=_whole(run.get("seed")),
-            operations=_whole(operations),
-            landed=_landed(health.get("faults")),
-            anomalies=tuple((visible(word, 60), number) for word, number in Counter(names).most_common(20)),
-            missing=tuple(visible(axis, 40) for axis, finding in axes.items() if finding.get("valid") == "unknown"),
-            because=visible(next(filter(None, reasons), ""), 300) or _text(run.get("error"), 2000),
-            backend=_text(mapping(run.get("backend")).get("name"), 40),
-            nodes=len(_list(run.get("nodes"))) or None,
-            limit_s=float(limit) if isinstance(limit := config.get("time_limit_s"), int | float) else None,
-            repeat=_text(run.get("repeat"), 2000),
-            campaign=_text(run.get("campaign"), 80),
-            commit=_text(run.get("commit"), 40),
+        faults = facts.array("kinds") if config.get("schedule") and "kinds" in facts else config.array("faults")
+        names = Counter(visible(anomaly.name, 60) for anomaly in verdict.anomalies)
+        reasons = [*run.problems, run.story.sentence, *(why for axis in verdict.axes.values() for why in axis.because)]
+        options = config.child("options")
+        return RunRow(
+            name, stamp, "running" if run.state == "not judged" and self._goes_on(name, stamp, facts) else run.state,
+            started=word_text(facts.get("started_at"), 40),
+            system=word_text(config.get("system"), 60),
+            workload=word_text(config.get("workload"), 60),
+            faults=tuple(word_text(word, 60) for word in faults[:40]),
+            options=" ".join(f"{visible(key, 40)}={word_text(value, 80)}" for key, value in options.items()),
+            seed=facts.whole("seed"),
+            operations=health.whole("operations"),
+            landed=faults_landed(verdict) if health.child("faults") else "",
+            anomalies=tuple(names.most_common(20)),
+            missing=tuple(axis for axis, finding in verdict.axes.items() if finding.valid == "unknown"),
+            because=visible(next(filter(None, reasons), ""), 300) or word_text(facts.get("error"), 2000),
+            backend=word_text(facts.child("backend").get("name"), 40),
+            nodes=len(facts.array("nodes")) or None,
+            limit_s=None if (limit := config.number("time_limit_s")) is None else float(limit),
+            repeat=word_text(facts.get("repeat"), 2000),
+            campaign=word_text(facts.get("campaign"), 80),
+            commit=word_text(facts.get("commit"), 40),
             has_report=has_report,
         )  # fmt: skip
-        words = [name, stamp, row.state, row.system, row.workload, *row.faults, row.options, f"seed {row.seed}"]
-        words += [row.started, row.backend, row.campaign, row.commit, *(word for word, _ in row.anomalies), row.because]
-        return replace(row, words=" ".join(words).lower())
 
-    def _state(self, name: str, stamp: str, run: Mapping[str, Any]) -> str:
-        """Return "running" or "not judged" for a run without a verdict."""
-        owner = ProcessIdentity.parse(str(run.get("owner", "")))
+    def _goes_on(self, name: str, stamp: str, facts: JsonObject) -> bool:
+        """Return whether a run without a verdict is still running."""
+        owner = ProcessIdentity.parse(facts.text("owner"))
         if owner is not None and owner.here():
-            return "running" if owner.alive() else "not judged"
-        changed = self.store.mark(name, stamp, HISTORY)[1]
-        return "running" if time.time() - changed / 1e9 < FRESH_S else "not judged"
-
-    def object(self, *parts: str) -> dict[str, Any] | None:
-        """Return the JSON object in a file, or None. Raises StoreError if a newer capsize wrote it."""
-        try:
-            data = parse_object(self.store.read(*parts))
-        except Absent:
-            return None
-        check_version(data or {}, "/".join(parts))
-        return data
+            return owner.alive()
+        return time.time() - self.store.mark(name, stamp, HISTORY)[1] / 1e9 < FRESH_S
 
     def campaigns(self) -> list[dict[str, Any]]:
         """Return the campaigns, newest first."""
-        campaigns: list[dict[str, Any]] = []
-        with contextlib.suppress(Absent):
-            for entry in self.store.entries(CAMPAIGNS):
-                if entry.name.endswith(".json") and not entry.folder:
-                    campaign = self.campaign(entry.name.removesuffix(".json"))
-                    if campaign is not None:
-                        campaigns.append(campaign)
-        return campaigns[::-1]
+        files = [name for name in self.store.names(CAMPAIGNS, folders=False) if name.endswith(".json")]
+        return [campaign for name in reversed(files) if (campaign := self.campaign(name.removesuffix(".json")))]
 
     def campaign(self, name: str) -> dict[str, Any] | None:
         """Return one campaign: its runs, the runs that could not start, and counts; None if it does not exist.
@@ -207,27 +179,23 @@ class Catalogue:
         rows: list[RunRow] = []
         failed: list[tuple[str, str]] = []
         try:
-            data = self.object(CAMPAIGNS, f"{name}.json")
+            data = self.store.object(CAMPAIGNS, f"{name}.json")
         except StoreError as error:
-            data, failed = {}, [("", str(error))]
+            data, failed = JsonObject(), [("", str(error))]
         if data is None:
             rows = [row for row in self.rows() if row.campaign == name]
             if not rows:
                 return None
-            data = {}
-        for item in _list(data.get("runs")):
-            run = mapping(item)
-            parts = str(run.get("folder", "")).split("/")
-            row = self.row(*parts) if len(parts) == 2 else None
-            if row is not None:
+            data = JsonObject()
+        for run in data.children("runs"):
+            if row := self.row_at(run.text("folder")):
                 rows.append(row)
             elif "error" in run:
-                failed.append((_text(run.get("repeat"), 2000), _text(run.get("error"), 1000)))
-        owner = ProcessIdentity.parse(str(data.get("owner", "")))
-        planned = _whole(data.get("planned"))
-        done = len(_list(data.get("runs")))
+                failed.append((word_text(run.get("repeat"), 2000), word_text(run.get("error"), 1000)))
+        owner = ProcessIdentity.parse(data.text("owner"))
+        planned, done = data.whole("planned"), len(data.array("runs"))
         return {
-            "name": name, "started": _text(data.get("started_at"), 40), "planned": planned, "done": done,
+            "name": name, "started": word_text(data.get("started_at"), 40), "planned": planned, "done": done,
             "rows": rows, "failed": failed, "states": Counter(row.state for row in rows),
             "goes_on": any(row.state == "running" for row in rows)
             or (owner is not None and owner.alive() and (planned is None or done < planned)),
@@ -249,28 +217,3 @@ def choose(rows: Iterable[RunRow], *, text: str = "", states: Iterable[str] = ()
     ]  # fmt: skip
     key = SORTS.get(sort.removeprefix("-"), SORTS["started"])
     return sorted(matching, key=key, reverse=sort.startswith("-"))
-
-
-def _landed(faults: Any) -> str:
-    try:
-        return faults_landed(faults) if isinstance(faults, dict) and faults else ""
-    except (TypeError, AttributeError):
-        return ""
-
-
-def mapping(value: Any) -> Mapping[str, Any]:
-    return value if isinstance(value, dict) else {}
-
-
-def _list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else []
-
-
-def _whole(value: Any) -> int | None:
-    return value if isinstance(value, int) and not isinstance(value, bool) else None
-
-
-def _text(value: Any, longest: int) -> str:
-    if value is None:
-        return ""
-    return visible(value, longest) if isinstance(value, str) else value_text(value, longest)

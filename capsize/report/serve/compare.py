@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import zip_longest
 from typing import Any
@@ -11,12 +11,13 @@ from typing import Any
 from capsize.history.columns import OK, History
 from capsize.history.formats import read_history
 from capsize.history.pairing import OUTCOME_CODES
-from capsize.history.store import HISTORY, RUN, VERDICT
-from capsize.history.verdict import word_of
+from capsize.history.store import HISTORY
+from capsize.history.verdict import Verdict
 from capsize.report.page.faults import FaultRow, fault_rows
-from capsize.report.plain import duration, value_text, visible
-from capsize.report.serve.catalogue import Catalogue, RunRow, mapping
+from capsize.report.plain import duration, value_text, visible, word_text
+from capsize.report.serve.catalogue import Catalogue, RunRow
 from capsize.report.serve.confined import Confined
+from capsize.report.text import ShownAxis, axes_of
 
 NOISE = frozenset(
     {"seed", "label", "owner", "started_at", "origin_ns", "argv", "repeat", "campaign", "version", "ports"}
@@ -46,33 +47,31 @@ class Comparison:
 
     left: RunRow
     right: RunRow
-    axes: list[tuple[str, tuple[str, list[str]], tuple[str, list[str]]]] = field(
-        default_factory=list[tuple[str, tuple[str, list[str]], tuple[str, list[str]]]]
-    )
-    setting: list[Fact] = field(default_factory=list[Fact])
-    outcome: list[Fact] = field(default_factory=list[Fact])
-    figures: list[Fact] = field(default_factory=list[Fact])
-    faults: list[tuple[FaultRow | None, FaultRow | None]] = field(
-        default_factory=list[tuple[FaultRow | None, FaultRow | None]]
-    )
-    anomalies: list[tuple[str, list[str], list[str]]] = field(default_factory=list[tuple[str, list[str], list[str]]])
-    notes: list[str] = field(default_factory=list[str])
+    axes: list[tuple[ShownAxis, ShownAxis]]
+    setting: list[Fact]
+    outcome: list[Fact]
+    figures: list[Fact]
+    faults: list[tuple[FaultRow | None, FaultRow | None]]
+    anomalies: list[tuple[str, list[str], list[str]]]
+    notes: list[str]
 
 
 def compare(catalogue: Catalogue, left: RunRow, right: RunRow) -> Comparison:
     """Compare two runs. Cost: reading both histories."""
-    made = Comparison(left, right)
-    runs = [catalogue.object(*row.path, RUN) or {} for row in (left, right)]
-    verdicts = [catalogue.object(*row.path, VERDICT) or {} for row in (left, right)]
-    histories = [_history(catalogue, row, made.notes) for row in (left, right)]
+    notes: list[str] = []
+    one, other = catalogue.run(*left.path), catalogue.run(*right.path)
+    histories = [_history(catalogue, row, notes) for row in (left, right)]
     seeds = Fact("seed", *("–" if row.seed is None else str(row.seed) for row in (left, right)))
-    made.setting = [seeds] + [replace(line, more="") for line in _lines(*(_flat(run) for run in runs))]
-    made.figures = _lines(*(_flat(mapping(verdict.get("figures"))) for verdict in verdicts))
-    made.outcome = _measured(*histories)
-    made.axes = _axes(*verdicts)
-    made.faults = _aligned(*map(fault_rows, histories))
-    made.anomalies = _anomalies(*verdicts)
-    return made
+    return Comparison(
+        left, right,
+        axes=list(zip(axes_of(one.verdict), axes_of(other.verdict), strict=True)),
+        setting=[seeds, *(replace(line, more="") for line in _lines(_flat(one.facts), _flat(other.facts)))],
+        outcome=_measured(*histories),
+        figures=_lines(_flat(one.verdict.figures), _flat(other.verdict.figures)),
+        faults=_aligned(*map(fault_rows, histories)),
+        anomalies=_anomalies(one.verdict, other.verdict),
+        notes=[*map(visible, one.problems + other.problems), *notes],
+    )  # fmt: skip
 
 
 def _history(catalogue: Catalogue, row: RunRow, notes: list[str]) -> History:
@@ -113,10 +112,7 @@ def _lines(left: dict[str, Any], right: dict[str, Any]) -> list[Fact]:
 
 
 def _shown(data: dict[str, Any], word: str) -> str:
-    if word not in data:
-        return "–"
-    value = data[word]
-    return visible(value, 300) if isinstance(value, str) else value_text(value, 300)
+    return "–" if word not in data else "null" if data[word] is None else word_text(data[word], 300)
 
 
 def change(left: Any, right: Any) -> str:
@@ -163,18 +159,6 @@ def _number(value: float | None) -> str:
     return "–" if value is None else f"{value:,}"
 
 
-def _axes(
-    left: Mapping[str, Any], right: Mapping[str, Any]
-) -> list[tuple[str, tuple[str, list[str]], tuple[str, list[str]]]]:
-    def finding(verdict: Mapping[str, Any], axis: str) -> tuple[str, list[str]]:
-        given = mapping(mapping(verdict.get("axes")).get(axis))
-        because = given.get("because")
-        reasons = [visible(str(line), 300) for line in because[:3]] if isinstance(because, list) else []
-        return word_of(given.get("valid")) or "not judged", reasons
-
-    return [(axis, finding(left, axis), finding(right, axis)) for axis in ("safety", "liveness", "coverage", "harness")]
-
-
 def _aligned(left: list[FaultRow], right: list[FaultRow]) -> list[tuple[FaultRow | None, FaultRow | None]]:
     """Pair the n-th fault of each kind in one run with the n-th in the other, in order of time."""
     pairs: list[tuple[FaultRow | None, FaultRow | None]] = []
@@ -184,20 +168,17 @@ def _aligned(left: list[FaultRow], right: list[FaultRow]) -> list[tuple[FaultRow
     return sorted(pairs, key=lambda pair: min(fault.start_us for fault in pair if fault is not None))
 
 
-def _anomalies(left: Mapping[str, Any], right: Mapping[str, Any]) -> list[tuple[str, list[str], list[str]]]:
+def _anomalies(left: Verdict, right: Verdict) -> list[tuple[str, list[str], list[str]]]:
     """Return (name, sentences of the left run, sentences of the right run) for each anomaly name."""
     sides = [_sentences(verdict) for verdict in (left, right)]
     names = dict.fromkeys([*sides[0], *sides[1]])
     return [(name, sides[0].get(name, []), sides[1].get(name, [])) for name in names]
 
 
-def _sentences(verdict: Mapping[str, Any]) -> dict[str, list[str]]:
+def _sentences(verdict: Verdict) -> dict[str, list[str]]:
     sentences: dict[str, list[str]] = {}
-    anomalies = verdict.get("anomalies")
-    for anomaly in anomalies if isinstance(anomalies, list) else []:
-        if isinstance(anomaly, dict):
-            key = "" if anomaly.get("key") is None else f"key {value_text(anomaly['key'], 60)}: "
-            because = anomaly.get("because")
-            first = str(because[0]) if isinstance(because, list) and because else "no reason given"
-            sentences.setdefault(visible(str(anomaly.get("name")), 80), []).append(key + visible(first, 300))
+    for anomaly in verdict.anomalies:
+        key = "" if anomaly.key is None else f"key {value_text(anomaly.key, 60)}: "
+        first = next(iter(anomaly.because), "no reason given")
+        sentences.setdefault(visible(anomaly.name, 80), []).append(key + visible(first, 300))
     return sentences

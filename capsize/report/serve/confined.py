@@ -17,11 +17,15 @@ from tempfile import TemporaryDirectory
 from typing import BinaryIO
 from urllib.parse import unquote_to_bytes
 
+from capsize.history.formats.blocks import parse_object
+from capsize.history.json_object import JsonObject
+from capsize.history.store import check_version
+
 LONGEST_PATH = 32
 """Folders below the root."""
 
 
-class Absent(Exception):
+class Absent(FileNotFoundError):
     """The file or folder does not exist, or the server may not show it."""
 
 
@@ -75,6 +79,22 @@ class Confined:
         """Return up to `most` bytes of the file at `parts`."""
         with self.open(*parts) as file:
             return file.read(most)
+
+    def object(self, *parts: str) -> JsonObject | None:
+        """Return the JSON object in a file, or None. Raises StoreError if a newer capsize wrote it."""
+        try:
+            data = parse_object(self.read(*parts))
+        except Absent:
+            return None
+        check_version(data or {}, "/".join(parts))
+        return None if data is None else JsonObject(data)
+
+    def names(self, *parts: str, folders: bool = True) -> list[str]:
+        """Return the names of the folders, or else of the files, at `parts`; none if it is absent."""
+        try:
+            return [entry.name for entry in self.entries(*parts) if entry.folder == folders]
+        except Absent:
+            return []
 
     def mark(self, *parts: str) -> tuple[int, int]:
         """Return (size, mtime in ns) of the file at `parts`, or (-1, 0)."""

@@ -10,7 +10,7 @@ from typing import Any
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
-from capsize.history.store import check_version
+from capsize.history.store import ISSUE
 from capsize.report.page.meaning import anomaly_name, meaning_of_finding
 from capsize.report.plain import command_line, visible
 from capsize.report.serve.confined import Absent, Confined
@@ -64,11 +64,11 @@ def matrix(situations: Mapping[str, int], faults: Iterable[str] = ()) -> Matrix:
 def hunts(store: Confined) -> list[dict[str, Any]]:
     """Return the hunts of a store for the list, newest first."""
     found: list[dict[str, Any]] = []
-    for entry in store.entries():
+    for name in store.names():
         try:
-            hunt = _hunt(store, entry.name) if entry.folder else None
+            hunt = _hunt(store, name)
         except StoreError as error:
-            hunt = {"name": entry.name, "about": "", "started": "", "status": str(error), "goes_on": False}
+            hunt = {"name": name, "about": "", "started": "", "status": str(error), "goes_on": False}
             hunt |= {"findings": [], "readable": False}
         found += [hunt] if hunt is not None else []
     return sorted(found, key=lambda hunt: hunt["started"], reverse=True)
@@ -93,40 +93,31 @@ def hunt_page(store: Confined, name: str) -> dict[str, Any] | None:
 
 
 def _hunt(store: Confined, name: str) -> dict[str, Any] | None:
-    try:
-        data = json.loads(store.read(name, HUNT))
-    except (Absent, ValueError):
+    data = store.object(name, HUNT)
+    if data is None:
         return None
-    check_version(data, f"{name}/{HUNT}")
-    owner = ProcessIdentity.parse(str(data.get("owner", "")))
+    owner = ProcessIdentity.parse(data.text("owner"))
     return {
-        "name": name, "about": visible(str(data.get("about", "")), 200), "started": str(data.get("started_at", "")),
-        "status": visible(str(data.get("status", "")), 400), "command": command_line(data.get("argv")),
+        "name": name, "about": visible(data.text("about"), 200), "started": data.text("started_at"),
+        "status": visible(data.text("status"), 400), "command": command_line(data.get("argv")),
         "goes_on": owner is not None and owner.alive(), "findings": list(_findings(store, name)),
-        "points": data.get("curve", []), "faults": [str(word) for word in data.get("faults", [])],
+        "points": data.get("curve", []), "faults": data.texts("faults"),
         "ignored": data.get("ignored", {}), "verdicts": data.get("verdicts", {}),
-        "missing": visible(str(data.get("missing", "")), 400), "readable": True,
+        "missing": visible(data.text("missing"), 400), "readable": True,
     }  # fmt: skip
 
 
 def _findings(store: Confined, name: str) -> Iterable[dict[str, Any]]:
-    try:
-        folders = [entry.name for entry in store.entries(name, FINDINGS) if entry.folder]
-    except Absent:
-        return
-    for folder in folders:
-        try:
-            data = json.loads(store.read(name, FINDINGS, folder, "finding.json"))
-            issue = store.read(name, FINDINGS, folder, "issue.md").decode("utf-8", "replace")
-        except (Absent, ValueError):  # not completely written yet
+    for folder in store.names(name, FINDINGS):
+        data = store.object(name, FINDINGS, folder, "finding.json")
+        if data is None or store.mark(name, FINDINGS, folder, ISSUE)[0] < 0:  # not completely written yet
             continue
-        check_version(data, f"{name}/{FINDINGS}/{folder}/finding.json")
         best, title = data["smallest"] or data["first"], anomaly_name(str(data["name"]))
         yield {
             "name": visible(title, 100), "means": visible(str(data.get("sentence") or meaning_of_finding(title)), 300),
             "status": visible(str(data["status"]), 100), "runs": int(data["runs"]), "open": bool(data["open"]),
             "faults": len(best["trial"]["schedule"]["steps"]), "evidence": str(best["evidence"]) or folder,
-            "issue": issue,
+            "issue": store.read(name, FINDINGS, folder, ISSUE).decode("utf-8", "replace"),
         }  # fmt: skip
 
 

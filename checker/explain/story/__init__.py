@@ -10,14 +10,14 @@ evidence shows, never what may lie behind it.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.story.answers import what_clients_saw
-from capsize.checker.explain.story.consequences import DISKS, LOSSES, READS, can_cause
+from capsize.checker.explain.story.consequences import DISKS, READS, can_cause
+from capsize.checker.explain.story.parts import without_rule
 from capsize.checker.linearizability.enumeration import joined
 from capsize.history.verdict import Anomaly, Axis, Verdict
 
@@ -25,8 +25,6 @@ MOST_NAMED = 3
 """Nodes named in a sentence; of more, their number is given."""
 BEFORE = ", after it had "
 """What a node had done before it broke a rule follows these words in its deed."""
-RULE = re.compile(r" \(breaks I\d+, [^\n]*\)\.$")
-"""The end of a sentence about a broken rule (`Invariant.sentence`)."""
 PLURALS = (
     ("its own disk", "their own disks"), ("its disk", "their disks"), ("its log", "their logs"), ("its ", "their "),
     ("it had", "they had"), ("it was not leader", "they were not leaders"),
@@ -38,11 +36,25 @@ PLURALS = (
 
 @dataclass(frozen=True, slots=True)
 class Chapter:
-    """One thing that went wrong. Anomalies are given by their places in the verdict, each list in the order of time."""
+    """One thing that went wrong: the anomalies that show it, and those that follow, each in the order of time."""
 
     sentence: str
-    shown_by: tuple[int, ...]
-    follow: tuple[int, ...] = ()
+    shown_by: tuple[Anomaly, ...]
+    follow: tuple[Anomaly, ...] = ()
+
+    @property
+    def lead(self) -> Anomaly:
+        return self.shown_by[0]
+
+    @property
+    def seen(self) -> Anomaly | None:
+        """The first consequence that clients saw."""
+        return next((anomaly for anomaly in self.follow if anomaly.operations), None)
+
+    @property
+    def sums_up(self) -> bool:
+        """Whether the sentence says more than the first anomaly does by itself."""
+        return self.sentence not in self.lead.because
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +65,9 @@ class Story:
     sentence: str
 
     @property
-    def order(self) -> list[int]:
-        """Return the places of all anomalies, causes before their consequences."""
-        return [place for chapter in self.chapters for place in (*chapter.shown_by, *chapter.follow)]
+    def order(self) -> tuple[Anomaly, ...]:
+        """All anomalies, causes before their consequences."""
+        return tuple(anomaly for chapter in self.chapters for anomaly in (*chapter.shown_by, *chapter.follow))
 
 
 def tell(verdict: Verdict) -> Story:
@@ -68,30 +80,23 @@ def tell(verdict: Verdict) -> Story:
         if places[0] not in left:  # it follows from an earlier breach
             continue
         left -= {*places}
-        follow = _consequences(anomalies, places, left, _doers(verdict, deed, anomalies, places))
+        causes = tuple(anomalies[place] for place in places)
+        doers = _doers(verdict, deed, causes)
+        follow = _consequences(anomalies, causes, left, doers)
         again = {place for _, others in groups if others[0] in follow for place in others}
         follow += [place for place in sorted(again) if place not in follow]
         left -= {*follow}
-        chapters.append(Chapter(_sentence(verdict, deed, anomalies, places), tuple(places), tuple(follow)))
+        effects = tuple(anomalies[place] for place in follow)
+        chapters.append(Chapter(_sentence(verdict, deed, causes[0], doers), causes, effects))
     chapters.sort(key=lambda chapter: not chapter.follow)  # stable: otherwise the earlier comes first
-    seen = [place for place in range(len(anomalies)) if place in left]
-    chapters += [Chapter(sentence, places) for sentence, places in what_clients_saw(anomalies, seen, verdict.figures)]
+    seen = [anomalies[place] for place in sorted(left)]
+    chapters += [Chapter(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
     return Story(tuple(chapters), chapters[0].sentence if chapters else _without_anomalies(verdict))
-
-
-def sentence_of(verdict: Mapping[str, Any]) -> str:
-    """Return the sentence for the content of a verdict.json; "" if it is damaged."""
-    try:
-        return tell(Verdict.from_json(verdict)).sentence
-    except (AttributeError, KeyError, TypeError, ValueError):
-        return ""
 
 
 def in_order(verdict: Verdict) -> Verdict:
     """Return `verdict` with its anomalies in the order of its story."""
-    if len(verdict.anomalies) < 2:
-        return verdict
-    return replace(verdict, anomalies=tuple(verdict.anomalies[place] for place in tell(verdict).order))
+    return verdict if len(verdict.anomalies) < 2 else replace(verdict, anomalies=tell(verdict).order)
 
 
 def _by_deed(verdict: Verdict) -> list[tuple[tuple[str, str], list[int]]]:
@@ -135,11 +140,11 @@ def _nodes(anomaly: Anomaly) -> set[str]:
 
 
 def _consequences(
-    anomalies: Sequence[Anomaly], causes: Sequence[int], left: Iterable[int], doers: set[str]
+    anomalies: Sequence[Anomaly], causes: Sequence[Anomaly], left: Iterable[int], doers: set[str]
 ) -> list[int]:
     """Return the anomalies of `left` that can follow from the first of `causes`, in the order of time."""
-    first = anomalies[causes[0]]
-    concerned = doers | {node for place in causes for node in _nodes(anomalies[place])}
+    first = causes[0]
+    concerned = doers | {node for cause in causes for node in _nodes(cause)}
     follow: list[int] = []
     for place in sorted(left, key=lambda place: _when(anomalies[place])):
         effect = anomalies[place]
@@ -190,23 +195,21 @@ def _nodes_by_deed(verdict: Verdict, anomaly: Anomaly) -> Mapping[str, Mapping[s
     return by_deed
 
 
-def _doers(verdict: Verdict, deed: str, anomalies: Sequence[Anomaly], places: Sequence[int]) -> set[str]:
+def _doers(verdict: Verdict, deed: str, causes: Sequence[Anomaly]) -> set[str]:
     """Return the nodes that broke the rule: more than the anomalies name, because only the first few are kept."""
-    by_deed = _nodes_by_deed(verdict, anomalies[places[0]])
+    by_deed = _nodes_by_deed(verdict, causes[0])
     nodes = {str(node) for other, by_node in by_deed.items() if deed in (other, other.partition(BEFORE)[0])
              for node in by_node}  # fmt: skip
     if nodes:
         return nodes
-    details = [anomalies[place].details for place in places]
+    details = [cause.details for cause in causes]
     return {str(node) for each in details for node in (each.get("nodes") or [each.get("node")]) if node is not None}
 
 
-def _sentence(verdict: Verdict, deed: str, anomalies: Sequence[Anomaly], places: Sequence[int]) -> str:
+def _sentence(verdict: Verdict, deed: str, first: Anomaly, doers: set[str]) -> str:
     """Return what the nodes did, in one sentence; without a deed, what the first anomaly says."""
-    first = anomalies[places[0]]
-    doers = _doers(verdict, deed, anomalies, places)
     if not deed or not doers:
-        return RULE.sub(".", first.because[0]) if first.because else f"{first.name.replace('-', ' ')}."
+        return without_rule(first.because[0]) if first.because else f"{first.name.replace('-', ' ')}."
     figures: Any = verdict.figures.get("raft-invariants", verdict.figures)
     every = {*map(str, figures.get("nodes") or ())}
     return sentence(f"{subject(doers, every)} {in_plural(deed) if len(doers) > 1 else deed}")
@@ -243,6 +246,3 @@ def _without_anomalies(verdict: Verdict) -> str:
         if finding is not None and finding.valid is False and finding.because:
             return finding.because[0]
     return ""
-
-
-__all__ = ["LOSSES", "Chapter", "Story", "in_order", "sentence_of", "tell"]

@@ -13,6 +13,7 @@ from capsize.checker.explain.roles import ROLES
 from capsize.checker.explain.story.consequences import LOSSES
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import plain
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 
 SEEN: Mapping[str, tuple[str, str]] = {
@@ -35,11 +36,10 @@ SEEN: Mapping[str, tuple[str, str]] = {
 """What clients saw, for one anomaly and for several."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class Wrong:
     """One anomaly with the answer that its argument accuses; fields are "" or None where no answer is accused."""
 
-    place: int
     anomaly: Anomaly
     f: str
     node: str
@@ -54,14 +54,12 @@ class Wrong:
     """The newest term in which a node had answered before, and that node, if this answer has an older term."""
 
     @classmethod
-    def of(cls, place: int, anomaly: Anomaly) -> Wrong:
+    def of(cls, anomaly: Anomaly) -> Wrong:
         """Return it from the details that the explanation left."""
-        found = anomaly.details.get("wrong")
-        wrong: Mapping[str, Any] = found if isinstance(found, Mapping) else {}
-        words = [str(wrong.get(word) or "") for word in ("f", "node", "role", "leader", "through")]
+        wrong = JsonObject.of(anomaly.details.get("wrong"))
+        f, node, role, leader, through = map(wrong.text, ("f", "node", "role", "leader", "through"))
         after = (int(wrong["after"][0]), str(wrong["after"][1])) if wrong.get("after") else None
-        f, node, role, leader, through = words
-        return cls(place, anomaly, f, node, role, wrong.get("term"), leader, wrong.get("led"), through, after)
+        return cls(anomaly, f, node, role, wrong.get("term"), leader, wrong.get("led"), through, after)
 
     @property
     def replaced(self) -> tuple[str, int | None] | None:
@@ -71,9 +69,8 @@ class Wrong:
     @property
     def ends(self) -> list[int]:
         """Return when the wrong answer was given; without one, when its operations were answered."""
-        wrong = self.anomaly.details.get("wrong")
-        if isinstance(wrong, Mapping) and isinstance(wrong.get("return_ns"), int):
-            return [wrong["return_ns"]]
+        if (end_ns := JsonObject.of(self.anomaly.details.get("wrong")).whole("return_ns")) is not None:
+            return [end_ns]
         return [op.return_ns for op in self.anomaly.operations if op.return_ns is not None]
 
 
@@ -90,14 +87,12 @@ FEATURES: Sequence[Feature] = (
 """What wrong answers may have in common, the most telling first."""
 
 
-def what_clients_saw(
-    anomalies: Sequence[Anomaly], places: Sequence[int], figures: Mapping[str, Any]
-) -> Iterator[tuple[str, tuple[int, ...]]]:
-    """Yield groups of the anomalies at `places`, each with its sentence; the group with the most in common first."""
-    left = [Wrong.of(place, anomalies[place]) for place in places]
+def what_clients_saw(seen: Sequence[Anomaly], figures: Mapping[str, Any]) -> Iterator[tuple[str, tuple[Anomaly, ...]]]:
+    """Yield groups of the anomalies, each with its sentence; the group with the most in common first."""
+    left = [Wrong.of(anomaly) for anomaly in seen]
     while left:
         group = _largest_group(left)
-        yield _sentence(group, everything=len(group) == len(places), figures=figures), tuple(w.place for w in group)
+        yield _sentence(group, everything=len(group) == len(seen), figures=figures), tuple(w.anomaly for w in group)
         left = [wrong for wrong in left if wrong not in group]
 
 

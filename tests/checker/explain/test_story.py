@@ -41,7 +41,7 @@ def test_the_earliest_rule_that_explains_others_comes_first_and_the_others_follo
     story = tell(told)
     assert story.sentence == "n1 and n2 applied entries before they were committed."
     (chapter,) = story.chapters
-    assert (chapter.shown_by, chapter.follow) == ((2, 3), (1, 0))
+    assert (chapter.shown_by, chapter.follow) == (told.anomalies[2:], told.anomalies[1::-1])
     assert [anomaly.name for anomaly in in_order(told).anomalies][2:] == ["state-machines-differ", "stale-read"]
 
 
@@ -52,8 +52,9 @@ def test_what_came_before_a_breach_or_cannot_be_its_effect_does_not_follow_from_
         answer("lost-write", "n1", 9),
         answer("stale-read", "n2", 9),
     )
-    story = tell(verdict(unsafe, earlier, lost, elsewhere, answer("stale-read", "n1", 8)))
-    assert story.chapters[0].follow == (4,)
+    later = answer("stale-read", "n1", 8)
+    story = tell(verdict(unsafe, earlier, lost, elsewhere, later))
+    assert story.chapters[0].follow == (later,)
     assert len(story.order) == 5
 
 
@@ -154,6 +155,6 @@ def test_what_the_disks_and_the_replicas_show_comes_before_what_clients_saw() ->
     clients = [answer("lost-write", "n1", at_s) for at_s in (1, 2, 3)]
     (chapter,) = tell(verdict(*clients, differ, undurable)).chapters
     assert chapter.sentence == "only 2 of 5 nodes had synced it."
-    assert chapter.shown_by == (4,)
-    assert set(chapter.follow) == {0, 1, 2, 3}
+    assert chapter.shown_by == (undurable,)
+    assert chapter.follow == (*clients, differ)
     assert tell(verdict(*clients, differ)).sentence == "n2 holds other data."

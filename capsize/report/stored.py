@@ -1,0 +1,84 @@
+"""A stored run: its `run.json` and `verdict.json`, read once for the page, the issue and the lists of runs."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from capsize.checker.explain.story import Chapter, Story, tell
+from capsize.errors import StoreError
+from capsize.history.json_object import JsonObject
+from capsize.history.store import RUN, VERDICT, check_version
+from capsize.history.verdict import Verdict, word_of
+from capsize.report.plain import visible
+
+Files = Callable[[str], bytes]
+"""Returns the content of a run's file, by its name. Raises OSError."""
+
+
+@dataclass(frozen=True)
+class StoredRun:
+    """What could be read of a run; `problems` has a sentence for each file that could not.
+
+    `facts` is run.json. `word` is "valid", "invalid" or "unknown"; without a verdict it is "", and `verdict` is empty.
+    """
+
+    facts: JsonObject
+    verdict: Verdict
+    word: str
+    problems: tuple[str, ...]
+
+    @classmethod
+    def read(cls, folder: Path) -> StoredRun:
+        return cls.of(files_in(folder), f"{folder}/")
+
+    @classmethod
+    def of(cls, files: Files, where: str = "") -> StoredRun:
+        """Return the run that has these files; `where` stands before their names in `problems`."""
+        problems: list[str] = []
+        facts = JsonObject.of(read_stored(files, RUN, problems, where))
+        judged = read_stored(files, VERDICT, problems, where, optional=True)
+        word = word_of(JsonObject.of(judged).get("valid"))
+        if judged is not None and not word:
+            problems.append(f"{where}{VERDICT} does not say whether the run is valid")
+        return cls(facts, Verdict.from_json(judged), word, tuple(problems))
+
+    @property
+    def state(self) -> str:
+        """Its word in a list of runs: that of its verdict, "not judged" or "unreadable"."""
+        return "unreadable" if self.problems else self.word or "not judged"
+
+    @cached_property
+    def story(self) -> Story:
+        """The anomalies by cause; as one chapter if their details are damaged."""
+        try:
+            return tell(self.verdict)
+        except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+            return Story((Chapter("", self.verdict.anomalies),), "")
+
+
+def files_in(folder: Path) -> Files:
+    return lambda name: (folder / name).read_bytes()
+
+
+def read_stored(
+    files: Files, name: str, problems: list[str], where: str = "", *, optional: bool = False, kind: Any = dict
+) -> Any:
+    """Return the JSON in a file; None if it is missing, damaged, no `kind`, or too new, and add why to `problems`."""
+    try:
+        data = json.loads(files(name).decode("utf-8", "replace"))
+        check_version(JsonObject.of(data), where + name)
+        if isinstance(data, kind):
+            return data
+        problems.append(f"{where}{name} does not contain a JSON object")
+    except FileNotFoundError:
+        problems += [] if optional else [f"{where}{name} is missing"]
+    except StoreError as error:
+        problems.append(str(error))
+    except (OSError, ValueError, RecursionError) as error:
+        problems.append(f"{where}{name} could not be read: {visible(str(error), 200)}")
+    return None
