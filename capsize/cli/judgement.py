@@ -113,18 +113,26 @@ def judge_path(
 
     The history of a run is judged as the whole run, unless `model`, `level` or `checker` ask for something else.
     """
+    first: list[Judgement] = []  # it has the times when the verdict was first known
+
+    def take(judgement: Judgement) -> None:
+        first.append(judgement)
+        if on_verdict is not None:
+            on_verdict(judgement)
+
     try:
         if not path.exists():
             raise UsageError(f"{path}: there is no such file or folder")
         run = path if path.is_dir() else run_of(path)
         as_usual = chosen is None and not model and not level
         if run is not None and (path.is_dir() or (as_usual and checker in ("", _workload_of(run)))):
-            return _judge_run(path, run, checker, budget, on_verdict)
-        judgement = _judge_file(path, model, level, checker, format, chosen, budget, on_verdict, progress)
-        if run is None:
-            return judgement
-        note = f"only the history was judged; {shlex.join(['capsize', 'check', str(run)])} judges the whole run"
-        return replace(judgement, notes=(*judgement.notes, note))
+            verdict = _judge_run(path, run, checker, budget, take)
+            return replace(first[0], verdict=verdict)
+        verdict, notes = _judge_file(path, model, level, checker, format, chosen, budget, take, progress)
+        if run is not None:
+            whole = shlex.join(["capsize", "check", str(run)])
+            notes.append(f"only the history was judged; {whole} judges the whole run")
+        return replace(first[0], verdict=verdict, notes=tuple(notes))
     except CapsizeError as error:
         line = " ".join(str(error).split())
         return Judgement(path, error=line, exit_code=error.exit_code)
@@ -152,30 +160,28 @@ def _workload_of(run: Path) -> str:
     return str(read_json(run / RUN).get("config", {}).get("workload", ""))
 
 
-def _judge_run(path: Path, run: Path, checker: str, budget: Budget | None, on_verdict: OnVerdict | None) -> Judgement:
+def _judge_run(path: Path, run: Path, checker: str, budget: Budget | None, on_verdict: OnVerdict) -> Verdict:
     """Judge a run by everything in its folder `run`; `path` is what the user named."""
     from capsize.run.judge import judge
 
     began = time.perf_counter()
     workload = _workload_of(run)
 
-    def judgement(verdict: Verdict) -> Judgement:
+    def take(verdict: Verdict) -> None:
         figures = verdict.figures["health"]
         operations, keys = int(figures["operations"]), int(figures["keys"])
         seconds = (0.0, time.perf_counter() - began)
-        return Judgement(path, verdict, "", verdict.exit_code, workload, operations, keys, seconds, run)
+        on_verdict(Judgement(path, verdict, "", verdict.exit_code, workload, operations, keys, seconds, run))
 
-    return _with_first_verdict(
-        judgement, on_verdict, lambda take: judge(run, checker=checker, budget=budget, on_verdict=take)
-    )
+    return judge(run, checker=checker, budget=budget, on_verdict=take)
 
 
 @uncollected()
 def _judge_file(
     path: Path, model: str, level: str, checker: str, format: str, chosen: Chosen | None,
-    budget: Budget | None, on_verdict: OnVerdict | None, progress: Progress | None,
-) -> Judgement:  # fmt: skip
-    """Judge a history by the model, level or checker that the user named, else by what its operations suggest."""
+    budget: Budget | None, on_verdict: OnVerdict, progress: Progress | None,
+) -> tuple[Verdict, list[str]]:  # fmt: skip
+    """Return verdict and notes, by the model, level or checker that the user named, else by what fits the history."""
     from capsize.history.formats import read_history, recognise
     from capsize.run.beginning import first_value
     from capsize.run.criterion import by_checker, by_level, by_model, fitting
@@ -199,46 +205,39 @@ def _judge_file(
         criteria = fitting(history, own_format=format == "capsize", progress=progress)
     criterion = criteria[0]
 
-    def judgement(verdict: Verdict) -> Judgement:
+    def take(verdict: Verdict) -> None:
+        if verdict.valid is not True:
+            _refuse_other_shapes(history, criterion)
         keys = int(verdict.figures.get("keys") or len(history.keys()))
         seconds = (read_s, time.perf_counter() - began - read_s)
-        return Judgement(
+        on_verdict(Judgement(
             path, verdict, "", verdict.exit_code, criterion.name, len(history), keys, seconds, None, history,
             criterion.options,
-        )  # fmt: skip
+        ))  # fmt: skip
 
-    def judge(take: Callable[[Verdict], None]) -> Verdict:
-        def take_if_read(verdict: Verdict) -> None:
-            if verdict.valid is not True:
-                _refuse_other_shapes(history, criterion)
-            take(verdict)
-
-        try:
-            return judge_history(history, criteria, budget=budget, on_verdict=take_if_read)
-        except UsageError:
-            if len(criteria) > 1:  # perhaps the user need not choose, because the file has another fault
-                _refuse_other_shapes(history, criterion)
-            raise
-
-    judged = _with_first_verdict(judgement, on_verdict, judge)
-    assert judged.verdict is not None
+    try:
+        verdict = judge_history(history, criteria, budget=budget, on_verdict=take)
+    except UsageError:
+        if len(criteria) > 1:  # perhaps the user need not choose, because the file has another fault
+            _refuse_other_shapes(history, criterion)
+        raise
     notes = list(history.reading)
-    if judged.verdict.valid is not True:
+    if verdict.valid is not True:
         from capsize.cli.origins import origins
         from capsize.history.formats.unread import unread_fields
 
-        texts = (text for anomaly in judged.verdict.anomalies[:ANOMALIES_SHOWN] for text in anomaly.because)
+        texts = (text for anomaly in verdict.anomalies[:ANOMALIES_SHOWN] for text in anomaly.because)
         notes += filter(None, [origins(history, texts), unread_fields(history, path, format, chosen)])
-    if judged.verdict.valid is not False:
+    if verdict.valid is not False:
         advice = "; log finer times" if format == "operations" else ONLY_ORDER
         notes += [COARSE + advice] if _has_coarse_times(history) else []
     elif criterion.model is not None and (first := first_value(history, criterion.model)):
         option = shlex.quote(f"{criterion.model.name}={first}")
         usual = "empty" if criterion.model.init() is None else plain(criterion.model.init())
         notes.append(f"if keys start as {first}, not {usual}, use --model {option}")
-    if hint := hint_for_nil_reads(judged.verdict, criterion.model, format):
+    if hint := hint_for_nil_reads(verdict, criterion.model, format):
         notes.append(hint)
-    return replace(judged, notes=tuple(notes))
+    return verdict, notes
 
 
 def _refuse_other_shapes(history: History, criterion: Criterion) -> None:
@@ -258,19 +257,3 @@ def _has_coarse_times(history: History) -> bool:
     first = history[:1000].cells
     times = [int(time) for column in (first.call_ns, first.return_ns) for time in column if time >= 0]
     return len(set(times)) < len(times) * 0.8
-
-
-def _with_first_verdict(
-    judgement: Callable[[Verdict], Judgement], on_verdict: OnVerdict | None,
-    judge: Callable[[Callable[[Verdict], None]], Verdict],
-) -> Judgement:  # fmt: skip
-    """Return the judgement of the verdict from `judge`, with the times when the verdict was first known."""
-    first: list[Judgement] = []
-
-    def take(verdict: Verdict) -> None:
-        first.append(judgement(verdict))
-        if on_verdict is not None:
-            on_verdict(first[0])
-
-    verdict = judge(take)
-    return replace(first[0], verdict=verdict)

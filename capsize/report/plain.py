@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Callable
 from typing import Any
 
 LONGEST = 400
@@ -116,13 +115,18 @@ def duration(time_ns: float | None) -> str:
     return f"{time_ns / 1e9:.1f} s"
 
 
-def in_micro(show: Callable[[float | None], str]) -> Callable[[float | None], str]:
-    """Return `show`, which takes nanoseconds, as a function of microseconds.
+def size(number: int) -> str:
+    """Return a number of bytes with a fitting unit.
 
-    >>> in_micro(duration)(1_500)
-    '1.5 ms'
+    >>> size(900), size(4_149_599)
+    ('900 B', '4.1 MB')
     """
-    return lambda time_us: show(None if time_us is None else time_us * 1000)
+    amount = float(number)
+    for unit in ("B", "kB", "MB"):
+        if amount < 1000:
+            return f"{amount:.0f} B" if unit == "B" else f"{amount:.1f} {unit}"
+        amount /= 1000
+    return f"{amount:.1f} GB"
 
 
 def count(number: int, noun: str, plural: str = "") -> str:

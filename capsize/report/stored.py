@@ -7,14 +7,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from capsize.checker.explain.story import Chapter, Story, tell
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import RUN, VERDICT, check_version
 from capsize.history.verdict import Verdict, word_of
 from capsize.report.plain import visible
+
+if TYPE_CHECKING:
+    from capsize.checker.explain.story import Story
 
 Files = Callable[[str], bytes]
 """Returns the content of a run's file, by its name. Raises OSError."""
@@ -45,7 +47,10 @@ class StoredRun:
         word = word_of(JsonObject.of(judged).get("valid"))
         if judged is not None and not word:
             problems.append(f"{where}{VERDICT} does not say whether the run is valid")
-        return cls(facts, Verdict.from_json(judged), word, tuple(problems))
+        try:
+            return cls(facts, Verdict.from_json(judged), word, tuple(problems))
+        except RecursionError:
+            return cls(facts, Verdict("", {}), word, (*problems, f"{where}{VERDICT} has values nested too deeply"))
 
     @property
     def state(self) -> str:
@@ -55,6 +60,8 @@ class StoredRun:
     @cached_property
     def story(self) -> Story:
         """The anomalies by cause; as one chapter if their details are damaged."""
+        from capsize.checker.explain.story import Chapter, Story, tell  # it loads the models, which lists do not need
+
         try:
             return tell(self.verdict)
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):

@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 from simulated import first_run, keep
 
+from capsize.report.page.html import write_html
+
 pytestmark = pytest.mark.browser
 OpenPage = Callable[..., Any]
 
@@ -167,8 +169,6 @@ def test_a_click_selects_a_drag_pans_and_the_wheel_zooms(reports: dict[str, Path
 
 
 def test_nothing_hostile_runs_in_the_browser(build: Callable[..., Path], tmp_path: Path, open_page: OpenPage) -> None:
-    from capsize.report.page.html import write_html
-
     folder = build(tmp_path, "invalid", pace_s=0.3)
     bad = "</script><script>alert(1)</script><img src=x onerror=alert(2)>"
     lines = (folder / "history.jsonl").read_text().splitlines()
@@ -182,8 +182,6 @@ def test_nothing_hostile_runs_in_the_browser(build: Callable[..., Path], tmp_pat
 
 
 def test_an_empty_folder_gives_a_page_that_works(tmp_path: Path, open_page: OpenPage) -> None:
-    from capsize.report.page.html import write_html
-
     page = open_page(write_html(tmp_path))
     page.click("#zoom-in")
     page.keyboard.press("g")
@@ -235,8 +233,6 @@ def test_without_colours_outcomes_and_roles_differ_by_shape(reports: dict[str, P
 def test_b_returns_to_the_argument_that_was_read_also_from_an_operation_of_none(
     build: Callable[..., Path], tmp_path: Path, open_page: OpenPage
 ) -> None:
-    from capsize.report.page.html import write_html
-
     folder = build(tmp_path, "invalid")
     verdict = json.loads((folder / "verdict.json").read_text())
     verdict["anomalies"] = [one | {"name": name} for one in verdict["anomalies"] for name in ("lost-write", "other")]
@@ -259,8 +255,6 @@ def test_b_returns_to_the_argument_that_was_read_also_from_an_operation_of_none(
 @pytest.mark.parametrize("width", [360, 1280, 3840])
 def test_the_pictures_of_an_argument_fit_the_page(tmp_path: Path, open_page: OpenPage, width: int) -> None:
     """The lanes of the nodes share the page's whole width; what the nodes say is never squeezed into a thin column."""
-    from capsize.report.page.html import write_html
-
     keep(first_run("vote.cleared_on_stepdown", lambda anomaly: bool(anomaly.events)), tmp_path)
     page = open_page(write_html(tmp_path), width, 900)
     page.evaluate("document.querySelectorAll('details').forEach(one => one.open = true)")

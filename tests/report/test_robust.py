@@ -14,6 +14,7 @@ import pytest
 
 from capsize.report.page import cycle, drawings, html
 from capsize.report.page.html import render, write_html
+from capsize.report.page.traces import events_between
 
 Build = Callable[..., Path]
 HOSTILE = '</script></svg><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/x'
@@ -110,8 +111,6 @@ def test_a_node_log_of_a_hundred_megabytes_costs_nothing(build: Build, tmp_path:
 
 
 def test_a_large_trace_costs_a_window_and_not_its_length(build: Build, tmp_path: Path) -> None:
-    from capsize.report.page.traces import events_between
-
     path = tmp_path / "trace.jsonl"
     with path.open("wb") as file:
         for k in range(400_000):

@@ -19,6 +19,8 @@ from urllib.parse import quote, urlencode
 import pytest
 
 from capsize.cli import invoke
+from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.report.page.html import write_html
 from capsize.report.serve import logs
 from capsize.report.serve.app import grid
 from capsize.report.serve.catalogue import Catalogue, choose
@@ -35,8 +37,6 @@ Answer = tuple[int, dict[str, str], str]
 @pytest.fixture(scope="module")
 def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A store with a run of each verdict, one that was not judged, a campaign, and traps that lead out of it."""
-    from capsize.report.page.html import write_html
-
     root = tmp_path_factory.mktemp("served") / "store"
     (root.parent / "secret.txt").write_text(SECRET)
     (root.parent / "outside").mkdir()
@@ -142,8 +142,6 @@ def test_a_changed_verdict_is_read_again_and_an_unchanged_one_is_not(
 
 
 def test_a_run_goes_on_as_long_as_its_owner_lives(build: Callable[..., Path], tmp_path: Path) -> None:
-    from capsize.cluster.backends.run_manifest import ProcessIdentity
-
     folder = build(tmp_path / "register" / "a-s1", "valid", pace_s=0.5)
     (folder / "verdict.json").unlink()
     run = json.loads((folder / "run.json").read_text())
@@ -500,8 +498,6 @@ def test_an_address_that_cannot_be_had_is_one_line(
 
 
 def test_ctrl_c_ends_it_cleanly_though_somebody_follows_a_run(build: Callable[..., Path], tmp_path: Path) -> None:
-    from capsize.cluster.backends.run_manifest import ProcessIdentity
-
     folder = build(tmp_path / "register" / "a-s1", "valid", pace_s=0.5)
     (folder / "verdict.json").unlink()
     run: dict[str, Any] = json.loads((folder / "run.json").read_text())

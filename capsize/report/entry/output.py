@@ -13,7 +13,6 @@ from capsize.report.templates import templates
 def as_text(trace: EntryTrace, clocks: str = "") -> str:
     """Return the trace as a table for a terminal; `clocks` is a sentence about times from several clocks."""
     entry = trace.entry
-    first = trace.steps[0].at_ns if trace.steps else 0
     fate = "committed" if trace.committed else "not committed within these traces"
     lines = [
         f"Entry {entry.index} of term {entry.term}, appended by {trace.leader}: {fate}",
@@ -22,7 +21,7 @@ def as_text(trace: EntryTrace, clocks: str = "") -> str:
     ]
     for number, step in enumerate(trace.steps, 1):
         node = step.node + ("*" if step.node == trace.leader else "")
-        lines.append(f"{number:>4}  {(step.at_ns - first) / 1e6:>9.3f}  {node:<6}  {step.text}")
+        lines.append(f"{number:>4}  {trace.ms(step):>9}  {node:<6}  {step.text}")
     lines += [
         "",
         f"* leader of term {entry.term}, which appended the entry. Each step comes after its cause. "
@@ -51,14 +50,9 @@ def as_json(trace: EntryTrace) -> dict[str, Any]:
 def as_html(trace: EntryTrace) -> str:
     """Return the trace as one self-contained page."""
     entry = trace.entry
-    first = trace.steps[0].at_ns if trace.steps else 0
-    steps = [
-        {"number": number, "ms": f"{(step.at_ns - first) / 1e6:.3f}", "step": step, "leads": step.node == trace.leader}
-        for number, step in enumerate(trace.steps, 1)
-    ]
     return templates(Path(__file__).parent).get_template("entry.html.j2").render(
         title=f"Entry {entry.index} of term {entry.term} through {len(trace.nodes)} servers",
-        trace=trace, summary=summary(trace), phases=phase_rows(trace), steps=steps, svg=diagram(trace), words=PHASES,
+        trace=trace, summary=summary(trace), phases=phase_rows(trace), svg=diagram(trace), words=PHASES,
     )  # fmt: skip
 
 
@@ -70,18 +64,15 @@ def summary(trace: EntryTrace) -> str:
     'Appended by n1, but not committed within these traces. No client got an answer.'
     """
     if not trace.committed:
-        for step in trace.steps:
-            if step.phase == "reply" and step.kind == "client":
-                answer = step.text.rpartition(" ")[2]
-                return f"Appended by {trace.leader}, but not committed within these traces. The client got {answer}."
-        return f"Appended by {trace.leader}, but not committed within these traces. No client got an answer."
-    first = trace.steps[0].at_ns
+        replies = [step for step in trace.steps if step.phase == "reply" and step.kind == "client"]
+        answer = f"The client got {replies[0].text.rpartition(' ')[2]}" if replies else "No client got an answer"
+        return f"Appended by {trace.leader}, but not committed within these traces. {answer}."
     done = next(step for step in trace.steps if step.kind == "commit")
     applied = sum(step.kind == "apply" for step in trace.steps)
     overwritten = list(dict.fromkeys(step.node for step in trace.steps if step.kind == "truncate"))
     more = f"; entries in the log of {', '.join(overwritten)} were overwritten" if overwritten else ""
     return (
-        f"Appended by {trace.leader}, committed {(done.at_ns - first) / 1e6:.3f} ms after the first step, applied on "
+        f"Appended by {trace.leader}, committed {trace.ms(done)} ms after the first step, applied on "
         f"{applied} of {len(trace.nodes)} servers{more}."
     )
 
@@ -89,7 +80,6 @@ def summary(trace: EntryTrace) -> str:
 def phase_rows(trace: EntryTrace) -> list[dict[str, object]]:
     """Return the rows of the table of `PHASES`, each with the steps of this trace that belong to it."""
     rows: list[dict[str, object]] = []
-    first = trace.steps[0].at_ns if trace.steps else 0
     for name, (who, what) in PHASES.items():
         mine = [(number, step) for number, step in enumerate(trace.steps, 1) if step.phase == name]
         if not mine and name in ("back-up", "catch-up", "other", "ask"):
@@ -100,7 +90,7 @@ def phase_rows(trace: EntryTrace) -> list[dict[str, object]]:
             {
                 "phase": name, "who": who, "what": what, "nodes": ", ".join(nodes), "count": len(mine),
                 "first": mine[0][0] if mine else None,
-                "ms": f"{(mine[0][1].at_ns - first) / 1e6:.3f}" if mine else "",
+                "ms": trace.ms(mine[0][1]) if mine else "",
             }
         )  # fmt: skip
     return rows

@@ -61,6 +61,10 @@ class EntryTrace:
     steps: tuple[TraceStep, ...]
     committed: bool
 
+    def ms(self, step: TraceStep) -> str:
+        """Return the milliseconds from the first step to `step`."""
+        return f"{(step.at_ns - self.steps[0].at_ns) / 1e6:.3f}"
+
 
 @dataclass(slots=True)
 class _Draft:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import islice
 
 from capsize.checker.explain.story import Story
@@ -18,18 +18,15 @@ Fold = list[tuple[str, list[int]]]
 
 @dataclass(slots=True)
 class ShownChapter:
-    """One thing that went wrong. Anomalies are given by their places; `open` are shown in full."""
+    """One thing that went wrong. Anomalies are given by their places.
+
+    `open` are shown in full; `again` show the same once more, and `folded` are the other consequences.
+    """
 
     sentence: str
-    open: list[int] = field(default_factory=list[int])
-    again: Fold = field(default_factory=list[tuple[str, list[int]]])
-    follow: Fold = field(default_factory=list[tuple[str, list[int]]])
-
-    @property
-    def folded(self) -> Fold:
-        """Return the consequences that are not shown in full."""
-        left = ((name, [place for place in places if place not in self.open]) for name, places in self.follow)
-        return [(name, places) for name, places in left if places]
+    open: list[int]
+    again: Fold
+    folded: Fold
 
 
 def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list[ShownChapter]:
@@ -45,7 +42,8 @@ def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list
             break
         seen = [place for place in follow if anomalies[place].bars][:1]
         opened = [again.pop(0), *seen] if number < MOST_OPEN else []
-        shown.append(ShownChapter(chapter.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, follow)))
+        folded = [place for place in follow if place not in opened]
+        shown.append(ShownChapter(chapter.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
     return shown
 
 

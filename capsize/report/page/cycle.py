@@ -12,14 +12,17 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from html import escape
+from itertools import pairwise
 
 import networkx as nx
 
+from capsize.checker.explain import effects
 from capsize.checker.models.model import same
 from capsize.history.operation import Operation, Value
-from capsize.report.page.witness import Bar
+from capsize.report.page.witness import Bar, transaction_parts
 from capsize.report.plain import middle_out
 
 MOST_OPERATIONS = 60
@@ -48,63 +51,38 @@ def shortest_cycle(operations: Sequence[Operation], names: Sequence[str]) -> lis
     graph = _Arrows(operations, names)
     graph.close()
     cycles: list[list[int]] = []
-    for arrow in graph.arrows():
-        try:
-            back: list[int] = nx.shortest_path(graph.graph, arrow.after, arrow.before)
-        except nx.NetworkXNoPath:
-            continue
-        cycles.append([arrow.before, *back[:-1]])
+    for before, after in graph.graph.edges:
+        with suppress(nx.NetworkXNoPath):
+            cycles.append([before, *nx.shortest_path(graph.graph, after, before)[:-1]])
     if not cycles:
         return []
     cycle = min(cycles, key=lambda places: (len(places), START in places, places))
-    pairs = list(zip(cycle, [*cycle[1:], cycle[0]], strict=True))
-    first = next((number for number, (before, _) in enumerate(pairs) if before == min(cycle)), 0)
-    return [graph.arrow(before, after) for before, after in [*pairs[first:], *pairs[:first]]]
+    first = cycle.index(min(cycle))
+    return [graph.graph.edges[pair]["arrow"] for pair in pairwise([*cycle[first:], *cycle[: first + 1]])]
 
 
-READS = frozenset({"read", "get"})
 WRITES = frozenset({"write", "put", "delete", "cas"})
-
-
 Contents = list[tuple[Value, Value]]
 """(register, value) pairs."""
 
 
 def written(op: Operation) -> Contents:
     """Return what `op` wrote or may have written; [] if it writes no register, map or transaction."""
-    if op.outcome == "fail":
-        return []
-    if op.f == "txn":
-        return list({part[1]: part[2] for part in _parts(op.value) if part[0] == "write"}.items())
-    if op.f == "cas":
-        return [(op.key, op.value[1])] if op.result is not False and _is_pair(op.value) else []  # type: ignore[index]
-    return [(op.key, None if op.f == "delete" else op.value)] if op.f in WRITES else []
+    if op.f == "txn" and op.outcome != "fail":
+        return list({key: value for f, key, value in transaction_parts(op.value) if f == "write"}.items())
+    return [(op.key, value) for value in effects.written(op)] if op.f in WRITES else []
 
 
 def observed(op: Operation) -> Contents:
-    """Return what `op` read, except values that its own transaction had written."""
-    if op.f == "txn":
-        own: set[Value] = set()
-        contents: Contents = []
-        for part in _parts(op.result) if op.outcome == "ok" else ():
-            if part[0] == "write":
-                own.add(part[1])
-            elif part[0] == "read" and part[1] not in own:
-                contents.append((part[1], part[2]))
-        return contents
-    if op.f in READS:
-        return [(op.key, op.result)] if op.outcome == "ok" else []
-    return [(op.key, op.value[0])] if op.f == "cas" and written(op) else []  # type: ignore[index]
-
-
-def _parts(value: Value) -> list[tuple[Value, Value, Value]]:
-    """Return the parts of a transaction as (word, register, value)."""
-    parts = value if isinstance(value, tuple) else ()
-    return [(part[0], part[1], part[2]) for part in parts if isinstance(part, tuple) and len(part) == 3]
-
-
-def _is_pair(value: Value) -> bool:
-    return isinstance(value, tuple) and len(value) == 2
+    """Return what a successful `op` read, except values that its own transaction had written."""
+    own: set[Value] = set()
+    contents: Contents = [(op.key, value) for value in effects.observed(op)]
+    for f, key, value in transaction_parts(op.result) if op.f == "txn" else ():
+        if f == "write":
+            own.add(key)
+        elif f == "read" and key not in own:
+            contents.append((key, value))
+    return contents
 
 
 class _Arrows:
@@ -143,15 +121,8 @@ class _Arrows:
     def add(self, before: int, after: int, kind: str, why: str) -> bool:
         if before == after or self.graph.has_edge(before, after):
             return False
-        self.graph.add_edge(before, after, kind=kind, why=why)
+        self.graph.add_edge(before, after, arrow=Arrow(before, after, kind, why))
         return True
-
-    def arrow(self, before: int, after: int) -> Arrow:
-        edge = self.graph.edges[before, after]
-        return Arrow(before, after, edge["kind"], edge["why"])
-
-    def arrows(self) -> list[Arrow]:
-        return [self.arrow(before, after) for before, after in self.graph.edges]
 
     def close(self) -> None:
         """Add the arrows that others force, until there is a cycle or no new arrow."""

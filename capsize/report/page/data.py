@@ -169,13 +169,8 @@ def _value(value: Any) -> int | str:
 
 
 def _orders(drawn: Drawings) -> dict[str, Any] | None:
-    if not drawn.lines:
-        return None
-    lines = [
-        [[[point.place, point.x, point.text] for point in points] for points in (line.points, line.refused)]
-        for line in drawn.lines
-    ]
-    return {"lines": lines, "line_of": drawn.line_of, "longest": drawn.longest, "start": drawn.start}
+    orders = {"lines": drawn.lines, "line_of": drawn.line_of, "longest": drawn.longest, "start": drawn.start}
+    return orders if drawn.lines else None
 
 
 # -- lanes -------------------------------------------------------------------------------------------------------------

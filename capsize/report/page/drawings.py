@@ -9,7 +9,7 @@ import logging
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from capsize.checker.explain.linearizations import (
     PartialLinearization,
@@ -35,8 +35,7 @@ MOST_PICTURES = 8
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
-class Point:
+class Point(NamedTuple):
     """One operation of an order: its bar, x in percent, and the state after it (or why it is impossible)."""
 
     place: int
@@ -44,8 +43,7 @@ class Point:
     text: str
 
 
-@dataclass(frozen=True, slots=True)
-class OrderLine:
+class OrderLine(NamedTuple):
     """One order: its points from left to right, and the operations that cannot follow."""
 
     points: list[Point]

@@ -11,7 +11,6 @@ import base64
 import hashlib
 import json
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,7 +32,7 @@ from capsize.report.page.nodes import node_lanes
 from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
-from capsize.report.plain import command_line, count, duration, in_micro, seconds, value_text, visible, word_text
+from capsize.report.plain import command_line, count, value_text, visible, word_text
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import axes_of, not_tested, suspect_client
@@ -74,9 +73,7 @@ def write_html(folder: Path) -> Path:
 
 def template() -> Template:
     """Return the template of the page. The first call compiles it, which takes longer than most pages."""
-    environment = templates(TEMPLATES)
-    environment.filters.update(duration=in_micro(duration), at=in_micro(seconds), value=value_text, visible=visible)
-    return environment.get_template("report.html.j2")
+    return templates(TEMPLATES).get_template("report.html.j2")
 
 
 def render(folder: Path, files: Files | None = None, history: History | None = None) -> str:
@@ -100,13 +97,14 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     rows = chosen(history, anomalies, notes)
     opened = {place for chapter in shown_chapters for place in chapter.open}
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
-    explain = partial(unavailability, verdict.to_json(), history, nodes, faults)
-    unavailable = tried(explain, notes, "The unavailability could not be explained")
+    unavailable = tried(
+        lambda: unavailability(verdict.to_json(), history, nodes, faults), notes, "The unavailability is not explained"
+    )
     same = next((place for place, anomaly in enumerate(anomalies) if anomaly.name == DID_NOT_RECOVER), None)
     if unavailable is not None and same is not None:
         anomalies[same] = replace(unavailable, name=DID_NOT_RECOVER)
     elif unavailable is not None:
-        shown_chapters.append(ShownChapter("", [len(anomalies)]))
+        shown_chapters.append(ShownChapter("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
     style = _source("report.css")

@@ -13,7 +13,7 @@ from typing import Any
 from capsize.checker.explain.story.parts import Part, parts_of, without_rule
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import Operation
+from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, operation_of
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import ROLES
@@ -106,8 +106,8 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     ('write 18', 'read → 17', 'read → ?')
     """
     word = visible(f, 40)
-    if word == "txn" and (parts := _parts(result if outcome == "ok" else value)):
-        return ", ".join(parts) + ("" if outcome != "info" else " ?")
+    if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
+        return ", ".join(_part_text(*part) for part in parts) + ("" if outcome != "info" else " ?")
     if word == "cas" and isinstance(value, list | tuple) and len(value) == 2:
         text = f"cas {value_text(value[0], 40)} → {value_text(value[1], 40)}"
         if outcome == "ok":
@@ -123,22 +123,16 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     return f"{text} → ?" if outcome == "info" else text
 
 
-def _parts(operations: Any) -> list[str]:
-    """Return each part of a transaction as words; [] if `operations` is no transaction.
+def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:
+    """Return the parts of a transaction as (word, register, value)."""
+    parts = value if isinstance(value, tuple) else ()
+    return [(part[0], part[1], part[2]) for part in parts if isinstance(part, tuple) and len(part) == 3]
 
-    >>> _parts([["r", "x", [1, 2]], ["append", "y", 3]])
-    ['x is [1, 2]', 'append 3 to y']
-    """
-    if not isinstance(operations, list | tuple):
-        return []
-    texts: list[str] = []
-    for part in operations:  # pyright: ignore[reportUnknownVariableType]
-        if not isinstance(part, list | tuple) or len(part) != 3:  # pyright: ignore[reportUnknownArgumentType]
-            return []
-        f, key, value = part  # pyright: ignore[reportUnknownVariableType]
-        name, shown = visible(str(key), 40), middle_out(value_text(value, 400), 24)
-        texts.append(f"{name} is {shown}" if f in ("r", "read") else f"{visible(str(f), 20)} {shown} to {name}")
-    return texts
+
+def _part_text(f: Value, key: Value, value: Value) -> str:
+    """Return "x is [1, 2]" or "append 3 to y"."""
+    name, shown = visible(str(key), 40), middle_out(value_text(value, 400), 24)
+    return f"{name} is {shown}" if f in ("r", "read") else f"{visible(str(f), 20)} {shown} to {name}"
 
 
 def shown_anomalies(anomalies: Sequence[Anomaly], history: History, traces: Traces) -> list[ShownAnomaly]:

@@ -83,20 +83,21 @@ def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
         "/run/{name}/{stamp}/report.html": _report, "/static/{name}": _static,
     }  # fmt: skip
     routes = [Route(path, _guarded(page, served), methods=["GET"]) for path, page in pages.items()]
-    middleware = [Middleware(_Headers)]
-    if hosts:
-        middleware.append(Middleware(_AllowedHosts, hosts=hosts))
     missing: dict[Any, Any] = dict.fromkeys((404, 405), _http_error)
-    app = Starlette(routes=routes, middleware=middleware, exception_handlers=missing)
+    app = Starlette(routes=routes, middleware=[Middleware(_Guard, hosts=hosts or [])], exception_handlers=missing)
     app.state.served = served
     return app
 
 
-class _Headers:
-    """Adds the security headers to every answer, errors included."""
+class _Guard:
+    """Adds the security headers to every answer, errors included.
 
-    def __init__(self, app: ASGIApp) -> None:
+    With `hosts`, it refuses requests with another Host header, which is how DNS rebinding from a web page looks.
+    """
+
+    def __init__(self, app: ASGIApp, hosts: list[str]) -> None:
         self.app = app
+        self.hosts = {host.strip("[]").lower() for host in hosts}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def sent(message: Message) -> None:
@@ -107,24 +108,10 @@ class _Headers:
                 message["headers"] = given + [header for header in wanted if header[0] not in names]
             await send(message)
 
-        await self.app(scope, receive, sent if scope["type"] == "http" else send)
-
-
-class _AllowedHosts:
-    """Refuses requests with an unknown Host header, which is how DNS rebinding from a web page looks."""
-
-    def __init__(self, app: ASGIApp, hosts: list[str]) -> None:
-        self.app = app
-        self.hosts = {host.strip("[]").lower() for host in hosts}
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http":
-            named = dict(scope["headers"]).get(b"host", b"").decode("latin-1").lower()
-            name = named.partition("]")[0].strip("[") if named.startswith("[") else named.partition(":")[0]
-            if name not in self.hosts:
-                await PlainTextResponse("unknown host name", 421)(scope, receive, send)
-                return
-        await self.app(scope, receive, send)
+        named = dict(scope.get("headers", ())).get(b"host", b"").decode("latin-1").lower()
+        name = named.partition("]")[0].strip("[") if named.startswith("[") else named.partition(":")[0]
+        refused = scope["type"] == "http" and self.hosts and name not in self.hosts
+        await (PlainTextResponse("unknown host name", 421) if refused else self.app)(scope, receive, sent)
 
 
 def _guarded(page: Handler, served: Served) -> Callable[[Request], Response]:
@@ -381,5 +368,5 @@ def _static(request: Request, served: Served) -> Response:
     name = request.path_params["name"]
     if name not in STATIC:
         raise Absent
-    content, kind = STATIC[name]
-    return Response(content(), media_type=kind, headers={"cache-control": "max-age=300"})
+    kind = "text/css" if name.endswith(".css") else "text/javascript"
+    return Response((STATIC[name] / name).read_bytes(), media_type=kind, headers={"cache-control": "max-age=300"})

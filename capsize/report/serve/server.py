@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import ipaddress
-import logging
 import socket
 from collections.abc import Callable
 from pathlib import Path
@@ -15,7 +14,6 @@ import uvicorn
 from capsize.errors import CapsizeError, UsageError
 from capsize.report.serve.app import application
 
-log = logging.getLogger(__name__)
 LINGER_S = 2
 """Time for unfinished answers when the server ends."""
 
