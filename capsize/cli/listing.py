@@ -29,8 +29,7 @@ def listing(shelf: str, store: Path, as_json: bool) -> int:
     if shelf and shelf not in SHELVES:
         raise no_such("list", shelf, SHELVES)
     wanted = [shelf] if shelf else [name for name in SHELVES if name != "runs"]
-    makers = {"systems": _systems, "workloads": _workloads, "faults": _faults, "models": _models, "mutants": _mutants}
-    shelves = {name: _runs(store) if name == "runs" else makers[name]() for name in wanted}
+    shelves = {name: _shelf(name, store) for name in wanted}
     if as_json:
         print(json.dumps({"version": 1, "command": "list", **shelves}))
         return 0
@@ -49,6 +48,13 @@ def listing(shelf: str, store: Path, as_json: bool) -> int:
         if not rows:
             print(f"{indent}no {name}" + (f" in {store}" if name == "runs" else ""))
     return 0
+
+
+def _shelf(name: str, store: Path) -> list[dict[str, Any]]:
+    if name == "runs":
+        return _runs(store)
+    shelves = {"systems": _systems, "workloads": _workloads, "faults": _faults, "models": _models, "mutants": _mutants}
+    return shelves[name]()
 
 
 def _systems() -> list[dict[str, Any]]:
