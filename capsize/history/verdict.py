@@ -17,7 +17,7 @@ from enum import StrEnum
 from typing import Any, Literal
 
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import OUTCOMES, Operation, freeze
+from capsize.history.operation import OUTCOMES, Operation, Outcome, freeze
 
 Validity = bool | Literal["unknown"]
 
@@ -153,7 +153,7 @@ def _anomaly(stored: JsonObject) -> Anomaly:
 def operation_of(stored: JsonObject) -> Operation:
     """Return an operation as `Verdict.to_json` writes it."""
     key, value, result = (freeze(stored.get(name)) for name in ("key", "value", "result"))
-    outcome = next((word for word in OUTCOMES if word == stored.get("outcome")), OUTCOMES[-1])
+    outcome: Outcome = stored["outcome"] if stored.get("outcome") in OUTCOMES else "info"
     return Operation(
         stored.whole("process") or 0, stored.text("f"), key, value, stored.whole("call_ns") or 0,
         stored.whole("return_ns"), outcome, result, stored.whole("call") or 0, stored.whole("ret"),
