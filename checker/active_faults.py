@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 RESTARTS = frozenset({"restarts"})
 ENDS = frozenset({"ends", "restarts"})
@@ -41,13 +40,6 @@ class ActiveFault:
         until = f"until {at(self.end_ns)}" if self.end_ns is not None else "to the end"
         until += "" if self.proven else ", as recorded"
         return f"{self.name} of {', '.join(self.targets) or 'the cluster'} (from {at(self.start_ns)} {until})"
-
-
-def landed_faults(lines: Iterable[Mapping[str, Any]]) -> list[ActiveFault]:
-    """Return `Timeline.landed` of these lines."""
-    from capsize.checker.timeline import Timeline
-
-    return Timeline(lines).landed()
 
 
 def faults_between(faults: Iterable[ActiveFault], start_ns: int, end_ns: int) -> list[ActiveFault]:

@@ -209,11 +209,6 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     return FinalReads(len(everything), len(everything) * len(where), *counts, error, missing, served.values())
 
 
-def phase_times(history: History) -> dict[str, int]:
-    """Return the start of each phase of the run."""
-    return {phase: line.time_ns for phase, line in Timeline.of(history).phases.items()}
-
-
 def _counts(faults: Sequence[RecordedFault]) -> dict[str, int]:
     """Return how many of the faults were intended, landed, were skipped and failed.
 

@@ -18,6 +18,7 @@ from typing import Any
 
 from capsize.campaign.trial import Trial
 from capsize.checker.explain.smallest import fewest
+from capsize.checker.timeline import Timeline
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
@@ -317,17 +318,11 @@ def resolved(schedule: Schedule, history: Path) -> Schedule:
 
     Faults that were skipped or never began are left out.
     """
-    hit: dict[int, tuple[str, ...]] = {}
     with store.explained(history, "read the history"), history.open("rb") as lines:
-        for line in lines:
-            if b'"nemesis"' not in line or not (b'"intend"' in line or b'"probe"' in line or b'"skip"' in line):
-                continue
-            value = json.loads(line).get("value", {})
-            if value.get("phase") in ("intend", "probe"):  # for a failpoint, only the probe names the node
-                hit[int(value["id"])] = tuple(value["targets"])
-            elif value.get("phase") == "skip":
-                hit.pop(int(value["id"]), None)
-    return schedule.only([_aimed(step, hit[number]) for number, step in enumerate(schedule.steps, 1) if number in hit])
+        faults = Timeline(json.loads(line) for line in lines if b'"nemesis"' in line).faults
+    hit = {id: fault.targets for id, fault in faults.items() if "intend" in fault.last and not fault.skipped}
+    steps = {str(number): step for number, step in enumerate(schedule.steps, start=1)}
+    return schedule.only([_aimed(step, hit[id]) for id, step in steps.items() if id in hit])
 
 
 def _aimed(step: Step, nodes: tuple[str, ...]) -> Step:

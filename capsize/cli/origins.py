@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from capsize.checker.explain.story.parts import parts_of
 from capsize.history.columns import History
 
-_OPERATION = re.compile(r"#(\d+)")
 _PROCESS = re.compile(r"\bp(\d+)\b")
 SHOWN = 6
 
@@ -17,7 +17,7 @@ def origins(history: History, texts: Iterable[str]) -> str:
     if not history.lines:
         return ""
     said = "\n".join(texts)
-    rows = (int(row) for row in dict.fromkeys(_OPERATION.findall(said)))
+    rows = dict.fromkeys(int(part.target) for part in parts_of(said) if part.kind == "operation")
     numbers = (int(number) for number in dict.fromkeys(_PROCESS.findall(said)))
     lines = [f"#{row} is line {history.lines[row]}" for row in rows if row < len(history.lines)]
     clients = [f"p{number} is {history.clients[number]}" for number in numbers if number in history.clients]

@@ -28,8 +28,8 @@ from capsize.raft.weather import Weather
 from capsize.seed import stream
 from capsize.simulator import node as nodes
 from capsize.simulator.files import flip, tear
+from capsize.simulator.nemesis_lines import NemesisLines
 from capsize.simulator.network import Trouble
-from capsize.simulator.timeline import Timeline
 
 if TYPE_CHECKING:
     from capsize.simulator.node import Node
@@ -126,7 +126,7 @@ class Nemesis:
     def __init__(self, run: Run, schedule: Schedule) -> None:
         self.run, self.steps = run, schedule.steps
         self.landed = 0
-        self.timeline = Timeline(run)
+        self.lines = NemesisLines(run)
         self.situations: dict[str, None] = {}
         """The situations that faults struck in, as sentences."""
         self.ended = False
@@ -161,7 +161,7 @@ class Nemesis:
     def begin(self) -> None:
         """Queue all steps, and let the nodes join that are no members yet."""
         first = self.run.settings.voters or len(self.names)
-        self.timeline.note("members", {"members": list(self.names[:first])})
+        self.lines.note("members", {"members": list(self.names[:first])})
         joining = [node for node in self.run.nodes.values() if node.number > first]
         self._removed.update(node.number for node in joining)
         for node in joining:
@@ -270,8 +270,8 @@ class Nemesis:
 
     def _has_landed(self, number: int, step: Step, targets: Sequence[str]) -> None:
         self.landed += 1
-        self.timeline.landed(number, step.kind, step.fault.to_json(), targets, step.fault.does)
-        self._later(step, lambda: self.timeline.healed(number))
+        self.lines.landed(number, step.kind, step.fault.to_json(), targets, step.fault.does)
+        self._later(step, lambda: self.lines.healed(number))
         self.situations[self._situation(step, targets)] = None
         if step.name:
             self._note(step, "injected")
@@ -385,15 +385,15 @@ class Nemesis:
             node, event = self._node(name), ("request", f"order.{self._orders}", f, "", value)
             self.run.after(0, lambda _: self.run.offer(node, event) if node.up else None)
             if f == "members":
-                self.timeline.members_asked(event[1], value)
+                self.lines.members_asked(event[1], value)
 
     def _join(self, node: Node) -> None:
         """Add a node to the cluster."""
         if not self.ended:
             self._joined += 1
             number = len(self.steps) + self._joined
-            self.timeline.landed(number, JOIN, {"fault": JOIN, "target": node.name}, [node.name])
-            self.timeline.healed(number)
+            self.lines.landed(number, JOIN, {"fault": JOIN, "target": node.name}, [node.name])
+            self.lines.healed(number)
             self._removed.discard(node.number)
             self._keep_members(0)
 
@@ -408,7 +408,7 @@ class Nemesis:
     def heal_everything(self) -> None:
         """End all faults and start all nodes that are down."""
         self.ended, run = True, self.run
-        self.timeline.all_healed(self.steps)
+        self.lines.all_healed(self.steps)
         run.network.heal_all()
         for node in run.nodes.values():
             node.armed.clear()
@@ -437,7 +437,7 @@ class Nemesis:
         node = self._node(name)
         node.gone = True
         lost = {"fault": "power-loss", "target": name}
-        self.timeline.landed(len(self.steps), "power-loss", lost, [name], ["ends", "forgets"])
+        self.lines.landed(len(self.steps), "power-loss", lost, [name], ["ends", "forgets"])
         self.run.stop(node, power=True)
         return name
 

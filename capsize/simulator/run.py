@@ -140,7 +140,7 @@ class Run:
     def history(self) -> History:
         """Return what clients recorded, with the faults."""
         history = History.of(self.clients.history)
-        history.faults = tuple(sorted(self.nemesis.timeline.events, key=lambda event: event["time_ns"]))
+        history.faults = tuple(sorted(self.nemesis.lines.events, key=lambda event: event["time_ns"]))
         return history
 
     # -- the run -----------------------------------------------------------------------------------------------------
@@ -161,8 +161,8 @@ class Run:
         for node in self.nodes.values():
             self._note_applied(node, commit=None)
         if self.settings.disturbed is not None:
-            self.nemesis.timeline.messages(self.network.recorded or (), 2 * NODES_MOST + len(self.nemesis.steps))
-        self.nemesis.timeline.end(self.nodes.values())
+            self.nemesis.lines.messages(self.network.recorded or (), 2 * NODES_MOST + len(self.nemesis.steps))
+        self.nemesis.lines.end(self.nodes.values())
         for node in self.nodes.values():
             yield node.id, self.now, "end"
 
@@ -333,7 +333,7 @@ class Run:
             elif word == "reply":
                 request = self.clients.open.get(step[1])
                 if request is None:
-                    self.nemesis.timeline.answered(step[1], step[2])
+                    self.nemesis.lines.answered(step[1], step[2])
                 elif request.node is node:
                     self.clients.answer(request, *step[2 : 5 if self.about.traces else 4])
             elif word == "applied":

@@ -109,14 +109,14 @@ class Scripted(Run):
         """Note a fault for the report; return its number."""
         self._noted += 1
         names = [f"n{node}" for node in nodes]
-        self.nemesis.timeline.landed(self._noted, word, {"fault": word, "target": ",".join(names), **more}, names)
+        self.nemesis.lines.landed(self._noted, word, {"fault": word, "target": ",".join(names), **more}, names)
         return self._noted
 
     # -- the script --------------------------------------------------------------------------------------------------
     def _strikes(self) -> Generator[Event, Answer, None]:
         """Play the script."""
         first = self.settings.voters or len(self.nodes)
-        self.nemesis.timeline.note("members", {"members": [f"n{number}" for number in range(1, first + 1)]})
+        self.nemesis.lines.note("members", {"members": [f"n{number}" for number in range(1, first + 1)]})
         for node in self.nodes.values():
             node.armed = [ANYWHERE]
             self.after(0, self.boot, node)
@@ -171,7 +171,7 @@ class Scripted(Run):
                 self._join(number)
         elif word == "kill":
             for number in action.nodes:
-                self.nemesis.timeline.healed(self.note_fault("kill", [number]))
+                self.nemesis.lines.healed(self.note_fault("kill", [number]))
                 self.stop(self.nodes[number])
         elif word == "snapshot":
             self._turn()
@@ -290,7 +290,7 @@ class Scripted(Run):
     def _join(self, number: int) -> None:
         self.network.heal(number)
         if number in self._cuts:
-            self.nemesis.timeline.healed(self._cuts.pop(number))
+            self.nemesis.lines.healed(self._cuts.pop(number))
 
     def _send(self, frm: int, to: int, data: Any, kind: str) -> None:
         if self.nemesis.ended or self.network.is_cut(frm, to):
@@ -311,7 +311,7 @@ class Scripted(Run):
         if not fate:
             super()._send(frm, to, data, kind)
             return
-        self.nemesis.timeline.healed(self.note_fault("messages", [frm, to], type=kind, messages=1))
+        self.nemesis.lines.healed(self.note_fault("messages", [frm, to], type=kind, messages=1))
         self._note_late(frm, to, data, kind)
         what = MESSAGES[fate - 1]
         if "late" in what:
@@ -356,7 +356,7 @@ class _Crashes(Nemesis):
         if way is None or kind or run.nemesis.ended or not run.decide(str(place), node.name, [way]):
             return False
         power = place == "after_append"
-        self.timeline.healed(run.note_fault("power-loss" if power else "kill", [node.number]))
+        self.lines.healed(run.note_fault("power-loss" if power else "kill", [node.number]))
         node.disk.broken = power  # so that nothing is kept by chance
         run.stop(node, power=power)
         return True

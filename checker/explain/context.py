@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING
 
 from capsize.checker.active_faults import ActiveFault, moment
 from capsize.checker.linearizability.enumeration import joined
-from capsize.checker.origin import MOST_PLACED, computed_origin_ns
-from capsize.checker.origin import place_of as place_of
+from capsize.checker.origin import MOST_PLACED, computed_origin_ns, place_of
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Value

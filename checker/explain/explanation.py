@@ -113,7 +113,7 @@ def explain(
     if allowance.left <= 0 and len(proof.items) > 2:
         sentences.append("Fewer operations may be enough: the search for them ran out of its budget.")
     details = {
-        **anomaly.details, **proof.details, "proven_by": "wgl", "operations_in_proof": len(proof.items),
+        **anomaly.details, "proven_by": "wgl", "operations_in_proof": len(proof.items),
         "model": model.name, **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),
     }  # fmt: skip
     return replace(anomaly, name=proof.name, because=tuple(sentences), operations=tuple(witness), details=details)

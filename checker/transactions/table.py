@@ -15,8 +15,8 @@ from typing import Any, NoReturn
 import numpy as np
 import numpy.typing as npt
 
-from capsize.checker.health import phase_times
 from capsize.checker.models.model import plain, typed
+from capsize.checker.timeline import Timeline
 from capsize.errors import HistoryError
 from capsize.history.columns import INFO, OK, History
 from capsize.history.interning import NONE
@@ -162,7 +162,7 @@ def _revisions(history: History, rows: Ints) -> Ints | None:
 
 def _last_reads(history: History) -> int:
     """Return the position at which the final reads of a run began, or NEVER."""
-    began = phase_times(history).get("final")
+    began = Timeline.of(history).began_ns("final")
     late = history.columns.call[history.columns.call_ns >= (NEVER if began is None else began)]
     return int(late[0]) if len(late) else NEVER
 

@@ -107,7 +107,7 @@ class Partition(Fault):
 
 
 preset("isolate-leader", "Cut the leader off from all other nodes", Partition("leader", "isolate"), phase=0.44)
-Halves = preset("halves", "Split the cluster in two halves", Partition("all", "halves"), phase=0.54)
+preset("halves", "Split the cluster in two halves", Partition("all", "halves"), phase=0.54)
 preset("one-way", "Cut one direction only: the leader cannot send, or a node cannot receive",
        Partition("leader", "mute"), Partition("one", "deaf"), phase=0.5)  # fmt: skip
 preset("ring", "Let each node reach a different majority", Partition("all", "ring"), phase=0.6)

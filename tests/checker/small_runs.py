@@ -12,12 +12,12 @@ from capsize.checker.readmission import judge_readmission
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.faults.membership import RemoveMember
-from capsize.nemesis.faults.partition import Halves
+from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import Kill
 
 NODES = ("n1", "n2")
 PHASES = ("load", "recover", "not-recovered", "final", "interrupted", "done")
-FAULTS = {"kill": Kill, "cut": Halves, "remove": RemoveMember}
+FAULTS = {"kill": Kill, "cut": Partition, "remove": RemoveMember}
 """The page's word -> the fault."""
 
 

@@ -12,10 +12,11 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import INFO, OK, History
 from capsize.history.interning import NONE
 from capsize.report.page.drawings import Drawings
-from capsize.report.page.faults import FaultRow, nemesis_events
+from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane, natural
 from capsize.report.page.witness import ShownAnomaly
 from capsize.report.plain import value_text, visible, word_text
@@ -100,9 +101,8 @@ def page_data(
             for f in faults
         ],
         "phases": [
-            [at, visible(str(value.get("phase")), 40)]
-            for at, word, value in nemesis_events(history)
-            if word == "phase"
+            [line.time_ns // 1000, visible(str(line.value.get("phase")), 40)]
+            for line in Timeline.of(history).lines("phase")
         ],
         "anomalies": [
             {

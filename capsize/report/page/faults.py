@@ -6,7 +6,7 @@ first ok answer of an operation called after it, for all clients and for the cli
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
@@ -43,13 +43,6 @@ class FaultRow:
     recovery_us: int | None = None
     target_recovery_us: int | None = None
     leader_after_us: int | None = None
-
-
-def nemesis_events(history: History) -> Iterator[tuple[int, str, Mapping[str, Any]]]:
-    """Yield (µs, word, value) of the phases of the run and of the nemesis' own errors."""
-    timeline = Timeline.of(history)
-    for line in (*timeline.lines("phase"), *timeline.errors):
-        yield line.time_ns // 1000, line.word, line.value
 
 
 def fault_rows(history: History) -> list[FaultRow]:

@@ -17,6 +17,7 @@ from typing import Any
 from jinja2 import Template
 from markupsafe import Markup
 
+from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
@@ -25,7 +26,7 @@ from capsize.history.store import HISTORY, REPORT, SCHEDULE
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
-from capsize.report.page.faults import RECORDED, FaultRow, fault_rows, nemesis_events
+from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import node_lanes
@@ -98,7 +99,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     opened = {place for chapter in shown_chapters for place in chapter.open}
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
     unavailable = tried(
-        lambda: unavailability(verdict.to_json(), history, nodes, faults), notes, "The unavailability is not explained"
+        lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"
     )
     same = next((place for place, anomaly in enumerate(anomalies) if anomaly.name == DID_NOT_RECOVER), None)
     if unavailable is not None and same is not None:
@@ -145,8 +146,7 @@ def _history(path: Path, notes: list[str]) -> History:
         notes.append(f"{path.name}: {count(len(problems) - MOST_PROBLEMS, 'more problem')} like these.")
     if history.truncated:
         notes.append(f"{path.name} ends in an incomplete line: the run was killed. All lines before it are shown.")
-    own = [value for _, word, value in nemesis_events(history) if word == "nemesis"]
-    errors = [value_text(value.get("detail")) for value in own if value.get("phase") == "error"]
+    errors = [value_text(line.value.get("detail")) for line in Timeline.of(history).errors]
     notes += [f"The nemesis reports: {error}." for error in errors[:20]]
     return history
 

@@ -106,28 +106,6 @@ def host_shifts(run: dict[str, Any], traces: Mapping[str, Sequence[Path]]) -> di
     return shifts if len(shifts) > 1 else {}
 
 
-def on_one_clock(verdict: dict[str, Any], shifts: Mapping[str, int]) -> dict[str, Any]:
-    """Return `verdict` with its events on one clock. Events of a node without a known shift lose their time."""
-    anomalies = verdict.get("anomalies")
-    if not shifts or not isinstance(anomalies, list):
-        return verdict
-
-    def moved(event: Any) -> Any:
-        if not isinstance(event, dict) or not isinstance(event.get("mono"), int):
-            return event
-        shift = shifts.get(str(event.get("node")))
-        return {name: value for name, value in event.items() if name != "mono"} | (
-            {} if shift is None else {"mono": event["mono"] + shift}
-        )
-
-    def shifted(anomaly: Any) -> Any:
-        if not isinstance(anomaly, dict) or not isinstance(anomaly.get("events"), list):
-            return anomaly
-        return anomaly | {"events": [moved(event) for event in anomaly["events"]]}
-
-    return verdict | {"anomalies": [shifted(anomaly) for anomaly in anomalies]}
-
-
 def origin_ns(
     run: dict[str, Any], history: History, traces: Mapping[str, Sequence[Path]], shifts: Mapping[str, int],
     *, node: str = "",

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict
 from typing import Any
 
 import numpy as np
@@ -13,9 +12,10 @@ from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
+from capsize.history.verdict import Axis, Verdict
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.witness import ShownAnomaly, bar_of, linked, place
+from capsize.report.page.witness import Bar, ShownAnomaly, linked, place
 from capsize.report.plain import count, seconds, visible
 
 NAME = "unavailable"
@@ -24,15 +24,13 @@ MOST_ASKED = 4
 
 
 def unavailability(
-    verdict: dict[str, Any], history: History, nodes: list[NodeLane], faults: list[FaultRow]
+    verdict: Verdict, history: History, nodes: list[NodeLane], faults: list[FaultRow]
 ) -> ShownAnomaly | None:
     """Return the explanation of a broken liveness axis; None if liveness is not broken."""
-    axes = verdict.get("axes")
-    finding = axes.get("liveness") if isinstance(axes, dict) else None
-    if not isinstance(finding, dict) or finding.get("valid") is not False:
+    finding = verdict.axes.get(Axis.LIVENESS)
+    if finding is None or finding.valid is not False:
         return None
-    because = finding.get("because")
-    lines = [visible(str(line), 600).rstrip(".") + "." for line in because] if isinstance(because, list) else []
+    lines = [visible(line, 600).rstrip(".") + "." for line in finding.because]
     columns = history.columns
     ok = columns.outcome == OK
     last = int(np.where(ok, columns.return_ns, -1).argmax()) if ok.any() else None
@@ -42,10 +40,7 @@ def unavailability(
     lines += [_last_answer(last, history), _requests_since(last, [history[row] for row in after])]
     lines += [_last_fault(history, faults), *_nodes_at_the_end(nodes, history, since_ns // 1000)]
     rows = ([] if last is None else [last]) + after[:MOST_ASKED]
-    bars = [
-        bar_of(number, asdict(op), {(op.process, op.call_ns): row})
-        for number, (row, op) in enumerate(((row, history[row]) for row in rows), 1)
-    ]
+    bars = [Bar(number, row, history[row]) for number, row in enumerate(rows, 1)]
     explanation = ShownAnomaly(NAME, "", [linked(line, bars) for line in lines], bars=bars)
     explanation.ticks, _ = place(bars)
     return explanation

@@ -14,7 +14,7 @@ from capsize.checker.explain.story.parts import Part, parts_of, without_rule
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
-from capsize.history.verdict import Anomaly, operation_of
+from capsize.history.verdict import Anomaly
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import ROLES
 from capsize.report.page.sequence import NAMES, Event
@@ -209,12 +209,6 @@ def with_references(item: Any, word: str = "") -> Any:
 def _end(end: JsonObject) -> End:
     refused = [(refusal.text("row"), visible(refusal.text("why"), 200)) for refusal in end.children("refused")]
     return visible(end.text("state"), 200), end.texts("done")[:20], refused
-
-
-def bar_of(number: int, item: Mapping[str, Any], rows: Mapping[tuple[int, int], int]) -> Bar:
-    """Return the bar of an operation in `verdict.json`; `rows` maps (process, call_ns) to its number."""
-    op = operation_of(JsonObject(item))
-    return Bar(number, rows.get((op.process, op.call_ns)), op)
 
 
 def linked(sentence: str, bars: list[Bar]) -> list[Part]:

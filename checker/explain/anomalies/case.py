@@ -9,17 +9,18 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
 from capsize.checker.active_faults import at
 from capsize.checker.explain.anomalies.ledger import Ledger, register_ledger
 from capsize.checker.explain.anomalies.phrases import action, client, counted
-from capsize.checker.explain.context import Context, fate_of, place_of
+from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.smallest import Item
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import Model
+from capsize.checker.origin import place_of
 from capsize.history.operation import Operation, Value
 
 MOST_STEPS = 40
@@ -44,7 +45,6 @@ class Match:
     judge: Model[Any]
     beside: tuple[Operation, ...] = ()
     wrong: Operation | None = None
-    details: Mapping[str, Any] = field(default_factory=dict[str, Any])
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from capsize.checker.explain.anomalies.case import Case, Match, Proof, ends_before, returned
 from capsize.checker.explain.anomalies.phrases import STALE, client, counted, server, short
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
-from capsize.checker.explain.context import place_of
 from capsize.checker.explain.effects import READS, observed, written
+from capsize.checker.origin import place_of
 from capsize.history.operation import Operation
 
 

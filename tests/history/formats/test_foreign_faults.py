@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.active_faults import landed_faults
+from capsize.checker.timeline import Timeline
 from capsize.history.formats import read_history
 
 SECOND = 1_000_000_000
@@ -34,7 +34,7 @@ def history(tmp_path: Path, *said: str, timed: bool = True) -> Any:
 def told(read: Any) -> list[tuple[str, Sequence[str], float, float | None]]:
     return [
         (fault.name, fault.targets, fault.start_ns / SECOND, None if fault.end_ns is None else fault.end_ns / SECOND)
-        for fault in landed_faults(read.faults)
+        for fault in Timeline.of(read).landed()
     ]
 
 
@@ -87,7 +87,7 @@ def test_what_the_nemesis_said_is_kept_and_none_of_it_is_called_proven(tmp_path:
     read = history(tmp_path, "0", 'kill ["n1"]', 'kill {"n1" :killed}', "0")
     (event,) = read.faults
     assert event["value"]["detail"] == {"request": ("n1",), "result": (("n1", "killed"),)}
-    (fault,) = landed_faults(read.faults)
+    (fault,) = Timeline.of(read).landed()
     assert str(fault) == "kill of n1 (from 1.000 s to the end, as recorded)"
 
 

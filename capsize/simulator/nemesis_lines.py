@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from capsize.simulator.run import Run
 
 
-class Timeline:
+class NemesisLines:
     """The nemesis lines of one run, in `events`."""
 
     def __init__(self, run: Run) -> None:
