@@ -1,7 +1,8 @@
 """Hot loops that run from the same source, either as plain Python or compiled by Numba.
 
-A `Kernel` is a plain function over flat arrays. The plain form receives lists (three times faster to index than
-arrays), the compiled form the arrays themselves. Machine code is stored, so that Numba is imported only to compile.
+A `Kernel` is a plain function over numbers, flat arrays, and named tuples of both. The plain form receives lists (three
+times faster to index than arrays), the compiled form the arrays themselves. Machine code is stored, so that Numba is
+imported only to compile.
 
 Compiling takes seconds. Plain Python therefore judges the first long histories, and a process of low priority compiles
 their loops after the verdict. Only for histories so long that plain Python would take longer, capsize compiles first.
@@ -16,15 +17,20 @@ import logging
 import os
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache, cached_property, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
 
+import capsize
+from capsize.checker.linearizability import machine_code
+
 log = logging.getLogger(__name__)
 _lock = threading.RLock()
+T = TypeVar("T")
+R = TypeVar("R")
 
 UNCOMPILED_FACTOR = 100
 """A history so many times longer than the shortest one worth loading machine code for is worth compiling at once."""
@@ -33,7 +39,7 @@ AT_ONCE_FACTOR = 8
 
 
 class Kernel:
-    """A function over flat arrays, and the helper functions of the same module that it calls.
+    """A function over flat arrays, and the helper functions that it calls, each after those that it calls in turn.
 
     Uncompiled calls look the helpers up in the module each time, so that a test can replace one and check that the
     engine fails.
@@ -64,8 +70,6 @@ class Kernel:
 
     @cached_property
     def _stored_kind(self) -> str:
-        from capsize.checker.linearizability import machine_code
-
         try:
             return machine_code.stored_kind(self._source, self.function.__name__, self._print)
         except Exception as error:  # llvmlite is not installed, or not for this processor
@@ -92,9 +96,9 @@ class Kernel:
         if compiled and (run := self._machine_code(arguments)) is not None:
             return run(*arguments)
         self.pass_over(*arguments)
-        lists = [item.tolist() if isinstance(item, np.ndarray) else item for item in arguments]
+        lists = list(map(_as_lists, arguments))
         answer = self.function(*lists)
-        for array, values in zip(arguments, lists, strict=True):
+        for array, values in zip(machine_code.flattened(arguments), machine_code.flattened(lists), strict=True):
             if isinstance(array, np.ndarray) and array.flags.writeable:
                 array[...] = values
         return answer
@@ -111,15 +115,11 @@ class Kernel:
 
     @cached_property
     def _print(self) -> str:
-        from capsize.checker.linearizability import machine_code
-
         scope = self.function.__globals__
         return machine_code.fingerprint([self.function, *(scope[name] for name in self.helpers)])
 
     def _machine_code(self, arguments: tuple[Any, ...]) -> Callable[..., Any] | None:
         """Return the compiled form for such arguments, compiled if necessary; None if Numba does not work."""
-        from capsize.checker.linearizability import machine_code
-
         types = tuple(map(machine_code.type_of, arguments))
         if types in self._loaded:
             return self._loaded[types]
@@ -144,12 +144,18 @@ class Kernel:
 
     def store(self, numba: Any, types: tuple[str, ...]) -> bytes:
         """Compile the function for arguments of these types, store the machine code if possible, and return it."""
-        from capsize.checker.linearizability import machine_code
         from capsize.checker.linearizability.compiler import compile_loop
 
         code = compile_loop(numba, self.function, self.helpers, types)
         machine_code.store(self._source, machine_code.file_name(self.function.__name__, self._print, types), code)
         return code
+
+
+def _as_lists(argument: Any) -> Any:
+    if isinstance(argument, tuple):
+        group: Any = argument.__class__
+        return group._make(map(_as_lists, argument))
+    return argument.tolist() if isinstance(argument, np.ndarray) else argument
 
 
 def worth_compiling(kernel: Kernel, size: int, least: int, others: tuple[Kernel, ...] = ()) -> bool:
@@ -176,8 +182,24 @@ def compilation_allowed() -> bool:
     return os.environ.get("CAPSIZE_COMPILE", "1") != "0" and os.environ.get("NUMBA_DISABLE_JIT", "0") in ("", "0")
 
 
+def usable_cores() -> int:
+    """Return the number of cores that this process may use."""
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
+def in_threads(function: Callable[[T], R], items: Sequence[T], threads: int) -> Iterator[R]:
+    """Yield the result for each item, in order. Threads pay only for compiled kernels, which release the GIL."""
+    if min(threads, len(items)) < 2:
+        yield from map(function, items)
+        return
+    from concurrent.futures import ThreadPoolExecutor
+
+    with ThreadPoolExecutor(threads) as pool:
+        yield from pool.map(function, items)
+
+
 def sealed(array: np.ndarray) -> np.ndarray:
-    """Return a contiguous, read-only view, so that Numba compiles a kernel for one array type only."""
+    """Return a contiguous, read-only view, so that a kernel is compiled for one array type, and copies nothing back."""
     view = np.ascontiguousarray(array)[:]
     view.flags.writeable = False
     return view
@@ -200,22 +222,19 @@ _later: list[tuple[str, str, tuple[str, ...], tuple[str, ...]]] = []
 
 
 def _compile_later(kernel: Kernel, arguments: tuple[Any, ...]) -> None:
-    from capsize.checker.linearizability import machine_code
-
     function = kernel.function
     if function.__module__ == "__main__" or not machine_code.can_store(function.__code__.co_filename):
         return
     if not _later:
         atexit.register(_start_compiler)
     types = tuple(map(machine_code.type_of, arguments))
-    _later.append((function.__module__, function.__name__, kernel.helpers, types))
+    if (job := (function.__module__, function.__name__, kernel.helpers, types)) not in _later:
+        _later.append(job)
 
 
 def _start_compiler() -> None:
     """Start a process that compiles what this one would have needed. It ends by itself, within a minute."""
     import subprocess
-
-    import capsize
 
     place = str(Path(capsize.__file__).parents[1])
     paths = os.pathsep.join([place, *filter(None, [os.environ.get("PYTHONPATH")])])

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from importlib import import_module
+from pkgutil import resolve_name
 from types import FunctionType
 from typing import Any
 
@@ -28,11 +29,11 @@ def compile_loop(numba: Any, function: Callable[..., Any], helpers: Sequence[str
     assert isinstance(function, FunctionType)
     # The loops allocate nothing, so they need no reference counts.
     options = {"_nrt": False, "nogil": True, "no_cpython_wrapper": True, "no_cfunc_wrapper": True}
-    scope = dict(function.__globals__)
+    inlined: dict[str, Any] = {}
     for name in helpers:
         # Bound in order: a helper may call those before it.
-        scope[name] = numba.njit(forceinline=True, **options)(_with_globals(scope[name], scope))
-    compiled = numba.njit(**options)(_with_globals(function, scope))
+        inlined[name] = numba.njit(forceinline=True, **options)(_calling(function.__globals__[name], inlined))
+    compiled = numba.njit(**options)(_calling(function, inlined))
     signature = tuple(_numba_type(numba, word) for word in types)
     compiled.compile(signature)
     name = compiled.overloads[signature].fndesc.llvm_func_name
@@ -45,12 +46,18 @@ def compile_loop(numba: Any, function: Callable[..., Any], helpers: Sequence[str
 def _numba_type(numba: Any, word: str) -> Any:
     if word == INT:
         return numba.types.int64
+    group, *fields = word.split()
+    if fields:
+        types = [_numba_type(numba, field.partition("=")[2]) for field in fields]
+        return numba.types.BaseTuple.from_types(types, resolve_name(group))
     readonly = word.endswith("r")
     element = numba.from_dtype(np.dtype(word.rstrip("r")[:-1]))
     return numba.types.Array(element, 1, word.rstrip("r")[-1], readonly=readonly)
 
 
-def _with_globals(function: Any, scope: dict[str, Any]) -> FunctionType:
+def _calling(function: Any, helpers: dict[str, Any]) -> FunctionType:
+    """Return a copy of `function` that calls these compiled helpers."""
+    scope = function.__globals__ | helpers
     copy = FunctionType(function.__code__, scope, function.__name__, function.__defaults__, function.__closure__)
     copy.__module__ = function.__module__
     copy.__qualname__ = function.__qualname__

@@ -6,119 +6,90 @@ the value that is observed next. After a dead end the search returns to the near
 failed choice. It answers "legal" if it finds an order, else "undecided": a failed search proves nothing. Hashes of
 failed choices may therefore be lost or collide.
 
-A state is any number; -1 stands for all values that are never observed. An operation may be *covered*: a write took
-effect while it was open, so it may have happened unobserved just before that write.
+An operation may be *covered*: a write took effect while it was open, so it may have happened unobserved just before
+that write. A state is *idle* if the update that led to it was of no use yet; a write after it would waste that update.
 """
 
+# ruff: noqa: SIM109 (`in` would build a tuple each time)
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, WRITE
+from capsize.checker.linearizability.states import IMPOSSIBLE, Appends, follow
 
-LEGAL, UNDECIDED = 0, 1
+OPEN, DONE, COVERED = 0, 1, 2
+NONE = -1
+SKIP, PENDING = -2, -3
+"""A candidate is an open operation; or SKIP, to let a covered one return unobserved; or PENDING - c for the class c."""
 FAR = 10
-"""The rank of a state from which no known path leads to the value that is observed next."""
+"""The distance of a state from which no known path leads to the value that is observed next."""
+COST = 40
+"""A candidate's rank is its cost shifted left by so many bits, plus a tie-breaker. The lowest goes first."""
+CAS_FIRST, WANTED_FIRST, NEAREST_FIRST, USEFUL_ONLY, MODES = 0, 1, 2, 3, 4
+"""Each attempt to pass a hard place prefers other candidates."""
 
 
-def swapped(state: int, a: int, b: int) -> int:
-    """The state after a compare-and-set from `a` to `b`; -2 if it cannot happen."""
-    return b if state == a else -2
+class Operations(NamedTuple):
+    """The columns, over states; and what the search knows about each operation."""
+
+    kind: Any
+    a: Any
+    b: Any
+    ret: Any
+    status: Any  # OPEN, DONE or COVERED
+    before: Any  # a ring of the operations that were called and will return; entry `len(status)` is its end
+    behind: Any
 
 
-def may_be_covered(kind: int) -> bool:
-    """Whether an operation may have happened unobserved just before a write."""
-    return kind == 1 or kind == 4
+class Events(NamedTuple):
+    """The calls and returns, key by key."""
+
+    start: Any  # per key + 1: where its events begin
+    event: Any  # operation * 2 + (1 for a return)
+    ahead: Any  # the next event that calls an operation which observes the state, or NONE
 
 
-def within_reach(used: int, available: int) -> bool:
-    """Whether an operation of a class that never returned is left."""
-    return used < available
+class Pending(NamedTuple):
+    """The classes of equal operations of one key that never returned."""
+
+    class_of: Any  # per operation
+    table: Any  # a hash table of the classes: two entries per pending operation, and one more
+    kind: Any
+    a: Any
+    b: Any
+    called: Any
+    used: Any
 
 
-def follow(state: int, kind: int, a: int, b: int, graph: Any) -> int:
-    """The state after an update; -2 if it cannot happen."""
-    if kind == 1:
-        return a
-    if kind == 2:
-        return swapped(state, a, b)
-    if state < 0:
-        return -1
-    edge = graph[1 + state]
-    while edge >= 0:
-        if graph[edge + 1] == a:
-            return int(graph[edge + 2])
-        edge = graph[edge]
-    return -1
+class Choices(NamedTuple):
+    """The stack of choices: the situation before each, and the rank of the candidate that was tried last."""
+
+    event: Any
+    height: Any  # of the trail
+    state: Any
+    idle: Any
+    digest: Any  # of the situation, or 0
+    tried: Any
+    trail: Any  # what to undo: operation * 4 + its former status, or PENDING - c; two per event
 
 
-def distance(state: int, wanted: int, graph: Any) -> int:
-    """How many appends lead from `state` to `wanted`; 10 (FAR) if they cannot."""
-    if state == wanted:
-        return 0
-    steps, states = 1, graph[0]
-    while 0 <= wanted < states and steps < 8:
-        wanted = graph[1 + states + wanted]
-        if state == wanted:
-            return steps if state >= 0 else 10
-        steps += 1
-    return 10
+class Failed(NamedTuple):
+    """A hash table of the situations in which all candidates failed. Entries of earlier epochs count as empty."""
+
+    digest: Any
+    epoch: Any
 
 
-def outlook(state: int, first: int, second: int, third: int, graph: Any) -> int:
-    """How far `state` is from the value that is observed first, or else from the next ones."""
-    steps = distance(state, first, graph)
-    if steps == 10 and graph[0] > 0:
-        steps = distance(state, second, graph) + 2
-        if steps >= 10:
-            steps = distance(state, third, graph) + 4
-    return steps if steps < 10 else 10
+class Limits(NamedTuple):
+    """When the search of one key changes course or gives up."""
 
-
-def is_wanted(state: int, kind: Any, a: Any, status: Any, behind: Any, end_of_list: int, graph: Any) -> bool:
-    """Whether an open operation observes `state`, or something that appends lead to from there."""
-    op = behind[end_of_list]
-    while op != end_of_list:
-        if status[op] == 0:
-            if kind[op] == 0:
-                if distance(state, a[op], graph) < 10:
-                    return True
-            elif kind[op] == 2 and a[op] == state:
-                return True
-        op = behind[op]
-    return False
-
-
-def is_last_chance(
-    x: int, state: int, kind: Any, a: Any, b: Any, status: Any, behind: Any, end_of_list: int
-) -> bool:  # fmt: skip
-    """Whether an open operation observes `state`, to which no open operation leads but `x`."""
-    waited = False
-    op = behind[end_of_list]
-    while op != end_of_list:
-        if status[op] == 0 and a[op] == state and (kind[op] == 0 or kind[op] == 2):
-            waited = True
-        if op != x and status[op] != 1 and ((kind[op] == 1 and a[op] == state) or (kind[op] == 2 and b[op] == state)):
-            return False
-        op = behind[op]
-    return waited
-
-
-def is_first(op: int, kind: Any, a: Any, b: Any, ret: Any, status: Any, behind: Any, end_of_list: int) -> bool:
-    """Whether no open operation that does the same returns before `op` (exchange argument)."""
-    other = behind[end_of_list]
-    while other != end_of_list:
-        if (
-            ret[other] < ret[op]
-            and status[other] != 1
-            and kind[other] == kind[op]
-            and a[other] == a[op]
-            and b[other] == b[op]
-            and (kind[op] != 4 or status[other] == status[op])
-        ):
-            return False
-        other = behind[other]
-    return True
+    patience: int  # steps without progress before it backtracks a long way
+    attempts: int  # how often it may do so at one place
+    effort: int  # steps per event
+    thrift: int  # steps without progress before it uses pending operations
+    steps: int
 
 
 def group_events(
@@ -148,359 +119,447 @@ def group_events(
     start[0] = 0
 
 
-def find_orders(
-    kind: Any, a: Any, b: Any, ret: Any, initial: Any, wanted: Any,  # the columns, over states; per key
-    graph: Any,  # the state graph of appends, see `depth_first.Appends`
-    start: Any, events: Any, ahead: Any,  # from `group_events`; per event: scratch
-    status: Any, before: Any, behind: Any, class_of: Any,  # per operation (before, behind: + 1)
-    trail: Any,  # 3 per event of the longest key
-    frame_event: Any, frame_trail: Any, frame_state: Any, frame_flag: Any, frame_last: Any, frame_hash: Any,
-    class_kind: Any, class_a: Any, class_b: Any, available: Any, used: Any, class_table: Any,  # per pending, 2 per
-    failed: Any,  # hashes of failed choices; a power of two
-    patience: int, attempts_max: int, effort: int, thrift: int, steps_max: int,
-    answer: Any, steps: Any,  # per key
-) -> int:  # fmt: skip
-    """Try every wanted key; `answer` is LEGAL or UNDECIDED. Returns the number of legal keys.
-
-    `patience` limits the steps without progress, `effort` all steps per event.
-    """
-    end_of_list = len(status)
-    mask = len(failed) - 1
-    found = 0
-    dirty = False  # whether `failed` holds anything
-    for k in range(len(wanted)):
-        if not wanted[k]:
-            continue
-        first, last = start[k], start[k + 1]
-        # Find the next observing operation for each event, and the classes of operations that never returned.
-        following, classes, size = -1, 0, 1
-        for e in range(last - 1, first - 1, -1):
-            ahead[e] = following
-            op = events[e] >> 1
+def prepare(first: int, last: int, ops: Operations, events: Events, pending: Pending) -> int:
+    """Fill `events.ahead`, and sort the pending operations of one key into classes; returns how many there are."""
+    kind, a, b, ret, status, before, behind = ops
+    _, event, ahead = events
+    before[len(status)] = behind[len(status)] = len(status)
+    following, classes, size = NONE, 0, 1
+    for e in range(last - 1, first - 1, -1):
+        ahead[e] = following
+        if event[e] & 1 == 0:
+            op = event[e] >> 1
+            status[op] = OPEN
             if ret[op] < 0:
                 size += 2
-            if events[e] & 1 == 0 and (kind[op] == 0 or (kind[op] == 2 and ret[op] >= 0)):
+            elif kind[op] == READ or kind[op] == CAS:
                 following = e
-        for place in range(size):
-            class_table[place] = -1
-        for e in range(first, last):
-            op = events[e] >> 1
-            status[op] = 0
-            if ret[op] < 0:
-                place = ((kind[op] * 1000003 + a[op] + 7) * 1000003 + b[op] + 7) % size
-                while True:
-                    c = class_table[place]
-                    if c < 0:
-                        class_kind[classes], class_a[classes], class_b[classes] = kind[op], a[op], b[op]
-                        available[classes], used[classes] = 0, 0
-                        class_table[place] = classes
-                        c = classes
-                        classes += 1
-                        break
-                    if class_kind[c] == kind[op] and class_a[c] == a[op] and class_b[c] == b[op]:
-                        break
-                    place += 1
-                    if place == size:
-                        place = 0
-                class_of[op] = c
-        before[end_of_list], behind[end_of_list] = end_of_list, end_of_list
-        state, e, height, depth, flag, uses = initial[k], first, 0, 0, 0, 0
-        spent, furthest, since, failures, mode, attempts, stuck_at = 0, first, 0, 0, 2, 0, first
-        limit = effort * (last - first) + patience
-        pending_costs = 100 if graph[0] > 0 else 3  # each pending operation can be used once; strings need many
-        fresh = True  # whether the next choice is new, not a retry
-        legal = True
-        while True:
-            spent += 1
-            since += 1
-            if spent > steps_max:
-                legal = False
+    if size == 1:
+        return 0
+    for place in range(size):
+        pending.table[place] = NONE
+    for e in range(first, last):
+        op = event[e] >> 1
+        if ret[op] >= 0:
+            continue
+        place = ((kind[op] * 1000003 + a[op] + 7) * 1000003 + b[op] + 7) % size
+        c = pending.table[place]
+        while c != NONE and (pending.kind[c] != kind[op] or pending.a[c] != a[op] or pending.b[c] != b[op]):
+            place = place + 1 if place + 1 < size else 0
+            c = pending.table[place]
+        if c == NONE:
+            c = pending.table[place] = classes
+            pending.kind[c], pending.a[c], pending.b[c] = kind[op], a[op], b[op]
+            pending.called[c] = pending.used[c] = 0
+            classes += 1
+        pending.class_of[op] = c
+    return classes
+
+
+# --- the rules ---
+
+
+def may_be_covered(kind: int) -> bool:
+    """Whether an operation may have happened unobserved just before a write."""
+    return kind == WRITE or kind == APPEND
+
+
+def within_reach(used: int, called: int) -> bool:
+    """Whether an operation of a class that never returned is left."""
+    return used < called
+
+
+def settle(state: int, wrote: bool, height: int, ops: Operations, trail: Any) -> tuple[int, bool]:
+    """Let the open operations that `state` answers take effect, and cover others after a write.
+
+    Returns the height of the trail, and whether an operation took effect.
+    """
+    kind, a, _, _, status, _, behind = ops
+    end, gained = len(status), False
+    op = behind[end]
+    while op != end:
+        if status[op] == OPEN:
+            k = kind[op]
+            if (k == READ and a[op] == state) or (k == CAS_FAILED and a[op] != state):
+                status[op], trail[height], gained = DONE, op * 4, True
+                height += 1
+            elif wrote and may_be_covered(k):
+                status[op], trail[height] = COVERED, op * 4
+                height += 1
+        op = behind[op]
+    return height, gained
+
+
+# --- the candidates, best first ---
+
+
+def distance(state: int, wanted: int, parent: Any) -> int:
+    """How many appends lead from `state` to `wanted`; FAR if they cannot, or if they are many."""
+    steps = 0
+    while wanted != state:
+        if steps == 7 or not 0 <= wanted < len(parent):
+            return FAR
+        wanted = parent[wanted]
+        steps += 1
+    return steps
+
+
+def outlook(state: int, goals: tuple[int, int, int], parent: Any) -> int:
+    """How far `state` is from the value that is observed first, or else from the next ones."""
+    steps = distance(state, goals[0], parent)
+    if steps == FAR and goals[1] != NONE:
+        steps = distance(state, goals[1], parent) + 2
+        if steps >= FAR:
+            steps = distance(state, goals[2], parent) + 4
+    return steps if steps < FAR else FAR
+
+
+def is_wanted(state: int, ops: Operations, parent: Any) -> bool:
+    """Whether an open operation observes `state`, or something that appends lead to from there."""
+    kind, a, _, _, status, _, behind = ops
+    end = len(status)
+    op = behind[end]
+    while op != end:
+        if status[op] == OPEN and (
+            distance(state, a[op], parent) < FAR if kind[op] == READ else kind[op] == CAS and a[op] == state
+        ):
+            return True
+        op = behind[op]
+    return False
+
+
+def is_last_chance(x: int, state: int, ops: Operations) -> bool:
+    """Whether an open operation observes `state`, to which no open operation leads but `x`."""
+    kind, a, b, _, status, _, behind = ops
+    end, waited = len(status), False
+    op = behind[end]
+    while op != end:
+        if status[op] != DONE:
+            k = kind[op]
+            if op != x and ((k == WRITE and a[op] == state) or (k == CAS and b[op] == state)):
+                return False
+            if a[op] == state and (k == READ or k == CAS):
+                waited = True
+        op = behind[op]
+    return waited
+
+
+def is_first(op: int, ops: Operations) -> bool:
+    """Whether no open operation that does the same returns before `op` (exchange argument)."""
+    kind, a, b, ret, status, _, behind = ops
+    end = len(status)
+    other = behind[end]
+    while other != end:
+        if (
+            a[other] == a[op]
+            and kind[other] == kind[op]
+            and b[other] == b[op]
+            and ret[other] < ret[op]
+            and status[other] != DONE
+            and (kind[op] != APPEND or status[other] == status[op])
+        ):
+            return False
+        other = behind[other]
+    return True
+
+
+def is_only_update(x: int, ops: Operations) -> bool:
+    """Whether no open operation but `x` can change the state."""
+    kind, status, behind = ops.kind, ops.status, ops.behind
+    end = len(status)
+    op = behind[end]
+    while op != end and (op == x or status[op] == DONE or kind[op] == READ or kind[op] == CAS_FAILED):
+        op = behind[op]
+    return bool(op == end)
+
+
+def goals_after(e: int, a: Any, events: Events, strings: bool) -> tuple[int, int, int]:
+    """The value that is observed next after event `e`; for strings the next three. NONE if there is none."""
+    _, event, ahead = events
+    first = ahead[e]
+    if first == NONE:
+        return NONE, NONE, NONE
+    second = ahead[first] if strings else NONE
+    if second == NONE:
+        return a[event[first] >> 1], NONE, NONE
+    third = ahead[second]
+    return a[event[first] >> 1], a[event[second] >> 1], NONE if third == NONE else a[event[third] >> 1]
+
+
+def best_open(
+    x: int, state: int, idle: bool, goals: tuple[int, int, int], detour: int, tried: int, mode: int,
+    ops: Operations, appends: Appends,
+) -> tuple[int, int, int]:  # fmt: skip
+    """Rank the open operations at the return of `x`; all but `x` cost a `detour`.
+
+    Returns the lowest rank above `tried`, its candidate (or NONE), and the state after it.
+    """
+    kind, a, b, ret, status, before, behind = ops
+    parent = appends.parent
+    end, goal, strings = len(status), goals[0], len(parent) > 0
+    best, chosen, chosen_state = 1 << 62, NONE, state
+    if status[x] == COVERED:
+        rank = (20 * outlook(state, goals, parent) + 2) << COST
+        if tried < rank:
+            best, chosen = rank, SKIP
+    op = end
+    while behind[op] != end:
+        op = behind[op]
+        k = kind[op]
+        if k == READ or k == CAS_FAILED or status[op] == DONE or (idle and k == WRITE):
+            continue
+        result = a[op] if k == WRITE else follow(state, k, a[op], b[op], appends)
+        if result == IMPOSSIBLE:
+            continue
+        far = 0 if result == goal else outlook(result, goals, parent) if strings else FAR
+        if op == x:
+            urgent = far > 0 and mode != USEFUL_ONLY and behind[x] != before[x] and is_last_chance(x, result, ops)
+            cost = 0 if urgent else 20 * far + 2
+        elif (mode == CAS_FIRST and k == CAS) or (mode == WANTED_FIRST and is_wanted(result, ops, parent)):
+            cost = 0
+        elif k == APPEND and kind[x] == APPEND:  # one more item before x
+            far = outlook(follow(result, k, a[x], b[x], appends), goals, parent)
+            cost = 20 * far + 12
+        else:
+            cost = 20 * far + 2 + detour
+        rank = (cost << COST) + ret[op]
+        if (
+            tried < rank < best
+            and (tried < 0 or is_first(op, ops))
+            and (mode != USEFUL_ONLY or op == x or far < FAR or kind[x] == CAS_FAILED or is_wanted(result, ops, parent))
+        ):
+            best, chosen, chosen_state = rank, op, result
+    return best, chosen, chosen_state
+
+
+def best_pending(
+    x: int, state: int, idle: bool, goal: int, detour: int, tried: int, so_far: tuple[int, int, int], any_will_do: bool,
+    classes: int, pending: Pending, ops: Operations, appends: Appends,
+) -> tuple[int, int, int]:  # fmt: skip
+    """Return the best of the pending classes and of `so_far`, the answer of `best_open`."""
+    _, _, kind, a, b, called, used = pending
+    parent = appends.parent
+    best, chosen, chosen_state = so_far
+    price = 100 if len(parent) else 3  # each pending operation can be used once; strings need many
+    for c in range(classes):
+        if not within_reach(used[c], called[c]) or (idle and kind[c] == WRITE):
+            continue
+        result = follow(state, kind[c], a[c], b[c], appends)
+        if result == IMPOSSIBLE or result == state:
+            continue
+        if kind[c] == APPEND and ops.kind[x] == APPEND:  # one more item before x
+            far = distance(follow(result, kind[c], ops.a[x], ops.b[x], appends), goal, parent)
+            cost = 20 * far + price + 10
+        else:
+            far = distance(result, goal, parent)
+            cost = 20 * far + price + 2 * detour
+        rank = (cost << COST) + (1 << COST - 1) + c
+        if tried < rank < best and (far < FAR or any_will_do or is_wanted(result, ops, parent)):
+            best, chosen, chosen_state = rank, PENDING - c, result
+    return best, chosen, chosen_state
+
+
+# --- going back ---
+
+
+def weight(candidate: int) -> int:
+    """What one use of a pending class adds to the digest of a situation."""
+    return (candidate + 1) * (candidate + 1) * 48271
+
+
+def digest_of(e: int, state: int, idle: bool, uses: int, ops: Operations) -> int:
+    """A hash of the situation at event `e`; `uses` is the weight of the pending operations used."""
+    status, behind = ops.status, ops.behind
+    end = len(status)
+    mix = ((e * 1099511627 + state * 2 + idle + 99991) * 1099511627 + uses) & 0xFFFFFFFFFFFF
+    op = behind[end]
+    while op != end:
+        mix = ((mix ^ (mix >> 17)) * 1099511627 + status[op] + 1) & 0xFFFFFFFFFFFF
+        op = behind[op]
+    return mix
+
+
+def place_of(digest: int, epoch: int, failed: Failed) -> int:
+    """The place of `digest` in `failed`, or the empty place where it belongs."""
+    mask = len(failed.digest) - 1
+    place = (digest ^ (digest >> 23)) & mask
+    while failed.epoch[place] == epoch and failed.digest[place] != digest:
+        place = (place + 1) & mask
+    return place
+
+
+def rewind(e: int, back_to: int, event: Any, ops: Operations, pending: Pending) -> None:
+    """Take back the calls and returns from event `back_to` on, up to but without `e`."""
+    before, behind = ops.before, ops.behind
+    while e > back_to:
+        e -= 1
+        op = event[e] >> 1
+        if event[e] & 1:
+            behind[before[op]] = before[behind[op]] = op
+        elif ops.ret[op] < 0:
+            pending.called[pending.class_of[op]] -= 1
+        else:
+            behind[before[op]], before[behind[op]] = behind[op], before[op]
+
+
+def undo(height: int, low: int, trail: Any, status: Any, used: Any) -> int:
+    """Take back the trail down to the height `low`; returns the weight of the pending operations that it frees."""
+    freed = 0
+    while height > low:
+        height -= 1
+        entry = trail[height]
+        if entry < 0:
+            used[PENDING - entry] -= 1
+            freed += weight(entry)
+        else:
+            status[entry >> 2] = entry & 3
+    return freed
+
+
+# --- the search ---
+
+
+def find_order(
+    key: int, initial: int, epoch: int, limits: Limits,
+    ops: Operations, events: Events, appends: Appends, pending: Pending, choices: Choices, failed: Failed,
+) -> tuple[bool, int, int]:  # fmt: skip
+    """Search one key. Returns whether it found an order, the steps spent, and the last epoch of `failed`."""
+    kind, a, b, ret, status, before, behind = ops
+    event, trail, end, strings = events.event, choices.trail, len(status), len(appends.parent) > 0
+    patience, attempts_max, effort, thrift, steps_max = limits
+    first, last = events.start[key], events.start[key + 1]
+    classes = prepare(first, last, ops, events, pending)
+    limit = effort * (last - first) + patience
+    e, state, idle, uses = first, initial, False, 0  # the situation
+    height, depth = 0, 0  # of the trail and of the choices
+    furthest, since, stuck_at, attempts = first, 0, first, 0  # `since` counts the steps without progress
+    failures = 0  # 0 until the first one: up to then no situation needs a digest
+    fresh = True  # whether the search moves forward, or returns to the nearest choice
+    spent = 0
+    while spent < steps_max:
+        spent += 1
+        since += 1
+        if e > furthest:
+            furthest, since = e, 0
+            if attempts > 0 and e > stuck_at + 32:
+                attempts, failures, epoch = 0, 1, epoch + 1
+        elif since == thrift + 1:
+            # Pending operations may be used from here on, so choices that failed without them may now succeed.
+            failures, epoch = 1, epoch + 1
+        elif since > patience and since > patience << min(attempts, 6):
+            # The wrong choice was made earlier: go back a long way, and continue with other preferences.
+            attempts += 1
+            if attempts > attempts_max or spent > limit or depth == 0:
                 break
-            if e > furthest:
-                furthest, since = e, 0
-                if attempts > 0 and e > stuck_at + 32:
-                    attempts, mode, failures = 0, 2, 1
-                    if dirty:
-                        for place in range(len(failed)):
-                            failed[place] = 0
-                        dirty = False
-            elif since == thrift + 1:
-                # Pending operations may be used from here on, so choices that failed without them may now succeed.
-                failures = 1
-                if dirty:
-                    for place in range(len(failed)):
-                        failed[place] = 0
-                    dirty = False
-            elif since > patience << (attempts if attempts < 6 else 6):
-                # The wrong choice was made earlier: go back a long way, and continue with other preferences.
-                attempts += 1
-                if attempts > attempts_max or spent > limit or depth == 0:
-                    legal = False
-                    break
-                if attempts == 1 or furthest > stuck_at:
-                    stuck_at = furthest
-                mode, since, failures = (attempts + 2) % 4, 0, 1
-                if dirty:
-                    for place in range(len(failed)):
-                        failed[place] = 0
-                    dirty = False
-                while depth > 1 and frame_event[depth - 1] > furthest - (32 << (attempts if attempts < 6 else 6)):
-                    depth -= 1
-                frame_last[depth - 1] = -1
-                fresh = False
-            if fresh:
-                if e == last:
-                    break
-                op = events[e] >> 1
-                if events[e] & 1 == 0:
-                    if ret[op] < 0:
-                        available[class_of[op]] += 1
-                    else:
-                        tail = before[end_of_list]
-                        before[op], behind[op] = tail, end_of_list
-                        behind[tail], before[end_of_list] = op, op
-                        if (kind[op] == 0 and a[op] == state) or (kind[op] == 3 and a[op] != state):
-                            status[op] = 1
-                            trail[height] = op * 4
-                            height += 1
-                    e += 1
-                    continue
-                if status[op] == 1:
-                    behind[before[op]], before[behind[op]] = behind[op], before[op]
-                    e += 1
-                    flag = 0
-                    continue
-                mix = 0
-                if failures:
-                    mix = ((e * 1099511627 + state * 2 + flag + 99991) * 1099511627 + uses) & 0xFFFFFFFFFFFF
-                    other = behind[end_of_list]
-                    while other != end_of_list:
-                        mix = ((mix ^ (mix >> 17)) * 1099511627 + status[other] + 1) & 0xFFFFFFFFFFFF
-                        other = behind[other]
-                    place = (mix ^ (mix >> 23)) & mask
-                    while failed[place] != 0 and failed[place] != mix + 1:
-                        place = (place + 1) & mask
-                    if failed[place] == mix + 1:
-                        fresh = False
-                if fresh:
-                    frame_event[depth], frame_trail[depth], frame_state[depth] = e, height, state
-                    frame_flag[depth], frame_last[depth], frame_hash[depth] = flag, -1, mix
-                    depth += 1
-            if not fresh:
-                # Return to the nearest choice.
-                if depth == 0 and since > thrift:
-                    attempts += 1
-                    if attempts > attempts_max or spent > limit:
-                        legal = False
-                        break
-                    stuck_at = furthest
-                    mode = (attempts + 2) % 4
-                top = depth - 1
-                back_to, low = first, 0
-                if depth > 0:
-                    back_to, low = frame_event[top], frame_trail[top]
-                while e > back_to:
-                    e -= 1
-                    op = events[e] >> 1
-                    if events[e] & 1:
-                        behind[before[op]], before[behind[op]] = op, op
-                    elif ret[op] < 0:
-                        available[class_of[op]] -= 1
-                    else:
-                        behind[before[op]], before[behind[op]] = behind[op], before[op]
-                while height > low:
-                    height -= 1
-                    entry = trail[height]
-                    if entry < 0:
-                        used[-1 - entry] -= 1
-                        uses -= (1 - entry) * 48271 * (1 - entry)
-                    else:
-                        status[entry >> 2] = entry & 3
-                if depth == 0:
-                    # No order without pending operations, or in this mode: start again.
-                    state, flag, since, failures, fresh = initial[k], 0, thrift + 1, 1, True
-                    if dirty:
-                        for place in range(len(failed)):
-                            failed[place] = 0
-                        dirty = False
-                    continue
-                state, flag = frame_state[top], frame_flag[top]
-            # Choose the best candidate after the last one that was tried.
-            top = depth - 1
-            x = events[e] >> 1
-            tried = frame_last[top]
-            best = 1 << 62
-            chosen, chosen_state = -1, state
-            sought = a[x] if kind[x] == 0 or (kind[x] == 2 and state != a[x]) else -3
-            next_0, next_1, next_2 = sought, -3, -3
-            if sought == -3 and ahead[e] >= 0:
-                next_0 = a[events[ahead[e]] >> 1]
-                if graph[0] > 0 and ahead[ahead[e]] >= 0:
-                    next_1 = a[events[ahead[ahead[e]]] >> 1]
-                    if ahead[ahead[ahead[e]]] >= 0:
-                        next_2 = a[events[ahead[ahead[ahead[e]]]] >> 1]
-            if classes == 0 and status[x] == 0 and sought == -3 and kind[x] != 3:
-                # Only x can happen, so there is no choice to return to.
-                op = behind[end_of_list]
-                while op != end_of_list and (op == x or status[op] == 1 or kind[op] == 0 or kind[op] == 3):
-                    op = behind[op]
-                if op == end_of_list:
-                    result = a[x] if kind[x] == 1 else b[x]
-                    if kind[x] == 4:
-                        result, at = -1, -1
-                        if state >= 0:
-                            at = graph[1 + state]
-                        while at >= 0 and graph[at + 1] != a[x]:
-                            at = graph[at]
-                        if at >= 0:
-                            result = graph[at + 2]
-                    chosen, best, chosen_state = x, 0, result
-                    depth -= 1
-            if chosen == -1 and status[x] == 2:
-                rank = 20 * outlook(state, next_0, next_1, next_2, graph) + 2 << 40
-                if tried < rank:
-                    best, chosen = rank, -2
-            # Operations other than x cost more, unless x needs another one to happen first.
-            other_costs = 0 if sought != -3 else (10 if kind[x] == 3 else 210)
-            op = behind[end_of_list] if best > 0 else end_of_list
-            while op != end_of_list:
-                if status[op] != 1 and kind[op] != 0 and kind[op] != 3 and not (kind[op] == 1 and flag):
-                    result = a[op]
-                    if kind[op] == 2:
-                        result = swapped(state, a[op], b[op])
-                    elif kind[op] == 4:
-                        # `follow`, inlined because a call costs more than its work.
-                        result, at = -1, -1
-                        if state >= 0:
-                            at = graph[1 + state]
-                        while at >= 0 and graph[at + 1] != a[op]:
-                            at = graph[at]
-                        if at >= 0:
-                            result = graph[at + 2]
-                    after = result
-                    if result != -2:
-                        far = 0
-                        if result != next_0:
-                            far = outlook(result, next_0, next_1, next_2, graph) if graph[0] > 0 else 10
-                        if op == x:
-                            rank = 20 * far + 2
-                            alone = behind[x] == before[x]
-                            if far > 0 and mode != 1 and not alone:
-                                waited = is_last_chance(x, result, kind, a, b, status, behind, end_of_list)
-                                rank = 0 if waited else rank
-                        elif (mode == 2 and kind[op] == 2) or (
-                            mode == 3 and is_wanted(result, kind, a, status, behind, end_of_list, graph)
-                        ):
-                            rank = 0
-                        elif kind[x] == 4 and kind[op] == 4:
-                            # One more item before x.
-                            far = outlook(follow(result, 4, a[x], 0, graph), next_0, next_1, next_2, graph)
-                            rank = 20 * far + 12
-                        else:
-                            rank = 20 * far + 2 + other_costs
-                        rank = (rank << 40) + ret[op]
-                        if (
-                            tried < rank < best
-                            and (tried < 0 or is_first(op, kind, a, b, ret, status, behind, end_of_list))
-                        ) and (
-                            mode != 1
-                            or op == x
-                            or far < 10
-                            or kind[x] == 3
-                            or is_wanted(result, kind, a, status, behind, end_of_list, graph)
-                        ):
-                            best, chosen, chosen_state = rank, op, after
-                op = behind[op]
-            if best >= 3 << 40 and since > thrift and (sought != -3 or kind[x] >= 3 or tried >= 0):
-                for c in range(classes):
-                    if within_reach(used[c], available[c]) and not (class_kind[c] == 1 and flag):
-                        result = follow(state, class_kind[c], class_a[c], class_b[c], graph)
-                        if result != -2 and result != state:
-                            if kind[x] == 4 and class_kind[c] == 4:
-                                far = distance(follow(result, 4, a[x], 0, graph), next_0, graph)
-                                rank = 20 * far + 10 + pending_costs
-                            else:
-                                far = distance(result, next_0, graph)
-                                rank = 20 * far + pending_costs + 2 * other_costs
-                            rank = (rank << 40) + (1 << 39) + c
-                            if tried < rank < best and (
-                                far < 10
-                                or kind[x] == 3
-                                or attempts > 3
-                                or is_wanted(result, kind, a, status, behind, end_of_list, graph)
-                            ):
-                                best, chosen, chosen_state = rank, -3 - c, result
-            if chosen == -1:
-                # All candidates failed.
+            stuck_at, since, failures, epoch = furthest, 0, 1, epoch + 1
+            while depth > 1 and choices.event[depth - 1] > furthest - (32 << min(attempts, 6)):
                 depth -= 1
-                fresh = False
-                mix = frame_hash[depth]
-                if mix:
-                    place = (mix ^ (mix >> 23)) & mask
-                    while failed[place] != 0 and failed[place] != mix + 1:
-                        place = (place + 1) & mask
-                    failed[place] = mix + 1
-                    dirty = True
-                failures += 1
-                if 2 * failures > mask:
-                    failures = 1
-                    if dirty:
-                        for place in range(len(failed)):
-                            failed[place] = 0
-                        dirty = False
-                continue
-            frame_last[top] = best
-            fresh = True
-            if chosen == -2:
-                behind[before[x]], before[behind[x]] = behind[x], before[x]
+            choices.tried[depth - 1], fresh = -1, False
+
+        digest = 0
+        if fresh:
+            if e == last:
+                return True, spent, epoch
+            x = event[e] >> 1
+            if event[e] & 1 == 0:
+                if ret[x] < 0:
+                    pending.called[pending.class_of[x]] += 1
+                else:
+                    before[x], behind[x] = before[end], end
+                    behind[before[x]] = before[end] = x
+                    if (kind[x] == READ and a[x] == state) or (kind[x] == CAS_FAILED and a[x] != state):
+                        status[x], trail[height] = DONE, x * 4
+                        height += 1
                 e += 1
-                flag = 0
                 continue
-            state = chosen_state
-            if chosen >= 0:
-                trail[height] = chosen * 4 + status[chosen]
-                height += 1
-                status[chosen] = 1
-                k_kind = kind[chosen]
-                gained = k_kind == 2
-            else:
-                c = -3 - chosen
-                trail[height] = -1 - c
-                height += 1
-                used[c] += 1
-                uses += (2 + c) * 48271 * (2 + c)
-                k_kind = class_kind[c]
-                gained = False
-            op = behind[end_of_list]
-            while op != end_of_list:
-                if status[op] == 0:
-                    if (kind[op] == 0 and a[op] == state) or (kind[op] == 3 and a[op] != state):
-                        status[op] = 1
-                        trail[height] = op * 4
-                        height += 1
-                        gained = True
-                    elif k_kind == 1 and may_be_covered(kind[op]):
-                        status[op] = 2
-                        trail[height] = op * 4
-                        height += 1
-                op = behind[op]
-            flag = 0 if gained else 1
-        steps[k] = spent
-        answer[k] = 0 if legal else 1
-        if legal:
-            found += 1
-        if dirty:
-            for place in range(len(failed)):
-                failed[place] = 0
-            dirty = False
-    return found
+            if status[x] == DONE:
+                behind[before[x]], before[behind[x]] = behind[x], before[x]
+                e, idle = e + 1, False
+                continue
+            if failures:
+                digest = digest_of(e, state, idle, uses, ops)
+                fresh = failed.epoch[place_of(digest, epoch, failed)] != epoch
+        if fresh:
+            choices.event[depth], choices.height[depth], choices.state[depth] = e, height, state
+            choices.idle[depth], choices.digest[depth], tried = idle, digest, -1
+        else:
+            if depth == 0 and since > thrift:
+                attempts, stuck_at = attempts + 1, furthest
+                if attempts > attempts_max or spent > limit:
+                    break
+            back_to, low = (choices.event[depth - 1], choices.height[depth - 1]) if depth else (first, 0)
+            rewind(e, back_to, event, ops, pending)
+            uses -= undo(height, low, trail, status, pending.used)
+            e, height = back_to, low
+            if depth == 0:
+                # No order without pending operations, or in this mode: start again.
+                state, idle, since, failures, epoch, fresh = initial, False, thrift + 1, 1, epoch + 1, True
+                continue
+            depth -= 1
+            state, idle, tried = choices.state[depth], choices.idle[depth] != 0, choices.tried[depth]
+
+        # x returns, but has not taken effect. Its choice is at `depth`, and stays only if a candidate is chosen.
+        x = event[e] >> 1
+        k = kind[x]
+        blocked = k == READ or (k == CAS and a[x] != state)  # x needs the state `a[x]` first
+        if classes == 0 and status[x] == OPEN and not blocked and k != CAS_FAILED and is_only_update(x, ops):
+            chosen, state = x, follow(state, k, a[x], b[x], appends)
+        else:
+            goals = (a[x], NONE, NONE) if blocked else goals_after(e, a, events, strings)
+            detour = 0 if blocked else 10 if k == CAS_FAILED else 210
+            best = best_open(x, state, idle, goals, detour, tried, attempts % MODES, ops, appends)
+            if best[0] >= 3 << COST and since > thrift and (blocked or k == CAS_FAILED or k == APPEND or tried >= 0):
+                any_will_do = k == CAS_FAILED or attempts >= MODES
+                best = best_pending(
+                    x, state, idle, goals[0], detour, tried, best, any_will_do, classes, pending, ops, appends
+                )
+            choices.tried[depth], chosen, state = best
+            if chosen == NONE:
+                if choices.digest[depth]:
+                    place = place_of(choices.digest[depth], epoch, failed)
+                    failed.digest[place], failed.epoch[place] = choices.digest[depth], epoch
+                failures, fresh = failures + 1, False
+                if 2 * failures >= len(failed.digest):
+                    failures, epoch = 1, epoch + 1
+                continue
+            depth += 1
+
+        fresh = True
+        if chosen == SKIP:
+            behind[before[x]], before[behind[x]] = behind[x], before[x]
+            e, idle = e + 1, False
+            continue
+        if chosen >= 0:
+            k, trail[height] = kind[chosen], chosen * 4 + status[chosen]
+            status[chosen] = DONE
+        else:
+            k, trail[height] = pending.kind[PENDING - chosen], chosen
+            pending.used[PENDING - chosen] += 1
+            uses += weight(chosen)
+        height, gained = settle(state, k == WRITE, height + 1, ops, trail)
+        idle = not (gained or (k == CAS and chosen >= 0))
+    return False, spent, epoch
+
+
+def find_orders(
+    initial: Any, wanted: Any, found: Any, steps: Any, limits: Limits,
+    ops: Operations, events: Events, appends: Appends, pending: Pending, choices: Choices, failed: Failed,
+) -> None:  # fmt: skip
+    """Search every wanted key; note in `found` whether it has an order, and in `steps` what that took."""
+    epoch = 0
+    for key in range(len(wanted)):
+        if wanted[key]:
+            found[key], steps[key], epoch = find_order(
+                key, initial[key], epoch + 1, limits, ops, events, appends, pending, choices, failed
+            )
 
 
 GROUP_EVENTS = Kernel(group_events)
 FIND_ORDERS = Kernel(
     find_orders,
     (
-        *("swapped", "may_be_covered", "within_reach"),
-        *("follow", "distance", "outlook", "is_wanted", "is_last_chance", "is_first"),
+        *("follow", "prepare", "may_be_covered", "within_reach", "settle"),
+        *("distance", "outlook", "is_wanted", "is_last_chance", "is_first", "is_only_update", "goals_after"),
+        *("best_open", "best_pending", "weight", "digest_of", "place_of", "rewind", "undo", "find_order"),
     ),
 )

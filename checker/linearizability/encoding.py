@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import numpy as np
-import numpy.typing as npt
 
 from capsize.checker.linearizability import encoding_kernel as kernel
 from capsize.checker.linearizability.compiled import sealed, worth_compiling
-from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE, KeyColumns, Slots
+from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE, KeyColumns, Mask, Slots
 from capsize.history.columns import History
 from capsize.history.operation import Value
 
@@ -18,9 +19,7 @@ COMPILE_FROM = 4_000
 """From this many operations on, compiled kernels are worth their loading time."""
 
 
-def encode(
-    history: History, initial: Value, *, compiled: bool | None = None
-) -> tuple[KeyColumns, npt.NDArray[np.bool_]] | None:
+def encode(history: History, initial: Value) -> tuple[KeyColumns, Mask] | None:
     """Return the columns of a history of registers that start as `initial`, and the mask of keys with an append.
 
     `a` of an APPEND row, and of every row of such a key, is a code of the value table, not yet a slot.
@@ -29,8 +28,7 @@ def encode(
     columns, table, count = history.columns, history.table, len(history)
     if not count:
         return None
-    if compiled is None:
-        compiled = worth_compiling(kernel.ENCODE_ROWS, count, COMPILE_FROM)
+    compiled = worth_compiling(kernel.ENCODE_ROWS, count, COMPILE_FROM)
     kinds = np.array([KINDS.get(word, -1) for word in history.words], dtype=np.int8)
     deletes = np.array([word == "delete" for word in history.words], dtype=np.int8)
     false, true = table.find(False), table.find(True)
@@ -57,25 +55,22 @@ def encode(
     if APPEND in kinds:
         appends[key[:kept][kind[:kept] == APPEND]] = True
     return KeyColumns(
-        key[:kept], kind[:kept], a[:kept], b[:kept], call[:kept], ret[:kept], row[:kept],
+        key[:kept], kind[:kept], a[:kept], b[:kept], call[:kept], ret[:kept], columns.row[row[:kept]],
         np.full(len(keys), start, dtype=np.int32), len(table) + 1, keys,
     ), appends  # fmt: skip
 
 
-def slotted(columns: KeyColumns, *, compiled: bool | None = None) -> KeyColumns:
+def slotted(columns: KeyColumns) -> KeyColumns:
     """Return the columns with value codes turned into slots, one for each (key, value)."""
     count, keys = len(columns), len(columns.keys)
-    if compiled is None:
-        compiled = worth_compiling(kernel.NUMBER_SLOTS, count, COMPILE_FROM)
+    compiled = worth_compiling(kernel.NUMBER_SLOTS, count, COMPILE_FROM)
     a, b, initial = (np.empty(size, dtype=np.int32) for size in (count, count, keys))
     slots: int = kernel.NUMBER_SLOTS(
         compiled,
         columns.kind, columns.a, columns.b, columns.initial, *by_key(columns, compiled=compiled),
         np.full(columns.slots, -1, dtype=np.int32), np.empty(columns.slots, dtype=np.int32), a, b, initial,
     )  # fmt: skip
-    return KeyColumns(
-        columns.key, columns.kind, a, b, columns.call, columns.ret, columns.row, initial, slots, columns.keys
-    )
+    return replace(columns, a=a, b=b, initial=initial, slots=slots)
 
 
 def by_key(columns: KeyColumns, *, compiled: bool | None = None) -> tuple[Slots, Slots]:

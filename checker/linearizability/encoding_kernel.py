@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ
+from capsize.history.pairing import FAIL, INFO, OK
 
 
 def encode_rows(
@@ -17,31 +19,31 @@ def encode_rows(
     """Fill the columns; returns how many rows there are, or -1 for what only the general engine can judge."""
     count = 0
     for i in range(len(f)):
-        if outcome[i] == 1:
+        if outcome[i] == FAIL:
             continue
         k = kind_of[f[i]]
         if k < 0:
             return -1
-        if k == 0 and outcome[i] == 2:
+        if k == READ and outcome[i] == INFO:
             continue
-        a, b = (result[i] if k == 0 else value[i]), 0
+        a, b = (result[i] if k == READ else value[i]), 0
         if deletes[f[i]]:
             a = 0
-        if k == 2:
+        if k == CAS:
             pair = value[i] * 2
             a, b = pairs[pair], pairs[pair + 1]
             if a < 0 or b < 0:
                 return -1
-            if outcome[i] == 0:
+            if outcome[i] == OK:
                 if result[i] == false:
-                    k, b = 3, 0
+                    k, b = CAS_FAILED, 0
                 elif result[i] != true:
                     return -1
-            if k == 2 and a == b:
+            if k == CAS and a == b:
                 # A cas from a value to itself is a read of it; one that never returned constrains nothing.
                 if ret[i] < 0:
                     continue
-                k, b = 0, 0
+                k, b = READ, 0
         out_key[count], out_kind[count], out_a[count], out_b[count] = key[i], k, a, b
         out_call[count], out_ret[count], out_row[count] = call[i], ret[i], i
         number[key[i]] = 1
@@ -94,7 +96,7 @@ def number_slots(
                 slots += 1
             out_a[i] = slot_of[code]
             out_b[i] = 0
-            if kind[i] == 2:
+            if kind[i] == CAS:
                 code = b[i]
                 if owner[code] != k:
                     owner[code] = k

@@ -6,14 +6,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import frontier_kernel as kernel
-from capsize.checker.linearizability.automaton import Automaton, lists
-from capsize.checker.linearizability.compiled import Kernel, compilation_allowed, worth_compiling
-from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, WRITE, Ints, distinct
-from capsize.history.verdict import Validity
+from capsize.checker.linearizability.automaton import Automaton
+from capsize.checker.linearizability.compiled import compilation_allowed, sealed, worth_compiling
+from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ, Ints, distinct
+from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
 
 COMPILE_FROM = 2_000
 UNCOMPILED_STEPS = 20_000
@@ -70,150 +69,113 @@ NARROW_STEPS, WIDE_STEPS = 64, 256
 """Steps per event that narrow and wide beams may take before the next ones begin anew."""
 CHECKPOINT_EVENTS = 64
 CHECKPOINTS_KEPT = 256
-
-
-@dataclass(frozen=True, slots=True)
-class FrontierAnswer:
-    """The result of a search. `at` is the operation whose return left no configuration, or where the budget ran out.
-
-    `configurations` are the last ones before it, at most eight: state, linearized open operations, and used pending
-    ones. `quiet_at` is the last position at which no operation was open, apart from those that never returned.
-    """
-
-    valid: Validity
-    mode: str
-    steps: int
-    peak_bytes: int
-    at: int = -1
-    open_operations: tuple[int, ...] = ()
-    pending_operations: int = 0
-    configurations: tuple[dict[str, Any], ...] = ()
-    events: int = 0
-    quiet_at: int = 0
-    exhausted: str = ""
+ROOM_AT_FIRST = 1 << 9
+"""Room for so many configurations of a search that keeps all; it grows as far as the budget allows."""
 
 
 def judge_frontier(
     automaton: Automaton, budget: Budget, *, compiled: bool | None = None, legal_only: bool = False
-) -> FrontierAnswer:
+) -> Outcome:
     """Decide one key: first a relaxed run for a quick "illegal", then beams for "legal", then an exact search.
 
-    With `legal_only` only the beams run, and the answer is True or "unknown".
+    With `legal_only` only the beams run, and the outcome is never Illegal.
     """
     if compiled is None:
-        compiled = worth_compiling(kernel.ADVANCE, len(automaton), COMPILE_FROM)
+        compiled = worth_compiling(kernel.ADVANCE, len(automaton.columns), COMPILE_FROM)
     if compiled or not compilation_allowed():
-        answer, steps = _judge(Frontier(automaton, budget, compiled=compiled), legal_only)
-        return replace(answer, steps=steps)
+        return Frontier(automaton, budget, compiled=compiled).judge(legal_only)
     for patience in (UNCOMPILED_STEPS, UNCOMPILED_STEPS * COMPILING_TAKES):
         limited = replace(budget, steps=min(budget.steps_or_all, patience))
-        answer, steps = _judge(Frontier(automaton, limited, compiled=False), legal_only)
-        if answer.valid != "unknown" or answer.exhausted != "steps":
-            return replace(answer, steps=steps)
+        outcome = Frontier(automaton, limited, compiled=False).judge(legal_only)
+        if not _lacked_steps(outcome):
+            return outcome
         if kernel.ADVANCE.is_stored:  # asked only now, because it takes longer than most searches
             break
     # Too hard for plain Python: start again with compiled code. Beams that came to a dead end would do so again.
-    answer, steps = _judge(Frontier(automaton, budget, compiled=True), legal_only)
-    return replace(answer, steps=steps)
+    return Frontier(automaton, budget, compiled=True).judge(legal_only)
 
 
-def _judge(run: Frontier, legal_only: bool) -> tuple[FrontierAnswer, int]:
-    """Run a bounded relaxed search, then the beams, then the exact search, until one gives an answer."""
-    whole, events = run.budget, len(run.events) + 64
-
-    def limit(steps: int) -> None:
-        run.budget = replace(whole, steps=min(whole.steps_or_all, run.steps + steps * events))
-
-    if not legal_only:
-        limit(RELAXED_STEPS)
-        answer = run.search(RELAXED)
-        if answer.valid != "unknown":
-            return answer, run.steps
-    limit(NARROW_STEPS)
-    answer = narrow = run.widening(BEAMS)
-    for least in (64, 256):
-        if answer.valid == "unknown":
-            limit(WIDE_STEPS)
-            answer = run.widening(wide_beams(least))
-    run.budget = whole
-    if answer.valid == "unknown" and narrow.exhausted == "steps" and run.steps < whole.steps_or_all:
-        answer = run.widening(BEAMS)
-    if answer.valid == "unknown" and not legal_only:
-        left = run.steps < whole.steps_or_all
-        answer = run.search(EXACT) if left else replace(answer, exhausted="steps")
-    return answer, run.steps
+def _lacked_steps(outcome: Outcome) -> bool:
+    return isinstance(outcome, Exhausted) and outcome.what == "steps"
 
 
 class Frontier:
-    """The prepared events of one automaton, ready for searches of several kinds."""
+    """The prepared events of one key, ready for searches of several kinds. `steps` counts those of all searches."""
 
     def __init__(self, automaton: Automaton, budget: Budget, *, compiled: bool) -> None:
-        self.automaton = automaton
-        self.budget = budget
-        self.compiled = compiled
+        self.automaton, self.budget, self.compiled = automaton, budget, compiled
         self.steps = 0
-        self._lay_out()
+        self.steps_max = budget.steps_or_all
+        columns = automaton.columns
+        kind, a, b, ret = columns.kind, columns.a, columns.b, columns.ret
+        returned = np.flatnonzero(ret >= 0)
+        positions = np.concatenate([columns.call, ret[returned]])
+        order = np.argsort(positions, kind="stable")
+        self.positions = positions[order]
+        self.events = sealed(np.concatenate([np.arange(len(columns)) * 2, returned * 2 + 1])[order])
+        self.open_after = np.cumsum(np.where(self.events & 1 == 1, -1, ret[self.events >> 1] >= 0))
+        self.words = -(-int(self.open_after.max(initial=1)) // kernel.WORD)
 
-    def _lay_out(self) -> None:
-        au = self.automaton
-        count = len(au.call)
-        returned = np.flatnonzero(au.ret >= 0)
-        positions = np.concatenate([au.call, au.ret[returned]])
-        events = np.concatenate([np.arange(count) * 2, returned * 2 + 1])
-        self.events = events[np.argsort(positions, kind="stable")].astype(np.int64)
-        self.slot = np.full(count, -1, dtype=np.int32)
-        width = np.zeros(1, dtype=np.int32)
-        delta = np.where(self.events & 1 == 1, -1, 1)
-        delta[(self.events & 1 == 0) & (au.ret[self.events >> 1] < 0)] = 0
-        most = max(int(np.cumsum(delta).max(initial=0)), 1)
-        ASSIGN_SLOTS(self.compiled, self.events, au.ret, self.slot, np.zeros(most, dtype=np.int32), width)
-        self.most_open = most
-        self.words = -(-most // kernel.WORD)
-        self.deadline = np.where(au.ret < 0, 1 << 62, au.ret)
-        update = (au.kind == WRITE) | (au.kind == CAS) | (au.kind == APPEND)
-        scale = int(max(au.a.max(initial=0), au.b.max(initial=0))) + 1
-        identity = (au.kind.astype(np.int64) * scale + au.a) * scale + np.where(au.kind == CAS, au.b, 0)
-        self.group = np.full(count, -1, dtype=np.int32)
-        kinds, first, inverse = np.unique(identity[update], return_index=True, return_inverse=True)
-        self.group[update] = inverse
-        of_group = np.flatnonzero(update)[first]
-        self.group_kind, self.group_a, self.group_b = au.kind[of_group], au.a[of_group], au.b[of_group]
-        waiting = distinct(self.group[update & (au.ret < 0)])
-        self.pending_group = waiting.astype(np.int32)
-        self.pending_of = np.full(len(kinds) + 1, -1, dtype=np.int32)
-        self.pending_of[waiting] = np.arange(len(waiting))
-        edges = au.edges[np.argsort(au.edges[:, 0], kind="stable")]
-        self.child, self.sibling = lists(edges[:, 0], au.states)
-        if not len(edges):
-            edges = np.zeros((1, 3), dtype=np.int32)
-        self.token, self.target, self.origin = (edges[:, column].copy() for column in (1, 2, 0))
-        self.into, self.into_next = lists(self.target[: len(au.edges)], au.states)
-        self.width = 2 + 2 * self.words + len(waiting)
+        updates = np.flatnonzero((kind != READ) & (kind != CAS_FAILED))
+        scale = int(max(a.max(initial=0), b.max(initial=0))) + 1
+        # Pending classes are tried in this order, and those that lead to UNSEEN go last.
+        identity = (kind.astype(np.int64) * scale + (a - 1) % scale) * scale + np.where(kind == CAS, (b - 1) % scale, 0)
+        group = np.full(len(columns), -1, dtype=np.int32)
+        _, first, group[updates] = np.unique(identity[updates], return_index=True, return_inverse=True)
+        example, of_class = updates[first], distinct(group[ret < 0])
+        pending_class = np.full(len(example), -1, dtype=np.int32)
+        pending_class[of_class] = np.arange(len(of_class))
+        self.groups = kernel.Groups(
+            sealed(kind[example]), sealed(a[example]), sealed(b[example]), sealed(pending_class), sealed(of_class)
+        )
+        self.ops = kernel.Operations(sealed(kind), sealed(a), sealed(ret), sealed(group), np.zeros_like(group))
+        self.width = kernel.DONE + 2 * self.words + len(of_class)
         self.row_bytes = self.width * 8 * 3 + 60
-        called, returns = self.events & 1 == 0, self.events & 1 == 1
-        self.call_event = np.zeros(count, dtype=np.int64)
-        self.call_event[self.events[called] >> 1] = np.flatnonzero(called)
-        self.return_event = np.zeros(count, dtype=np.int64)
-        self.return_event[self.events[returns] >> 1] = np.flatnonzero(returns)
 
-    def open_before(self, event: int) -> Ints:
-        """Return the operations that are open just before `event`, without those that never return."""
-        return np.flatnonzero((self.call_event < event) & (self.return_event >= event))
+    def judge(self, legal_only: bool) -> Outcome:
+        """Run a bounded relaxed search, then the beams, then the exact search, until one gives an answer."""
+        whole = self.budget.steps_or_all
 
-    def search(self, search: Search) -> FrontierAnswer:
-        """Run once over all events."""
-        walk = Walk(self, search)
-        walk.advance(len(self.events))
-        return self._answer(search, walk)
+        def allow(steps_per_event: int) -> None:
+            self.steps_max = min(whole, self.steps + steps_per_event * (len(self.events) + 64))
 
-    def widening(self, searches: tuple[Search, ...]) -> FrontierAnswer:
+        if not legal_only:
+            allow(RELAXED_STEPS)
+            if illegal := self.refute():
+                return illegal
+        allow(NARROW_STEPS)
+        outcome = narrow = self.widening(BEAMS)
+        for least in (64, 256):
+            if isinstance(outcome, Exhausted):
+                allow(WIDE_STEPS)
+                outcome = self.widening(wide_beams(least))
+        self.steps_max = whole
+        if isinstance(outcome, Exhausted) and _lacked_steps(narrow) and self.steps < whole:
+            outcome = self.widening(BEAMS)
+        if isinstance(outcome, Exhausted) and not legal_only:
+            return self.search_exactly() if self.steps < whole else replace(outcome, what="steps")
+        return outcome
+
+    def refute(self) -> Illegal | None:
+        """Run a relaxed search, which can only prove the key illegal."""
+        walk = Walk(self, RELAXED)
+        outcome = self._outcome(walk, walk.advance(len(self.events)))
+        return outcome if isinstance(outcome, Illegal) else None
+
+    def search_exactly(self) -> Outcome:
+        """Run a search that keeps all configurations."""
+        walk = Walk(self, EXACT)
+        return self._outcome(walk, walk.advance(len(self.events)))
+
+    def widening(self, searches: tuple[Search, ...]) -> Outcome:
         """Run a beam over all events; at a dead end go back to a checkpoint and widen, past it narrow again."""
         end = len(self.events)
         walk = Walk(self, searches[0])
         checkpoints = [walk.checkpoint()]
-        level, dead_at = 0, -1
+        status, level, dead_at = kernel.RUNNING, 0, -1
         while walk.event < end:
-            if walk.advance(min(walk.event + CHECKPOINT_EVENTS, end)) == kernel.RUNNING:
+            status = walk.advance(min(walk.event + CHECKPOINT_EVENTS, end))
+            if status == kernel.RUNNING:
                 checkpoints.append(walk.checkpoint())
                 if len(checkpoints) > CHECKPOINTS_KEPT:
                     # Drop every second one of the older half; a wide beam may have to start far back.
@@ -222,7 +184,7 @@ class Frontier:
                     level = 0
                     walk.use(searches[0])
                 continue
-            if walk.status != kernel.DEAD_END:
+            if status != kernel.DEAD_END:
                 break
             level = level + 1 if walk.event <= dead_at else max(level, 1)
             dead_at = max(dead_at, walk.event)
@@ -230,49 +192,36 @@ class Frontier:
                 break
             del checkpoints[max(len(checkpoints) - searches[level].back, 1) :]
             walk.restore(checkpoints[-1], searches[level])
-        return self._answer(searches[min(level, len(searches) - 1)], walk)
+        return self._outcome(walk, status)
 
-    def _answer(self, search: Search, walk: Walk) -> FrontierAnswer:
-        head, cur = walk.head, walk.cur
-        self.steps += int(head[kernel.STEPS])
-        status, steps, peak = int(head[kernel.STATUS]), int(head[kernel.STEPS]), walk.bytes
+    def open_before(self, event: int) -> list[int]:
+        """Return the operations that are open just before `event`, without those that never return."""
+        columns, position = self.automaton.columns, self.positions[event]
+        operations: list[int] = np.flatnonzero((columns.call < position) & (columns.ret >= position)).tolist()
+        return operations
+
+    def _outcome(self, walk: Walk, status: int) -> Outcome:
         if status == kernel.RUNNING:
-            valid: Validity = "unknown" if search.relaxed else True
-            return FrontierAnswer(valid, search.name, steps, peak, events=len(self.events))
-        at = int(head[kernel.EVENT])
-        proven = status == kernel.DEAD_END and search.beam == 0  # a beam also skips what rarely helps
-        before = self.events[: at + 1]
-        running = np.cumsum(np.where(before & 1 == 1, -1, self.automaton.ret[before >> 1] >= 0))
-        quiet = np.flatnonzero(running[:-1] == 0)
-        quiet_at = 0
-        if len(quiet):
-            since = int(before[quiet[-1] + 1])
-            quiet_at = int((self.automaton.ret if since & 1 else self.automaton.call)[since >> 1])
-        still = self.open_before(at)
-        pending = int(np.count_nonzero((self.call_event < at) & (self.automaton.ret < 0)))
-        configurations = [
-            self._configuration(cur[row * self.width : (row + 1) * self.width], still)
-            for row in range(min(int(head[kernel.COUNT]), 8))
-        ]
-        return FrontierAnswer(
-            False if proven else "unknown", search.name, steps, peak,
-            at=int(self.events[at] >> 1),
-            open_operations=tuple(int(op) for op in still),
-            pending_operations=pending,
-            configurations=tuple(configurations),
-            events=at, quiet_at=quiet_at,
-            exhausted="steps" if status == kernel.OUT_OF_STEPS else "bytes",
-        )  # fmt: skip
-
-    def _configuration(self, row: Ints, still: Ints) -> dict[str, Any]:
-        done: list[int] = []
-        for op in still:
-            slot = int(self.slot[op])
-            if int(row[2 + slot // kernel.WORD]) >> (slot % kernel.WORD) & 1:
-                done.append(int(op))
-        uses = row[2 + 2 * self.words :]
-        used = {int(self.pending_group[p]): int(uses[p]) for p in np.flatnonzero(uses)}
-        return {"state": int(row[0]), "linearized": done, "pending_used": used}
+            return Legal(None, self.steps, walk.bytes)
+        automaton, columns, still = self.automaton, self.automaton.columns, self.open_before(walk.event)
+        quiet = np.flatnonzero(self.open_after[: walk.event] == 0)
+        window = (int(self.positions[quiet[-1] + 1]) if len(quiet) else 0, int(self.positions[walk.event]))
+        if status != kernel.DEAD_END or walk.search.beam:  # a beam also skips what rarely helps
+            pending = int(np.count_nonzero((columns.call < window[1]) & (columns.ret < 0)))
+            hint = f"unique values, fewer clients per key{', fewer timeouts' if pending else ''} or a larger budget"
+            what = "steps" if status == kernel.OUT_OF_STEPS else "bytes"
+            return Exhausted(what, window, len(still), pending, hint, self.steps, walk.bytes)
+        rows = {op: int(columns.row[op]) for op in still}
+        last: list[dict[str, Any]] = []
+        slots = {op: divmod(int(self.ops.slot[op]), kernel.WORD) for op in still}
+        for configuration in walk.configurations()[:LAST_SHOWN].tolist():
+            state = configuration[0]
+            done = [op for op, (word, bit) in slots.items() if configuration[kernel.DONE + word] >> bit & 1]
+            refused = [{"row": rows[op], "why": automaton.why(op, state)} for op in still if op not in done]
+            last.append({"state": automaton.describe(state), "done": [rows[op] for op in done], "refused": refused})
+        at = rows[int(self.events[walk.event]) >> 1]
+        reason = {"at": at, "window": list(window), "mode": walk.search.name, "last": last}
+        return Illegal("no-configuration", tuple(dict.fromkeys([at, *rows.values()])), reason, self.steps, walk.bytes)
 
 
 class Walk:
@@ -280,23 +229,24 @@ class Walk:
 
     def __init__(self, run: Frontier, search: Search) -> None:
         self.run = run
-        words, states = run.words, run.automaton.states
+        columns, words = run.automaton.columns, run.words
         self.head = np.zeros(kernel.HEAD_SIZE, dtype=np.int64)
         self.head[kernel.COUNT] = 1
-        self.available = np.zeros(max(len(run.pending_group), 1), dtype=np.int64)
-        self.open_ops = np.zeros(run.most_open + 1, dtype=np.int32)
-        self.sets = np.zeros((4, words), dtype=np.int64)
-        self.read_at, self.fail_at = np.zeros((2, states * words), dtype=np.int64)
-        self.marks = (
-            np.zeros(2 * len(run.group_kind) + 2, dtype=np.int64),
-            np.zeros(states + 1, dtype=np.int32),
-            np.zeros(states, dtype=np.int64),
-            np.zeros(states, dtype=np.int64),
+        self.frontier = np.zeros(run.width, dtype=np.int64)
+        self.frontier[0] = columns.initial[columns.key[0]]
+        called, by_return = np.zeros(len(run.groups.of_class), dtype=np.int64), np.zeros(words * kernel.WORD, np.int32)
+        self.sets, self.sets_by_state = np.zeros((4, words), np.int64), np.zeros((2, columns.slots * words), np.int64)
+        self.now = kernel.Open(called, by_return, *self.sets, *self.sets_by_state)
+        self.marks = kernel.Marks(
+            tried=np.zeros(2 * len(run.groups.kind), dtype=np.int64),
+            aimed=np.zeros(columns.slots, dtype=np.int64),
+            bucket=np.zeros(columns.slots + 1, dtype=np.int32),
+            bucket_stamp=np.zeros(columns.slots, dtype=np.int64),
+            link=None,
+            gone=None,
         )
-        self.cur = np.zeros(run.width, dtype=np.int64)
-        self.cur[0] = run.automaton.initial
         self.bytes = 0
-        self.steps_max = max(run.budget.steps_or_all - run.steps, 1)
+        self.steps_before, self.steps_max = run.steps, max(run.steps_max - run.steps, 1)
         self.use(search)
 
     @property
@@ -304,107 +254,69 @@ class Walk:
         """The next event."""
         return int(self.head[kernel.EVENT])
 
-    @property
-    def status(self) -> int:
-        """Why the last advance stopped."""
-        return int(self.head[kernel.STATUS])
+    def configurations(self) -> Ints:
+        """Return the frontier, one configuration in each row."""
+        return self.frontier.reshape(-1, self.run.width)[: self.head[kernel.COUNT]]
 
     def use(self, search: Search) -> None:
         """Continue with another kind of search. A narrower beam drops configurations only at its next selection."""
-        self.kind = search
+        self.search = search
         count = int(self.head[kernel.COUNT])
         if search.beam:
             self._make_room(max(5 * search.beam, count + 4 * search.beam) + 8, 24 * search.beam + count + 64)
         else:
-            self._make_room(max(1 << 9, count), max(1 << 9, count))
+            self._make_room(max(ROOM_AT_FIRST, count), max(ROOM_AT_FIRST, count))
 
     def advance(self, until: int) -> int:
         """Continue up to the event `until` and return the kernel's status."""
-        run, search = self.run, self.kind
-        au = run.automaton
+        run, search = self.run, self.search
+        rules = kernel.Rules(
+            run.words, run.width, search.beam, search.shallow, search.thrifty, search.relaxed, self.steps_max
+        )
         room_max = max(run.budget.bytes_or_all // run.row_bytes, 16)
         while True:
             status: int = kernel.ADVANCE(
-                run.compiled,
-                run.events, until,
-                au.kind, au.a, au.b, run.group, run.slot, run.deadline,
-                run.group_kind, run.group_a, run.group_b, run.pending_group, run.pending_of,
-                run.child, run.sibling, run.token, run.target, run.into, run.into_next, run.origin,
-                self.head, self.available, self.open_ops, self.sets[0], self.read_at, self.fail_at,
-                self.sets[1], self.sets[2], self.sets[3],
-                self.cur, *self.buffers, *self.marks, *self.lists,
-                run.words, search.beam, search.shallow, search.thrifty, search.relaxed, self.steps_max,
+                run.compiled, run.events, until, self.head, self.frontier, self.survivors, self.queue,
+                run.ops, run.groups, run.automaton.appends, self.now, self.marks, rules,
             )  # fmt: skip
+            run.steps = self.steps_before + int(self.head[kernel.STEPS])
             if status != kernel.OUT_OF_ROOM or self.room >= room_max:
                 return status
             room = min(8 * self.room, room_max)
             self._make_room(room, room)
 
-    def checkpoint(self) -> Checkpoint:
-        """Return the current position, for `restore`."""
-        kept = self.cur[: int(self.head[kernel.COUNT]) * self.run.width].copy()
-        return Checkpoint(self.head.copy(), self.available.copy(), self.open_ops.copy(), self.sets.copy(), kept)
+    def checkpoint(self) -> list[np.ndarray]:
+        """Return the situation between two events, for `restore`."""
+        return [part.copy() for part in (self.configurations().reshape(-1), *self._situation())]
 
-    def restore(self, point: Checkpoint, search: Search) -> None:
-        """Return to `point` and continue with `search`. The steps spent so far still count."""
-        for name in (kernel.EVENT, kernel.COUNT, kernel.OPEN, kernel.STATUS):
-            self.head[name] = point.head[name]
-        self.available[:], self.open_ops[:], self.sets[:] = point.available, point.open_ops, point.sets
-        self.cur = point.cur
+    def restore(self, checkpoint: list[np.ndarray], search: Search) -> None:
+        """Return to `checkpoint` and continue with `search`. The steps spent so far still count."""
+        self.frontier, *situation = checkpoint
+        for part, kept in zip(self._situation(), situation, strict=True):
+            part[:] = kept
         self.use(search)
-        run, words = self.run, self.run.words
-        self.read_at[:] = 0
-        self.fail_at[:] = 0
-        for op in run.open_before(self.event):
-            kind, slot = run.automaton.kind[op], int(run.slot[op])
-            if kind in (READ, CAS_FAILED):
-                at = self.read_at if kind == READ else self.fail_at
-                at[int(run.automaton.a[op]) * words + slot // kernel.WORD] |= 1 << (slot % kernel.WORD)
+        ops = self.run.ops
+        self.sets_by_state[:] = 0
+        for op in self.run.open_before(self.event):
+            if ops.kind[op] in (READ, CAS_FAILED):
+                sets = self.now.reads_of if ops.kind[op] == READ else self.now.fails_in
+                word, bit = divmod(int(ops.slot[op]), kernel.WORD)
+                sets[int(ops.a[op]) * self.run.words + word] |= 1 << bit
+
+    def _situation(self) -> tuple[np.ndarray, ...]:
+        """Return what a checkpoint keeps beside the frontier. The sets by state are large, so they are built anew."""
+        return self.head[: kernel.STEPS], self.now.called, self.now.by_return, self.sets
 
     def _make_room(self, room: int, work_room: int) -> None:
-        run, width = self.run, self.run.width
-        count = int(self.head[kernel.COUNT]) * width
-        self.room = room
-        cur, self.cur = self.cur, np.zeros((room + 1) * width, dtype=np.int64)
-        self.cur[:count] = cur[:count]
-        size, work_size = 1 << (2 * room).bit_length(), 1 << (2 * work_room).bit_length()
-        self.buffers = (
-            np.zeros((room + 1) * width, dtype=np.int64),
-            np.zeros((work_room + 2) * width, dtype=np.int64),
-            np.zeros(size, dtype=np.int32),
-            np.zeros(size, dtype=np.int64),
-            np.zeros(work_size, dtype=np.int32),
-            np.zeros(work_size, dtype=np.int64),
-        )
-        self.lists = np.zeros(room + 1, dtype=np.int64), np.zeros(room + 1, dtype=np.int8)
-        self.bytes = max(self.bytes, run.row_bytes * room)
+        width, kept = self.run.width, self.configurations().reshape(-1)
 
+        def row_set(rows: int, spare: int) -> kernel.RowSet:
+            places = 1 << (2 * rows).bit_length()
+            table, stamps = np.zeros(places, dtype=np.int32), np.zeros(places, dtype=np.int64)
+            return kernel.RowSet(np.zeros((rows + spare) * width, dtype=np.int64), table, stamps)
 
-@dataclass(frozen=True, slots=True)
-class Checkpoint:
-    """A frontier between two events."""
-
-    head: Ints
-    available: Ints
-    open_ops: npt.NDArray[np.int32]
-    sets: Ints
-    cur: Ints
-
-
-def assign_slots(events: Any, ret: Any, slot: Any, free: Any, width: Any) -> None:
-    """Give every operation that returns its own slot while it is open; slots are reused."""
-    top = len(free)
-    for i in range(top):
-        free[i] = top - 1 - i
-    for event in events:
-        op = event >> 1
-        if event & 1:
-            free[top] = slot[op]
-            top += 1
-        elif ret[op] >= 0:
-            top -= 1
-            slot[op] = free[top]
-    width[0] = top
-
-
-ASSIGN_SLOTS = Kernel(assign_slots)
+        self.room, self.bytes = room, max(self.bytes, self.run.row_bytes * room)
+        self.frontier = np.zeros((room + 1) * width, dtype=np.int64)
+        self.frontier[: len(kept)] = kept
+        self.survivors, self.queue = row_set(room, 1), row_set(work_room, 2)
+        self.marks = self.marks._replace(link=np.zeros(room + 1, dtype=np.int64), gone=np.zeros(room + 1, np.int8))

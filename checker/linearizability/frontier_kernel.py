@@ -17,73 +17,397 @@ each class. It holds open operations only, so it does not grow with the history 
 Modes: a *beam* keeps the best few configurations and can only prove a history legal. A *relaxed* run lets every
 operation happen repeatedly within its interval, and can only prove a history illegal. An exact run can prove both.
 
-Everything is a flat array. A row of `cur`, `nxt`, `work` is: state, flag (the last step was of no use yet), done bits,
-covered bits, uses of each pending class.
+A configuration is one row of a flat array: its state; whether it is idle (its last step was of no use yet); a bit set
+of the done operations; a bit set of the covered ones; and the uses of each pending class.
 """
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, WRITE
+from capsize.checker.linearizability.states import IMPOSSIBLE, Appends, follow
 
 WORD = 60
 """Slots per word of a bit set: 64-bit signed integers never overflow."""
-
+IDLE, DONE = 1, 2
+"""Places in a row, after the state. The covered bits begin `words` after DONE, the uses `2 * words` after it."""
 RUNNING, DEAD_END, OUT_OF_STEPS, OUT_OF_ROOM = 0, 1, 2, 3
-EVENT, COUNT, STEPS, STATUS, TRUNCATED, OPEN, PEAK, STAMP = 0, 1, 2, 3, 4, 5, 6, 7
-HEAD_SIZE = 8
+EVENT, COUNT, UPDATES, STEPS, STAMP, HEAD_SIZE = 0, 1, 2, 3, 4, 5
+"""Places in `head`: the next event, the numbers of configurations and of open updates, the steps, the last stamp.
+
+A mark counts only while it has the current stamp, so no array of marks is ever cleared.
+"""
 
 
-def put_row(source: Any, at: int, target: Any, count: int, width: int, table: Any, stamps: Any, stamp: int) -> int:
+class Rules(NamedTuple):
+    """The size of a row, and the kind of search."""
+
+    words: int
+    width: int
+    beam: int  # 0 keeps all configurations
+    shallow: bool  # a covered operation is not made visible at its last moment in more than one step
+    thrifty: bool  # pending operations are used only if no configuration can continue without them
+    relaxed: bool
+    steps_max: int
+
+
+class Operations(NamedTuple):
+    """The columns, over states."""
+
+    kind: Any
+    a: Any
+    ret: Any
+    group: Any  # of an update
+    slot: Any  # its bit in all bit sets, from its call to its return
+
+
+class Groups(NamedTuple):
+    """The groups of equal updates. A group with operations that never returned has a pending class."""
+
+    kind: Any
+    a: Any
+    b: Any
+    pending_class: Any  # or -1
+    of_class: Any  # per pending class: its group
+
+
+class Open(NamedTuple):
+    """The operations that are open at the next event. All but the first two are bit sets."""
+
+    called: Any  # per pending class: how many were called
+    by_return: Any  # the updates, the next to return first
+    all: Any
+    updates: Any
+    coverable: Any  # writes and appends
+    fails: Any  # failed compare-and-set
+    reads_of: Any  # per state: the reads of it
+    fails_in: Any  # per state: the failed compare-and-set that expected it
+
+
+class RowSet(NamedTuple):
+    """Rows without repeats, and the hash table that finds them."""
+
+    rows: Any
+    table: Any
+    stamps: Any
+
+
+class Marks(NamedTuple):
+    """Scratch."""
+
+    tried: Any  # stamps, two per group: for an update that is not covered, and for a covered append
+    aimed: Any  # stamps per state
+    bucket: Any  # per state + 1
+    bucket_stamp: Any
+    link: Any  # per row
+    gone: Any
+
+
+# --- calls and returns ---
+
+
+def flip(x: int, words: int, ops: Operations, now: Open) -> None:
+    """Add `x` to its bit sets at its call, or remove it at its return."""
+    kind, w, bit = ops.kind[x], ops.slot[x] // WORD, 1 << ops.slot[x] % WORD
+    now.all[w] ^= bit
+    if kind == READ:
+        now.reads_of[ops.a[x] * words + w] ^= bit
+    elif kind == CAS_FAILED:
+        now.fails[w] ^= bit
+        now.fails_in[ops.a[x] * words + w] ^= bit
+    else:
+        now.updates[w] ^= bit
+        if kind != CAS:
+            now.coverable[w] ^= bit
+
+
+def begin(x: int, head: Any, frontier: Any, ops: Operations, now: Open, rules: Rules) -> None:
+    """Open `x` in the lowest free slot. If it only observes, it is done wherever the state allows."""
+    kind, a, ret, _, slot = ops
+    free = 0
+    while now.all[free // WORD] >> free % WORD & 1:
+        free += 1
+    slot[x] = free
+    flip(x, rules.words, ops, now)
+    if kind[x] == READ or kind[x] == CAS_FAILED:
+        for c in range(head[COUNT]):
+            at = c * rules.width
+            if (frontier[at] == a[x]) == (kind[x] == READ):
+                frontier[at + DONE + free // WORD] |= 1 << free % WORD
+        return
+    place, by_return = head[UPDATES], now.by_return
+    while place > 0 and ret[by_return[place - 1]] > ret[x]:
+        by_return[place] = by_return[place - 1]
+        place -= 1
+    by_return[place] = x
+    head[UPDATES] += 1
+
+
+def finish(x: int, head: Any, ops: Operations, now: Open, rules: Rules) -> None:
+    """Close `x`, which has returned."""
+    flip(x, rules.words, ops, now)
+    if head[UPDATES] > 0 and now.by_return[0] == x:
+        head[UPDATES] -= 1
+        for place in range(head[UPDATES]):
+            now.by_return[place] = now.by_return[place + 1]
+
+
+# --- extending configurations ---
+
+
+def put_row(source: Any, at: int, target: RowSet, count: int, width: int, stamp: int) -> int:
     """Append the row at `at` of `source` to `target` unless it is there; returns the new count."""
+    rows, table, stamps = target
     mask = len(table) - 1
-    h = 1469598103934665603
+    mix = 1469598103934665603
     for j in range(width):
-        h = ((h ^ source[at + j]) * 1099511627) & 0xFFFFFFFFFFFF
-        h ^= h >> 19
-    place = h & mask
+        mix = ((mix ^ source[at + j]) * 1099511627) & 0xFFFFFFFFFFFF
+        mix ^= mix >> 19
+    place = mix & mask
     while stamps[place] == stamp:
-        other = table[place] * width
-        same = True
-        for j in range(width):
-            if target[other + j] != source[at + j]:
-                same = False
-                break
-        if same:
+        other, j = table[place] * width, 0
+        while j < width and rows[other + j] == source[at + j]:
+            j += 1
+        if j == width:
             return count
         place = (place + 1) & mask
-    stamps[place] = stamp
-    table[place] = count
+    stamps[place], table[place] = stamp, count
     base = count * width
     for j in range(width):
-        target[base + j] = source[at + j]
+        rows[base + j] = source[at + j]
     return count + 1
 
 
-def dominates(rows: Any, one: int, other: int, words: int, width: int, updates: Any, hides: Any, relaxed: bool) -> bool:
+def put_without(w: int, bit: int, source: Any, at: int, target: RowSet, count: int, rules: Rules, stamp: int) -> int:
+    """Like `put_row`, but for the time after the return of the operation with this bit of word `w`."""
+    done_at = at + DONE + w
+    covered_at = done_at + rules.words
+    idle, done, covered = source[at + IDLE], source[done_at], source[covered_at]
+    source[at + IDLE], source[done_at], source[covered_at] = 0, done & ~bit, covered & ~bit
+    count = put_row(source, at, target, count, rules.width, stamp)
+    source[at + IDLE], source[done_at], source[covered_at] = idle, done, covered
+    return count
+
+
+def has_spare(x: int, head: Any, ops: Operations, groups: Groups, now: Open, relaxed: bool) -> bool:
+    """Whether another open operation does the same as the update `x`, so that `x` need not be used yet."""
+    group = ops.group[x]
+    for place in range(head[UPDATES]):
+        if now.by_return[place] != x and ops.group[now.by_return[place]] == group:
+            return True
+    return bool(relaxed and groups.pending_class[group] >= 0 and now.called[groups.pending_class[group]] > 0)
+
+
+def aim_at(state: int, appends: Appends, marks: Marks, stamp: int) -> None:
+    """Mark `state`, and all states from which appends lead to it."""
+    stack, aimed = marks.bucket, marks.aimed
+    stack[0], aimed[state], height = state, stamp, 1
+    while height > 0:
+        height -= 1
+        edge = appends.first_in[stack[height]]
+        while edge >= 0:
+            origin = appends.origin[edge]
+            if aimed[origin] != stamp:
+                aimed[origin], stack[height] = stamp, origin
+                height += 1
+            edge = appends.next_in[edge]
+
+
+def use_once(rows: Any, at: int, kind: int, slot: int, pending_class: int, words: int, coverable: Any) -> bool:
+    """Note in a row that the update in `slot`, or else one of a pending class, has happened. A write covers others.
+
+    Returns whether that is of use by itself: a compare-and-set that returns has to happen.
+    """
+    if slot >= 0:
+        rows[at + DONE + slot // WORD] |= 1 << slot % WORD
+        rows[at + DONE + words + slot // WORD] &= ~(1 << slot % WORD)
+    else:
+        rows[at + DONE + 2 * words + pending_class] += 1
+    if kind == WRITE:
+        for w in range(words):
+            rows[at + DONE + words + w] |= coverable[w] & ~rows[at + DONE + w]
+    return slot >= 0 and kind == CAS
+
+
+def use_relaxed(
+    rows: Any, at: int, kind: int, group: int, updates: int, words: int, ops: Operations, now: Open
+) -> bool:
+    """Note in a row that all open updates of `group` are done, and all that a write covers; returns if one was not."""
+    gained = False
+    if kind == WRITE:
+        for w in range(words):
+            if now.coverable[w] & ~rows[at + DONE + w]:
+                rows[at + DONE + w] |= now.coverable[w]
+                gained = True
+        return gained
+    for place in range(updates):
+        op = now.by_return[place]
+        if ops.group[op] == group:
+            w, bit = ops.slot[op] // WORD, 1 << ops.slot[op] % WORD
+            if not rows[at + DONE + w] & bit:
+                rows[at + DONE + w] |= bit
+                gained = True
+    return gained
+
+
+def absorb(rows: Any, at: int, words: int, now: Open) -> bool:
+    """Linearize every open read and failed cas that the state of the row allows; returns whether there was one."""
+    of_state, gained = rows[at] * words, False
+    for w in range(words):
+        allowed = now.reads_of[of_state + w] | (now.fails[w] & ~now.fails_in[of_state + w])
+        if allowed & ~rows[at + DONE + w]:
+            rows[at + DONE + w] |= allowed
+            gained = True
+    return gained
+
+
+def extend(
+    x: int, head: Any, frontier: Any, survivors: RowSet, queue: RowSet,
+    ops: Operations, groups: Groups, appends: Appends, now: Open, marks: Marks, rules: Rules,
+) -> tuple[int, int]:  # fmt: skip
+    """Extend the frontier until `x` can return. Returns a status and the number of `survivors`."""
+    words, width, beam, shallow, thrifty, relaxed, steps_max = rules
+    kind, a, _, group, slot = ops
+    work, tried, by_return = queue.rows, marks.tried, now.by_return
+    room, work_room = len(survivors.rows) // width - 1, len(work) // width - 2
+    updates, classes = head[UPDATES], len(groups.of_class)
+    w, bit = slot[x] // WORD, 1 << slot[x] % WORD
+    is_update = kind[x] != READ and kind[x] != CAS_FAILED
+    spare = is_update and (relaxed or shallow) and has_spare(x, head, ops, groups, now, relaxed)
+    repeats = relaxed and is_update and not spare  # x may happen once more before it returns
+    head[STAMP] += 1
+    stamp, fresh, queued = head[STAMP], 0, 0
+    for c in range(head[COUNT]):
+        at = c * width
+        done, covered = frontier[at + DONE + w] & bit, frontier[at + DONE + words + w] & bit
+        if done or covered:
+            fresh = put_without(w, bit, frontier, at, survivors, fresh, rules, stamp)
+        if repeats or not (done or (covered and spare)):
+            queued = put_row(frontier, at, queue, queued, width, stamp)
+    # A beam that must explain a read follows only states that lead to the value read.
+    aiming = beam > 0 and kind[x] == READ and queued > 0 and len(appends.parent) > 0 and appends.parent[a[x]] >= 0
+    if aiming:
+        aim_at(a[x], appends, marks, stamp)
+    i, usable = 0, 0 if thrifty else classes
+    while i < queued:
+        base = i * width
+        i += 1
+        head[STEPS] += 1
+        head[STAMP] += 1
+        visit = head[STAMP]
+        settled = work[base + DONE + (0 if relaxed else words) + w] & bit  # x could return from this row already
+        for candidate in range(updates + usable):
+            pending_class, own_slot = candidate - updates, -1
+            if pending_class < 0:
+                op = by_return[candidate]
+                g, own_slot = group[op], slot[op]
+                own_at, own_bit = base + DONE + own_slot // WORD, 1 << own_slot % WORD
+                if not relaxed and work[own_at] & own_bit:
+                    continue
+                mark = 2 * g + 1 if kind[op] == APPEND and work[own_at + words] & own_bit else 2 * g
+                if tried[mark] == visit:
+                    continue
+                tried[mark] = visit
+            else:
+                g = groups.of_class[pending_class]
+                if tried[2 * g] == visit or tried[2 * g + 1] == visit:
+                    continue
+                if work[base + DONE + 2 * words + pending_class] >= now.called[pending_class]:
+                    continue
+            k = groups.kind[g]
+            if (k == WRITE and work[base + IDLE]) or (settled and shallow and g != group[x]):
+                continue
+            state = follow(work[base], k, groups.a[g], groups.b[g], appends)
+            if state == IMPOSSIBLE:
+                continue
+            head[STEPS] += 1
+            if queued >= work_room or fresh >= room:
+                if head[STEPS] > steps_max:
+                    return OUT_OF_STEPS, fresh
+                return RUNNING if beam else OUT_OF_ROOM, fresh  # only a beam may lose configurations
+            at = queued * width
+            for j in range(width):
+                work[at + j] = work[base + j]
+            work[at] = state
+            if relaxed:
+                gained = use_relaxed(work, at, k, g, updates, words, ops, now)
+            else:
+                gained = use_once(work, at, k, own_slot, pending_class, words, now.coverable)
+            gained = absorb(work, at, words, now) or gained
+            if aiming and not gained and marks.aimed[state] != stamp:
+                continue
+            work[at + IDLE] = 0 if gained else 1
+            may_return = (work[at + DONE + w] | work[at + DONE + words + w]) & bit != 0
+            happened = g == group[x] if relaxed and is_update else work[at + DONE + w] & bit != 0
+            if may_return and (happened or not settled):
+                fresh = put_without(w, bit, work, at, survivors, fresh, rules, stamp)
+            if repeats or not (happened or (may_return and (spare or shallow))):
+                queued = put_row(work, at, queue, queued, width, stamp)
+        if beam > 0 and fresh >= 4 * beam:
+            break
+        if head[STEPS] > steps_max:
+            return OUT_OF_STEPS, fresh
+        if i == queued and fresh == 0 and usable < classes:
+            i, usable = 0, classes  # no configuration can continue without a pending operation
+    return RUNNING, fresh
+
+
+# --- dropping configurations ---
+
+
+def dominates(rows: Any, one: int, other: int, words: int, width: int, now: Open, relaxed: bool) -> bool:
     """Whether configuration `one` can do whatever `other` can: then `other` need not be kept. Same state.
 
     Linearized reads are better than open ones. A covered write that is not used is better than a used one.
     A compare-and-set is an obligation and a means at once, so both must agree on it. Fewer pending uses are better.
     """
     for w in range(words):
-        done_one, done_other = rows[one + 2 + w], rows[other + 2 + w]
+        done_one, done_other = rows[one + DONE + w], rows[other + DONE + w]
         if relaxed:
             if done_other & ~done_one:
                 return False
             continue
-        covered_one, covered_other = rows[one + 2 + words + w], rows[other + 2 + words + w]
-        if done_other & ~done_one & ~(covered_one & hides[w]):
+        covered_one, covered_other = rows[one + DONE + words + w], rows[other + DONE + words + w]
+        if done_other & ~done_one & ~(covered_one & now.coverable[w]):
             return False
-        if done_one & ~done_other & updates[w]:
+        if done_one & ~done_other & now.updates[w]:
             return False
         if covered_other & ~covered_one & ~done_one:
             return False
-    for j in range(2 + 2 * words, width):  # noqa: SIM110 (compiled: a loop, not a generator)
+    for j in range(DONE + 2 * words, width):  # noqa: SIM110 (compiled: a loop, not a generator)
         if rows[one + j] > rows[other + j]:
             return False
     return True
+
+
+def drop_dominated(rows: Any, count: int, head: Any, now: Open, marks: Marks, rules: Rules) -> int:
+    """Mark the dominated rows as gone; returns how many are left. Rows of one state form a linked list."""
+    _, _, bucket, bucket_stamp, link, gone = marks
+    words, width, relaxed = rules.words, rules.width, rules.relaxed
+    head[STAMP] += 1
+    kept = count
+    for c in range(count):
+        state, gone[c] = rows[c * width], 0
+        if bucket_stamp[state] != head[STAMP]:
+            bucket_stamp[state], bucket[state] = head[STAMP], -1
+        other, looked = bucket[state], 0
+        while other >= 0 and looked < 256:
+            looked += 1
+            if not gone[other]:
+                if dominates(rows, other * width, c * width, words, width, now, relaxed):
+                    gone[c] = 1
+                    kept -= 1
+                    break
+                if dominates(rows, c * width, other * width, words, width, now, relaxed):
+                    gone[other] = 1
+                    kept -= 1
+            other = link[other]
+        if not gone[c]:
+            link[c], bucket[state] = bucket[state], c
+        head[STEPS] += looked >> 2
+    return kept
 
 
 def bits(word: int) -> int:
@@ -95,339 +419,86 @@ def bits(word: int) -> int:
     return count
 
 
-def absorb(rows: Any, at: int, words: int, read_at: Any, fail_at: Any, fails: Any) -> int:
-    """Linearize every open read and failed cas that the state of the row allows; returns 1 if there was one."""
-    state = rows[at]
-    gained = 0
-    for w in range(words):
-        now = read_at[state * words + w] | (fails[w] & ~fail_at[state * words + w])
-        if now & ~rows[at + 2 + w]:
-            rows[at + 2 + w] |= now
-            gained = 1
-    return gained
+def count_up_to(limit: int, count: int, debt: Any, gone: Any) -> int:
+    """How many rows that are not gone have a debt of at most `limit`."""
+    under = 0
+    for c in range(count):
+        if not gone[c] and debt[c] <= limit:
+            under += 1
+    return under
 
 
-def after(state: int, kind: int, a: int, b: int, child: Any, sibling: Any, token: Any, target: Any) -> int:
-    """The state after an update, -1 if it cannot happen in `state`."""
-    if kind == 1:
-        return a
-    if kind == 2:
-        return b if state == a else -1
-    edge = child[state]
-    while edge >= 0 and token[edge] != a:
-        edge = sibling[edge]
-    return target[edge] if edge >= 0 else len(child) - 1
+def keep_best(rows: Any, count: int, now: Open, marks: Marks, rules: Rules) -> None:
+    """Mark all rows as gone but the beam: those with the fewest pending uses and the least left to do."""
+    debt, gone, words = marks.link, marks.gone, rules.words
+    low, high = 0, 0
+    for c in range(count):
+        if gone[c]:
+            continue
+        at, total = c * rules.width, 0
+        for j in range(DONE + 2 * words, rules.width):
+            total += 16 * rows[at + j]
+        for w in range(words):
+            undone = now.all[w] & ~rows[at + DONE + w]
+            total += 2 * bits(undone & ~now.coverable[w])
+            total += bits(now.coverable[w] & ~(undone & rows[at + DONE + words + w]))
+        debt[c], high = total, max(high, total)
+    while low < high:  # find the highest debt within the beam
+        middle = (low + high) // 2
+        if count_up_to(middle, count, debt, gone) >= rules.beam:
+            high = middle
+        else:
+            low = middle + 1
+    ties = rules.beam - count_up_to(low - 1, count, debt, gone)
+    for c in range(count):
+        if not gone[c] and debt[c] == low and ties > 0:
+            ties -= 1
+        elif debt[c] >= low:
+            gone[c] = 1
 
 
 def advance(
-    events: Any, until: int,  # operation * 2 + (1 for a return), in order
-    kind: Any, a: Any, b: Any, group: Any, slot: Any, deadline: Any,  # per operation; slot -1: never returned
-    group_kind: Any, group_a: Any, group_b: Any, pending_group: Any, pending_of: Any,  # per group; its pending class
-    child: Any, sibling: Any, token: Any, target: Any,  # per state its first edge (appending); per edge
-    into: Any, into_next: Any, origin: Any,  # the same edges backwards
-    head: Any, available: Any, open_ops: Any, opened: Any, read_at: Any, fail_at: Any, fails: Any, updates: Any,
-    hides: Any,
-    cur: Any, nxt: Any, work: Any, table: Any, stamps: Any, work_table: Any, work_stamps: Any,
-    tried: Any, bucket: Any, bucket_stamp: Any, aim: Any, link: Any, gone: Any,
-    words: int, beam: int, shallow: bool, thrifty: bool, relaxed: bool, steps_max: int,
+    events: Any, until: int, head: Any, frontier: Any, survivors: RowSet, queue: RowSet,
+    ops: Operations, groups: Groups, appends: Appends, now: Open, marks: Marks, rules: Rules,
 ) -> int:  # fmt: skip
-    """Carry the frontier over the events up to `until`; returns the status, which is also in `head`.
+    """Carry the frontier over the `events` (operation * 2 + 1 for a return) up to `until`, and return a status.
 
-    beam 0 is exact. Stops before the event that leaves nothing (DEAD_END), or that the budget does not allow.
-    A beam may be `shallow` (a covered operation is not made visible at its last moment in more than one step)
-    and `thrifty` (pending operations are used only if no configuration can continue without them).
+    Stops before the event that leaves nothing (DEAD_END), or that the budget does not allow.
     """
-    classes = len(pending_group)
-    width = 2 + 2 * words + classes
-    room = len(cur) // width - 1
-    work_room = len(work) // width - 2
-    while head[0] < until:
-        event = events[head[0]]
+    rows, width = survivors.rows, rules.width
+    while head[EVENT] < until:
+        event = events[head[EVENT]]
         x = event >> 1
-        count = head[1]
-        head[2] += count >> 4
-        if event & 1 == 0:
-            if slot[x] < 0:
-                available[pending_of[group[x]]] += 1
-            else:
-                w, bit = slot[x] // 60, 1 << (slot[x] % 60)
-                opened[w] |= bit
-                if kind[x] == 0 or kind[x] == 3:
-                    if kind[x] == 0:
-                        read_at[a[x] * words + w] |= bit
-                    else:
-                        fails[w] |= bit
-                        fail_at[a[x] * words + w] |= bit
-                    for c in range(count):
-                        if (cur[c * width] == a[x]) == (kind[x] == 0):
-                            cur[c * width + 2 + w] |= bit
-                else:
-                    updates[w] |= bit
-                    if kind[x] != 2:
-                        hides[w] |= bit
-                    place = head[5]
-                    while place > 0 and deadline[open_ops[place - 1]] > deadline[x]:
-                        open_ops[place] = open_ops[place - 1]
-                        place -= 1
-                    open_ops[place] = x
-                    head[5] += 1
-            head[0] += 1
-            continue
-        xw, xbit = slot[x] // 60, 1 << (slot[x] % 60)
-        update = kind[x] == 1 or kind[x] == 2 or kind[x] == 4
-        spare = False  # another open operation does the same: x need not be used yet
-        if update and (relaxed or shallow):
-            for place in range(head[5]):
-                if open_ops[place] != x and group[open_ops[place]] == group[x]:
-                    spare = True
-            if relaxed and pending_of[group[x]] >= 0 and available[pending_of[group[x]]] > 0:
-                spare = True
-        head[7] += 1
-        stamp = head[7]
-        fresh, queued = 0, 0
-        for c in range(count):
-            at = c * width
-            done = cur[at + 2 + xw] & xbit
-            covered = cur[at + 2 + words + xw] & xbit
-            if done | covered:
-                if (done == 0 and not spare) or (relaxed and update and not spare):
-                    queued = put_row(cur, at, work, queued, width, work_table, work_stamps, stamp)
-                cur[at + 2 + xw] &= ~xbit
-                cur[at + 2 + words + xw] &= ~xbit
-                fresh = put_row(cur, at, nxt, fresh, width, table, stamps, stamp)
-                cur[at + 2 + xw] |= done
-                cur[at + 2 + words + xw] |= covered
-            else:
-                queued = put_row(cur, at, work, queued, width, work_table, work_stamps, stamp)
-        # A beam that must explain a read follows only states that lead to the value read.
-        aiming = beam > 0 and kind[x] == 0 and queued > 0 and into[a[x]] >= 0
-        if aiming:
-            bucket[0], aim[a[x]], i = a[x], stamp, 1
-            while i > 0:
-                i -= 1
-                edge = into[bucket[i]]
-                while edge >= 0:
-                    if aim[origin[edge]] != stamp:
-                        aim[origin[edge]] = stamp
-                        bucket[i] = origin[edge]
-                        i += 1
-                    edge = into_next[edge]
-        i = 0
-        full = False
-        usable = 0 if thrifty else classes
-        while not full:
-            if i == queued:
-                if fresh > 0 or usable == classes:
-                    break
-                i, usable = 0, classes  # no configuration can continue without a pending operation
-                if queued == 0:
-                    break
-            base = i * width
-            i += 1
-            head[2] += 1
-            settled = work[base + 2 + xw] & xbit if relaxed else work[base + 2 + words + xw] & xbit
-            head[6] += 1
-            for candidate in range(head[5] + usable):
-                if candidate < head[5]:
-                    op = open_ops[candidate]
-                    g = group[op]
-                    ow, obit = slot[op] // 60, 1 << (slot[op] % 60)
-                    mark = head[6] * 2
-                    if not relaxed:
-                        if work[base + 2 + ow] & obit:
-                            continue
-                        if kind[op] == 4 and work[base + 2 + words + ow] & obit:
-                            mark += 1
-                            if tried[g * 2 + 1] == mark:
-                                continue
-                            tried[g * 2 + 1] = mark
-                        else:
-                            if tried[g * 2] == mark:
-                                continue
-                            tried[g * 2] = mark
-                    else:
-                        if tried[g * 2] == mark:
-                            continue
-                        tried[g * 2] = mark
-                    p = -1
-                else:
-                    p = candidate - head[5]
-                    g = pending_group[p]
-                    if tried[g * 2] == head[6] * 2 or tried[g * 2 + 1] == head[6] * 2 + 1:
-                        continue
-                    if available[p] == 0 or (not relaxed and work[base + 2 + 2 * words + p] >= available[p]):
-                        continue
-                    op, ow, obit = -1, 0, 0
-                k = group_kind[g]
-                if k == 1 and work[base + 1]:
-                    continue
-                if settled != 0 and shallow and g != group[x]:
-                    continue
-                state = after(work[base], k, group_a[g], group_b[g], child, sibling, token, target)
-                if state < 0:
-                    continue
-                head[2] += 1
-                if queued >= work_room or fresh >= room:
-                    full = True
-                    break
-                at = queued * width
-                gained = 0
-                for j in range(width):
-                    work[at + j] = work[base + j]
-                work[at] = state
-                if relaxed:
-                    if k == 1:
-                        for w in range(words):
-                            if hides[w] & ~work[at + 2 + w]:
-                                work[at + 2 + w] |= hides[w]
-                                gained = 1
-                    else:
-                        for place in range(head[5]):
-                            like = open_ops[place]
-                            if group[like] == g:
-                                lw, lbit = slot[like] // 60, 1 << (slot[like] % 60)
-                                if work[at + 2 + lw] & lbit == 0:
-                                    work[at + 2 + lw] |= lbit
-                                    gained = 1
-                else:
-                    if op >= 0:
-                        work[at + 2 + ow] |= obit
-                        work[at + 2 + words + ow] &= ~obit
-                        if k == 2:
-                            gained = 1
-                    else:
-                        work[at + 2 + 2 * words + p] += 1
-                    if k == 1:
-                        for w in range(words):
-                            work[at + 2 + words + w] |= hides[w] & ~work[at + 2 + w]
-                if absorb(work, at, words, read_at, fail_at, fails):
-                    gained = 1
-                if aiming and gained == 0 and aim[state] != stamp:
-                    continue
-                work[at + 1] = 0 if gained else 1
-                if relaxed:
-                    met = work[at + 2 + xw] & xbit
-                    last = g == group[x] or (met != 0 and not update)
-                else:
-                    last = (work[at + 2 + xw] & xbit) != 0
-                    met = (work[at + 2 + words + xw] | work[at + 2 + xw]) & xbit
-                if met != 0 and (last or settled == 0):
-                    # store the row without x, then restore it, because it is extended further
-                    flag, done, covered = work[at + 1], work[at + 2 + xw], work[at + 2 + words + xw]
-                    work[at + 1] = 0
-                    work[at + 2 + xw] &= ~xbit
-                    work[at + 2 + words + xw] &= ~xbit
-                    fresh = put_row(work, at, nxt, fresh, width, table, stamps, stamp)
-                    work[at + 1], work[at + 2 + xw], work[at + 2 + words + xw] = flag, done, covered
-                if (not last and not (met != 0 and (spare or shallow))) or (relaxed and update and not spare):
-                    queued = put_row(work, at, work, queued, width, work_table, work_stamps, stamp)
-            if beam > 0 and fresh >= 4 * beam:
-                break
-            if head[2] > steps_max:
-                head[3] = 2
-                return 2
-        if i < queued:
-            head[4] = 1
-            if beam == 0:
-                head[3] = 3
-                return 3
-        if fresh == 0:
-            head[3] = 1
-            return 1
-        # x has returned
-        opened[xw] &= ~xbit
-        if kind[x] == 0:
-            read_at[a[x] * words + xw] &= ~xbit
-        elif kind[x] == 3:
-            fails[xw] &= ~xbit
-            fail_at[a[x] * words + xw] &= ~xbit
+        head[STEPS] += head[COUNT] >> 4
+        if ops.ret[x] < 0:
+            now.called[groups.pending_class[ops.group[x]]] += 1
+        elif event & 1 == 0:
+            begin(x, head, frontier, ops, now, rules)
         else:
-            updates[xw] &= ~xbit
-            hides[xw] &= ~xbit
-            place = 0
-            while open_ops[place] != x:
-                place += 1
-            head[5] -= 1
-            while place < head[5]:
-                open_ops[place] = open_ops[place + 1]
-                place += 1
-        # drop what is dominated
-        kept = fresh
-        if fresh > 1:
-            head[7] += 1
-            stamp = head[7]
+            status, fresh = extend(x, head, frontier, survivors, queue, ops, groups, appends, now, marks, rules)
+            if status != RUNNING:
+                return status
+            if fresh == 0:
+                return DEAD_END
+            finish(x, head, ops, now, rules)
+            if fresh > 1 and drop_dominated(rows, fresh, head, now, marks, rules) > rules.beam > 0:
+                keep_best(rows, fresh, now, marks, rules)
+            kept = 0
             for c in range(fresh):
-                gone[c] = 0
-                state = nxt[c * width]
-                if bucket_stamp[state] != stamp:
-                    bucket_stamp[state] = stamp
-                    bucket[state] = -1
-                other = bucket[state]
-                looked = 0
-                while other >= 0 and looked < 256:
-                    looked += 1
-                    if gone[other] == 0:
-                        if dominates(nxt, other * width, c * width, words, width, updates, hides, relaxed):
-                            gone[c] = 1
-                            kept -= 1
-                            break
-                        if dominates(nxt, c * width, other * width, words, width, updates, hides, relaxed):
-                            gone[other] = 1
-                            kept -= 1
-                    other = link[other]
-                if gone[c] == 0:
-                    link[c] = bucket[state]
-                    bucket[state] = c
-                head[2] += looked >> 2
-        if beam > 0 and kept > beam:
-            # keep those with the fewest pending uses and the fewest debts
-            head[4] = 1
-            for c in range(fresh):
-                if gone[c] == 0:
-                    at = c * width
-                    score = 0
-                    for j in range(2 + 2 * words, width):
-                        score += 16 * nxt[at + j]
-                    for w in range(words):
-                        undone = opened[w] & ~nxt[at + 2 + w]
-                        score += 2 * bits(undone & ~hides[w])
-                        score += bits(hides[w] & ~(undone & nxt[at + 2 + words + w]))
-                    link[c] = score
-            low, high = 0, 1 << 40
-            while low < high:
-                middle = (low + high) // 2
-                under = 0
-                for c in range(fresh):
-                    if gone[c] == 0 and link[c] <= middle:
-                        under += 1
-                if under >= beam:
-                    high = middle
-                else:
-                    low = middle + 1
-            limit = low
-            under = 0
-            for c in range(fresh):
-                if gone[c] == 0 and link[c] < limit:
-                    under += 1
-            ties = beam - under
-            for c in range(fresh):
-                if gone[c] == 0:
-                    if link[c] > limit:
-                        gone[c] = 1
-                    elif link[c] == limit:
-                        if ties <= 0:
-                            gone[c] = 1
-                        ties -= 1
-        kept = 0
-        for c in range(fresh):
-            if fresh == 1 or gone[c] == 0:
-                for j in range(width):
-                    cur[kept * width + j] = nxt[c * width + j]
-                kept += 1
-        head[1] = kept
-        head[0] += 1
-    head[3] = 0
-    return 0
+                if fresh == 1 or not marks.gone[c]:
+                    for j in range(width):
+                        frontier[kept * width + j] = rows[c * width + j]
+                    kept += 1
+            head[COUNT] = kept
+        head[EVENT] += 1
+    return RUNNING
 
 
-ADVANCE = Kernel(advance, ("put_row", "dominates", "bits", "absorb", "after"))
+ADVANCE = Kernel(
+    advance,
+    (
+        *("follow", "flip", "begin", "finish"),
+        *("put_row", "put_without", "has_spare", "aim_at", "use_once", "use_relaxed", "absorb", "extend"),
+        *("dominates", "drop_dominated", "bits", "count_up_to", "keep_best"),
+    ),
+)

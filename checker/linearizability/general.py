@@ -26,7 +26,7 @@ from collections.abc import Hashable
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
+from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
 from capsize.checker.models.apart import distinguish_types
 from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.history.columns import History
@@ -35,7 +35,6 @@ from capsize.history.pairing import own_order
 
 _CONFIGURATION_BYTES = 400
 """Memory of one configuration in Python, measured with tracemalloc on small states."""
-_LAST_SHOWN = 8
 _BEAMS = (16, 256)
 _MEMORY_BYTES = 1 << 25
 """Size at which the cache of model steps is cleared, or a quarter of the budget if that is less."""
@@ -253,7 +252,7 @@ class _Frontier:
             raise _OutOfBudget("bytes")
 
     def _illegal(self, index: int, position: int, frontier: Configurations) -> Illegal:
-        shown = sorted(frontier, key=lambda one: (self.model.describe_state(one[0]), one[1], one[2]))[:_LAST_SHOWN]
+        shown = sorted(frontier, key=lambda one: (self.model.describe_state(one[0]), one[1], one[2]))[:LAST_SHOWN]
         last: list[dict[str, Any]] = []
         # `_return` has already closed the operation: add it to the open ones again.
         waiting = sorted({*self.open, index}, key=self._deadline)

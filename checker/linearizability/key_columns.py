@@ -18,6 +18,7 @@ READ, WRITE, CAS, CAS_FAILED, APPEND = 0, 1, 2, 3, 4
 
 Ints = npt.NDArray[np.int64]
 Slots = npt.NDArray[np.int32]
+Mask = npt.NDArray[np.bool_]
 
 
 def distinct(values: npt.NDArray[Any]) -> npt.NDArray[Any]:
@@ -38,7 +39,7 @@ class KeyColumns:
     a, b      slots, or for APPEND the code of the appended item
     call      position of the call; all positions of calls and returns are distinct
     ret       position of the return, -1 for an operation that may have taken effect at any time or never
-    row       the operation's index in the history
+    row       the operation's number in the whole history
     key       index into `keys`; `initial[key]` is the slot of its first value
     """
 
@@ -63,7 +64,11 @@ class KeyColumns:
             return 0
         return int(max(self.call.max(), self.ret.max())) + 1
 
-    def take(self, rows: npt.NDArray[np.int64]) -> KeyColumns:
+    def only(self, kept: Mask) -> KeyColumns:
+        """Return the rows for which `kept` is true."""
+        return self if bool(kept.all()) else self.take(np.flatnonzero(kept))
+
+    def take(self, rows: Ints | Slots) -> KeyColumns:
         """Return the given rows, with unchanged slots and keys."""
         return KeyColumns(
             self.key[rows], self.kind[rows], self.a[rows], self.b[rows], self.call[rows], self.ret[rows],

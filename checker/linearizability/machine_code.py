@@ -4,6 +4,10 @@ Numba compiles a loop once for the types of its arguments (`compiler`). Most res
 address, and only need to be copied into executable memory. The others are loaded by llvmlite, on which Numba is built;
 its import takes as long as the check of 10,000 operations. No result uses a library. The files stand beside the source,
 as Python's own bytecode does, or in the user's cache folder if that place is read-only.
+
+Numba's own cache cannot replace this. Importing Numba and loading the first loop from its cache takes 0.5 s of
+processor time and 110 MB, even for a loop of three lines: more than a whole check of 100,000 operations. A plain loop
+loads here in 0.01 s.
 """
 
 from __future__ import annotations
@@ -32,15 +36,30 @@ PLAIN = b"plain machine code"
 
 
 def type_of(argument: Any) -> str:
-    """Return the type of an argument as a word.
+    """Return the type of an argument as a word; for a named tuple, its class and a word for each field.
 
     >>> type_of(np.zeros(3, dtype=np.int32)), type_of(7)
     ('i4C', 'int')
     """
-    if not isinstance(argument, np.ndarray):
-        return INT
-    flags = argument.flags
-    return f"{argument.dtype.str[1:]}{'C' if flags.c_contiguous else 'A'}{'' if flags.writeable else 'r'}"
+    if isinstance(argument, np.ndarray):
+        flags = argument.flags
+        return _array_type(argument.dtype, flags.c_contiguous, flags.writeable)
+    return _tuple_type(argument.__class__, *map(type_of, argument)) if isinstance(argument, tuple) else INT
+
+
+@cache
+def _array_type(element: np.dtype[Any], contiguous: bool, writeable: bool) -> str:
+    return f"{element.str[1:]}{'C' if contiguous else 'A'}{'' if writeable else 'r'}"
+
+
+@cache
+def _tuple_type(group: Any, *types: str) -> str:
+    return " ".join([f"{group.__module__}:{group.__name__}", *map("{}={}".format, group._fields, types)])
+
+
+def flattened(arguments: Sequence[Any]) -> list[Any]:
+    """Return the arguments with the fields of each named tuple in its place, as Numba passes them."""
+    return [field for argument in arguments for field in (argument if isinstance(argument, tuple) else (argument,))]
 
 
 class MachineCode:
@@ -54,7 +73,7 @@ class MachineCode:
         """Run the loop and return its number; 0 if it returns nothing. Raises ArithmeticError if it fails."""
         answer, problem = ctypes.c_int64(), ctypes.c_void_p()
         flat: list[Any] = [ctypes.byref(answer), ctypes.byref(problem)]
-        for argument in arguments:
+        for argument in flattened(arguments):
             if isinstance(argument, np.ndarray):  # as Numba passes arrays; it counts no references here
                 size = ctypes.c_int64(argument.size)
                 flat += (None, None, size, ctypes.c_int64(argument.itemsize))

@@ -17,6 +17,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+LAST_SHOWN = 8
+"""So many configurations explain a "no-configuration"."""
+
 
 @dataclass(frozen=True, slots=True)
 class Legal:

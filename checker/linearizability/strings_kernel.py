@@ -5,9 +5,14 @@ Strings are bytes in one buffer, each from `begin` to `finish`; an item is found
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE
+from capsize.checker.linearizability.states import ABSENT, UNSEEN, Appends
+
+ROOT = -1
+"""In place of a state: the prefix was written as a whole, and no observed string has begun with it yet."""
 
 
 def find_text(text: Any, begin: Any, finish: Any, table: Any, start: int, stop: int) -> int:
@@ -43,7 +48,7 @@ def written_once(kind: Any, a: Any, order: Any, start: Any, owner: Any, fits: An
             continue
         for at in range(start[k], start[k + 1]):
             i = order[at]
-            if kind[i] != 0:
+            if kind[i] != READ:
                 if owner[a[i]] == k:
                     fits[k] = 0
                     break
@@ -68,10 +73,10 @@ def split_readings(
 
     Returns 1 if the items do not all end with the same character, which this method needs to separate them, else 0.
     """
-    count, mask, end = len(key), len(table) - 1, -1
+    count, end = len(key), -1
     for i in range(count):
         out_kind[i], out_a[i], out_b[i] = kind[i], a[i], b[i]
-        if kind[i] == 0 or not fits[key[i]]:
+        if kind[i] == READ or not fits[key[i]]:
             continue
         item = text_of[a[i]]
         first, last = begin[item], finish[item]
@@ -81,53 +86,30 @@ def split_readings(
             end = text[last - 1]
         if text[last - 1] != end:
             return 1
-        # `find_text` written out, here and below: a call with arrays costs more than what it does.
-        mix = last - first
         for at in range(first, last - 1):
             if text[at] == end:
                 return 1
-            mix = (mix * 31 + text[at]) & 0xFFFFFFFFFFFF
-        mix = ((mix * 31 + end) * 1099511627) & 0xFFFFFFFFFFFF
-        place = (mix ^ (mix >> 23)) & mask
-        while table[place] >= 0 and table[place] != item:
-            place = (place + 1) & mask
-        table[place] = item
+        table[find_text(text, begin, finish, table, first, last)] = item
     for k in range(len(initial)):
         if not fits[k]:
             continue
         for at in range(start[k], start[k + 1]):
             i = order[at]
-            if kind[i] == 0:
+            if kind[i] == READ:
                 continue
             item = text_of[a[i]]
             owner[item], writer[item] = k, i
         for at in range(start[k], start[k + 1]):
             i = order[at]
-            if kind[i] != 0 or a[i] == initial[k]:
+            if kind[i] != READ or a[i] == initial[k]:
                 continue
             whole = text_of[a[i]]
             # First check that all items were written to this key, then use their order.
             count_of_parts, since, possible = 0, begin[whole], begin[whole] < finish[whole]
             for at_byte in range(begin[whole], finish[whole]):
                 if text[at_byte] == end:
-                    mix = at_byte + 1 - since
-                    for at_item in range(since, at_byte + 1):
-                        mix = (mix * 31 + text[at_item]) & 0xFFFFFFFFFFFF
-                    mix = (mix * 1099511627) & 0xFFFFFFFFFFFF
-                    place = (mix ^ (mix >> 23)) & mask
-                    item = table[place]
-                    while item >= 0:
-                        offset = begin[item] - since
-                        same = finish[item] - begin[item] == at_byte + 1 - since
-                        at_item = since
-                        while same and at_item < at_byte:
-                            same = text[at_item] == text[at_item + offset]
-                            at_item += 1
-                        if same:
-                            break
-                        place = (place + 1) & mask
-                        item = table[place]
-                    if item < 0 or owner[item] != k or (count_of_parts > 0 and kind[writer[item]] != 4):
+                    item = table[find_text(text, begin, finish, table, since, at_byte + 1)]
+                    if item < 0 or owner[item] != k or (count_of_parts > 0 and kind[writer[item]] != APPEND):
                         possible = False
                         break
                     parts[count_of_parts] = item
@@ -139,7 +121,7 @@ def split_readings(
             before = -2
             for part in range(count_of_parts):
                 w = writer[parts[part]]
-                if kind[w] == 4:
+                if kind[w] == APPEND:
                     if predecessor[w] == -1:
                         predecessor[w], teller[w] = before, i
                     elif predecessor[w] != before and one[k] < 0:
@@ -148,109 +130,123 @@ def split_readings(
             out_a[i] = before
     for i in range(count):
         k = key[i]
-        if not fits[k] or kind[i] != 4:
+        if not fits[k] or kind[i] != APPEND:
             continue
-        out_kind[i] = 1
+        out_kind[i] = WRITE
         if predecessor[i] != -1:
-            out_kind[i], out_b[i] = 2, a[i]
+            out_kind[i], out_b[i] = CAS, a[i]
             out_a[i] = initial[k] if predecessor[i] == -2 else predecessor[i]
     return 0
 
 
-def grow_states(
-    text: Any, begin: Any, finish: Any,  # the strings
-    item: Any, root: Any, watched: Any, root_nothing: bool,  # per string: 1 or 0; whether a key may begin as nothing
-    items: Any,  # scratch, -1: a power of two above twice the strings
-    sizes: Any,  # per length up to the longest item: scratch, 0
-    nodes: Any, node_of: Any,  # scratch: -1, a power of two above twice all bytes; node and byte -> node
-    state: Any, done: Any,  # per node: -1, 0
-    path: Any,  # scratch: longer than any string
-    edge_from: Any, edge_token: Any, edge_to: Any,
-    state_of: Any,  # per string: -1
-) -> int:  # fmt: skip
-    """Number every prefix of a watched string that roots and items can produce; state 0 is the absent value.
+class Strings(NamedTuple):
+    """The buffer; and per string its place there, its code, and what the operations do with it."""
 
-    Returns the number of edges (state, item, next state), or -1 if they do not fit. `edge_from[-1]` is the number
-    of states.
+    text: Any
+    begin: Any
+    finish: Any
+    code: Any
+    is_item: Any
+    is_root: Any  # it is written as a whole, or it is the initial value
+    is_observed: Any
+
+
+class Trie(NamedTuple):
+    """One node for each prefix of the strings; node 0 is the empty one."""
+
+    step: Any  # a hash table, initially -1: node * 256 + byte
+    child: Any  # the node that each step leads to
+    state: Any  # per node, initially UNSEEN
+    done: Any  # per node, initially 0: whether it has its state and its edges
+    path: Any  # the nodes of one string, by length
+    last: Any  # per string: its node
+
+
+def add_string(s: int, strings: Strings, trie: Trie, nodes: int) -> int:
+    """Put the nodes of string `s` in `trie.path`. Returns the new number of nodes, or -1 if they do not fit."""
+    steps, child, path, text = trie.step, trie.child, trie.path, strings.text
+    mask, begin, node = len(steps) - 1, strings.begin[s], 0
+    for length in range(strings.finish[s] - begin):
+        step = node * 256 + text[begin + length]
+        mix = (step * 1099511627) & 0xFFFFFFFFFFFF
+        place = (mix ^ (mix >> 19)) & mask
+        while steps[place] >= 0 and steps[place] != step:
+            place = (place + 1) & mask
+        if steps[place] < 0:
+            if nodes == len(trie.state):
+                return -1
+            steps[place], child[place] = step, nodes
+            nodes += 1
+        node = path[length + 1] = child[place]
+    trie.last[s] = node
+    return nodes
+
+
+def add_edge(appends: Appends, edge: int, origin: int, item: int, target: int) -> None:
+    """Store `edge`, and link it to both of its states."""
+    appends.origin[edge], appends.item[edge], appends.target[edge] = origin, item, target
+    appends.next_out[edge], appends.first_out[origin] = appends.first_out[origin], edge
+    appends.next_in[edge], appends.first_in[target] = appends.first_in[target], edge
+    if appends.parent[target] < 0:
+        appends.parent[target] = origin
+
+
+def grow_states(strings: Strings, can_be_absent: bool, items: Any, sizes: Any, trie: Trie, appends: Appends) -> int:
+    """Number every prefix of an observed string that roots and items can produce, and fill `appends`.
+
+    `items` is an empty hash table, and `sizes` are the lengths of the items, in order.
+    Returns the number of edges, or -1 if the nodes or the edges do not fit.
     """
+    text, begin, finish, code, is_item, is_root, is_observed = strings
+    state, done, path = trie.state, trie.done, trie.path
+    nodes, states, edges = 1, ABSENT + 1, 0
     for s in range(len(begin)):
-        if item[s]:
+        if is_item[s]:
             items[find_text(text, begin, finish, items, begin[s], finish[s])] = s
-            sizes[finish[s] - begin[s]] = 1
-    # Every string is a path of nodes; a node that is a root begins as a state.
-    mask = len(nodes) - 1
-    made, states, edges = 1, 1, 0
-    for turn in range(2):
-        for s in range(len(begin)):
-            if (turn == 0 and not root[s]) or (turn == 1 and not watched[s]):
+        if is_root[s]:
+            nodes = add_string(s, strings, trie, nodes)
+            if nodes < 0:
+                return -1
+            state[trie.last[s]] = ROOT
+    for s in range(len(begin)):
+        if not is_observed[s]:
+            continue
+        nodes = add_string(s, strings, trie, nodes)
+        if nodes < 0:
+            return -1
+        for length in range(finish[s] - begin[s] + 1):
+            node = path[length]
+            if done[node]:
                 continue
-            node = 0
-            path[0] = 0
-            for length in range(finish[s] - begin[s] + 1):
-                if length > 0:
-                    step = node * 256 + text[begin[s] + length - 1]
-                    mix = (step * 1099511627) & 0xFFFFFFFFFFFF
-                    place = (mix ^ (mix >> 19)) & mask
-                    while nodes[place] >= 0 and nodes[place] != step:
-                        place = (place + 1) & mask
-                    if nodes[place] < 0:
-                        nodes[place], node_of[place] = step, made
-                        made += 1
-                    node = node_of[place]
-                    path[length] = node
-                if turn == 0 or done[node]:
+            done[node] = 1
+            if state[node] == ROOT:
+                state[node] = states
+                states += 1
+            for size in sizes:
+                if size > length:
+                    break
+                before = state[path[length - size]]
+                from_absent = can_be_absent and size == length
+                if before == UNSEEN and not from_absent:
                     continue
-                done[node] = 1
-                if state[node] == -2:
+                at = begin[s] + length
+                item = items[find_text(text, begin, finish, items, at - size, at)]
+                if item < 0:
+                    continue
+                if edges + 2 > len(appends.target):
+                    return -1
+                if state[node] == UNSEEN:
                     state[node] = states
                     states += 1
-                for size in range(1, len(sizes)):
-                    if size > length:
-                        break
-                    if not sizes[size]:
-                        continue
-                    before = state[path[length - size]]
-                    nothing = root_nothing and size == length
-                    if before < 0 and not nothing:
-                        continue
-                    at = begin[s] + length
-                    token = items[find_text(text, begin, finish, items, at - size, at)]
-                    if token < 0:
-                        continue
-                    if edges + 2 >= len(edge_to):
-                        return -1
-                    if state[node] < 0:
-                        state[node] = states
-                        states += 1
-                    if before >= 0:
-                        edge_from[edges], edge_token[edges], edge_to[edges] = before, token, state[node]
-                        edges += 1
-                    if nothing:
-                        edge_from[edges], edge_token[edges], edge_to[edges] = 0, token, state[node]
-                        edges += 1
-            if turn == 0:
-                if state[node] == -1:
-                    state[node] = -2
-            else:
-                state_of[s] = state[node]
-    for s in range(len(begin)):
-        if root[s] and not watched[s]:
-            node = 0
-            for at in range(begin[s], finish[s]):
-                step = node * 256 + text[at]
-                mix = (step * 1099511627) & 0xFFFFFFFFFFFF
-                place = (mix ^ (mix >> 19)) & mask
-                while nodes[place] != step:
-                    place = (place + 1) & mask
-                node = node_of[place]
-            state_of[s] = state[node]
-    for s in range(len(begin)):
-        if state_of[s] < 0:
-            state_of[s] = -1
-    edge_from[len(edge_from) - 1] = states
+                if before != UNSEEN:
+                    add_edge(appends, edges, before, code[item], state[node])
+                    edges += 1
+                if from_absent:
+                    add_edge(appends, edges, ABSENT, code[item], state[node])
+                    edges += 1
     return edges
 
 
 WRITTEN_ONCE = Kernel(written_once)
-SPLIT_READINGS = Kernel(split_readings)
-GROW_STATES = Kernel(grow_states, ("find_text",))
+SPLIT_READINGS = Kernel(split_readings, ("find_text",))
+GROW_STATES = Kernel(grow_states, ("find_text", "add_string", "add_edge"))

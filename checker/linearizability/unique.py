@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from capsize.checker.linearizability import unique_kernel as kernel
 from capsize.checker.linearizability.compiled import worth_compiling
-from capsize.checker.linearizability.key_columns import CAS, KeyColumns
-from capsize.checker.linearizability.unique_kernel import ILLEGAL, NOT_UNIQUE, UNPLACED, VALID
-
-__all__ = ["ILLEGAL", "NOT_UNIQUE", "UNPLACED", "VALID", "KeyContradiction", "UniqueAnswer", "Zone", "judge_unique"]
+from capsize.checker.linearizability.key_columns import CAS, WRITE, Ints, KeyColumns
+from capsize.checker.linearizability.outcome import Illegal
 
 COMPILE_FROM = 4_000
 """From this many operations on, the compiled kernel is worth its loading time."""
@@ -28,33 +27,12 @@ RULES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Zone:
-    """One block of operations: a write, the reads of its value, and the chain of cas that starts from it.
-
-    `operations` are rows of the columns: the head, the links, the one with the earliest return, the latest call.
-    """
-
-    operations: tuple[int, ...]
-    earliest_return: int
-    latest_call: int
-
-
-@dataclass(frozen=True, slots=True)
-class KeyContradiction:
-    """Why a key is illegal: the rule, the rows of the operations that contradict each other, the zones of rule 5."""
-
-    rule: str
-    operations: tuple[int, ...]
-    zones: tuple[Zone, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
 class UniqueAnswer:
     """Per key: VALID, ILLEGAL, NOT_UNIQUE (a value with two writers) or UNPLACED (rule 6); and why."""
 
     status: tuple[int, ...]
-    contradictions: dict[int, KeyContradiction]
-    seen_until: npt.NDArray[np.int64]
+    contradictions: dict[int, Illegal]
+    seen_until: Ints
     """Per row: the position before which a pending operation took effect, because its value was observed; else -1."""
 
 
@@ -67,7 +45,7 @@ def judge_unique(columns: KeyColumns, *, compiled: bool | None = None) -> Unique
     def per(size: int, fill: int, dtype: type = np.int32) -> np.ndarray:
         return np.full(size, fill, dtype=dtype)
 
-    heads = int(np.count_nonzero(columns.kind == 1)) + keys + 1
+    heads = int(np.count_nonzero(columns.kind == WRITE)) + keys + 1
     writer, follower, first_read = per(slots, -1), per(slots, -1), per(slots, -1)
     block_f, block_s = per(heads, 0, np.int64), per(heads, 0, np.int64)
     block_first, block_last, block_head = per(heads, -1), per(heads, -1), per(heads, -1)
@@ -90,49 +68,55 @@ def judge_unique(columns: KeyColumns, *, compiled: bool | None = None) -> Unique
         """Return the rows that prove that the pending `row` took effect, up to one that returned."""
         rows: list[int] = []
         while row >= 0 and columns.ret[row] < 0 and len(rows) <= count:
-            slot = columns.a[row] if columns.kind[row] == 1 else columns.b[row]
+            slot = columns.a[row] if columns.kind[row] == WRITE else columns.b[row]
             row = int(first_read[slot]) if first_read[slot] >= 0 else int(follower[slot])
             if row >= 0:
                 rows.append(row)
         return rows
 
     seen_until = per(count, -1, np.int64)
-    if bool(np.any(status == UNPLACED)):
+    if bool(np.any(status == kernel.UNPLACED)):
         for row in np.flatnonzero(took_effect):
             witnesses = seen_by(int(row))
             seen_until[row] = columns.ret[witnesses[-1]] if witnesses else -1
 
-    contradictions: dict[int, KeyContradiction] = {}
-    for k in np.flatnonzero(status == ILLEGAL):
+    def chain(row: int) -> list[int]:
+        """Return the rows that link the head of its block to `row`, the head first."""
+        links: list[int] = []
+        at = row
+        while at >= 0 and len(links) <= count:
+            links.append(at)
+            if columns.kind[at] == WRITE:
+                break
+            at = int(writer[columns.a[at]])
+        return [*reversed(links), *seen_by(row)]
+
+    def chains(*ends: Any) -> list[int]:
+        return [row for end in ends if end >= 0 for row in chain(int(end))]
+
+    def numbers(rows: Iterable[int]) -> list[int]:
+        """Return the numbers of these rows in the whole history, each once."""
+        return [int(columns.row[row]) for row in dict.fromkeys(rows)]
+
+    contradictions: dict[int, Illegal] = {}
+    for k in np.flatnonzero(status == kernel.ILLEGAL).tolist():
         rule, first, second = int(why[k]), int(one[k]), int(other[k])
-
-        def chain(row: int) -> list[int]:
-            """Return the rows that link the head of its block to `row`, the head first."""
-            links: list[int] = []
-            at = row
-            while at >= 0 and len(links) <= count:
-                links.append(at)
-                if columns.kind[at] == 1:
-                    break
-                at = int(writer[columns.a[at]])
-            links.reverse()
-            if columns.ret[row] < 0:
-                links += seen_by(row)
-            return links
-
+        reason: dict[str, Any] = {}
         if rule in (kernel.OVERLAP, kernel.INSIDE):
-            zones: list[Zone] = []
-            for block in (first, second):
-                ends = [int(row) for row in (block_first[block], block_last[block]) if row >= 0]
-                rows = dict.fromkeys(row for end in ends for row in chain(end))
-                zones.append(Zone(tuple(rows), int(block_f[block]), int(block_s[block])))
-            rows_of_both = tuple(dict.fromkeys(row for zone in zones for row in zone.operations))
-            contradictions[int(k)] = KeyContradiction(RULES[rule], rows_of_both, tuple(zones))
-            continue
-        involved = dict.fromkeys([row for end in (first, second) if end >= 0 for row in chain(end)])
-        if rule == kernel.NO_HEAD:
-            involved = dict.fromkeys([first, *_cycle(columns, writer, first)])
-        contradictions[int(k)] = KeyContradiction(RULES[rule], tuple(involved))
+            # A zone is a write, the reads of its value, and the chain of cas that starts from it.
+            zones = [(block, chains(block_first[block], block_last[block])) for block in (first, second)]
+            involved = [row for _, rows in zones for row in rows]
+            reason["zones"] = [
+                {
+                    "operations": numbers(rows),
+                    "earliest_return": int(block_f[block]),
+                    "latest_call": int(block_s[block]),
+                }
+                for block, rows in zones
+            ]
+        else:
+            involved = [first, *_cycle(columns, writer, first)] if rule == kernel.NO_HEAD else chains(first, second)
+        contradictions[k] = Illegal(RULES[rule], tuple(numbers(involved)), reason)
     return UniqueAnswer(tuple(int(item) for item in status), contradictions, seen_until)
 
 

@@ -10,11 +10,12 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import depth_first_kernel
-from capsize.checker.linearizability.automaton import string_states
-from capsize.checker.linearizability.depth_first import NO_APPENDS, Appends, find_orders, observed_states
+from capsize.checker.linearizability.automaton import Automaton, register_automaton, string_automaton
+from capsize.checker.linearizability.depth_first import find_orders
 from capsize.checker.linearizability.encoding import encode, slotted
-from capsize.checker.linearizability.key_columns import KeyColumns
+from capsize.checker.linearizability.key_columns import CAS
 from capsize.checker.linearizability.outcome import Legal
+from capsize.checker.linearizability.states import follow
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
@@ -22,27 +23,25 @@ from capsize.history.columns import History
 from .random_histories import draw, mutate
 from .scripts import history
 
+ONE_KEY = np.ones(1, dtype=bool)
 
-def states(drawn: History) -> tuple[KeyColumns, Appends, bool] | None:
-    """The operations over states, what appending leads to, and whether something impossible was observed."""
-    encoded = encode(drawn, None, compiled=False)
+
+def states(drawn: History) -> Automaton | None:
+    encoded = encode(drawn, None)
     if encoded is None or not len(encoded[0]):
         return None
     columns, appends = encoded
-    if not appends.any():
-        return observed_states(slotted(columns, compiled=False)), NO_APPENDS, False
-    strings = string_states(columns, appends, None, drawn.table)
-    if strings is None:
-        return None
-    return strings[0], strings[1], len(strings[2]) > 0
+    if appends.any():
+        return string_automaton(columns, None, drawn.table)
+    return register_automaton(slotted(columns), drawn.table)
 
 
 def found(text: str, *, compiled: bool = False) -> bool:
     """Whether an order is found for a history of one key."""
-    told = states(history(text))
-    assert told is not None
-    assert not told[2]
-    return bool(find_orders(told[0], np.ones(1, dtype=bool), told[1], compiled=compiled).found[0])
+    automaton = states(history(text))
+    assert automaton is not None
+    assert not automaton.impossible
+    return bool(find_orders(automaton, ONE_KEY, compiled=compiled).found[0])
 
 
 @pytest.mark.slow
@@ -82,11 +81,10 @@ def test_an_operation_that_never_returned_is_used_when_nobody_can_do_without() -
 
 
 def test_steps_that_run_out_leave_a_key_undecided() -> None:
-    told = states(history("w:1 |--|\nw:1    |--|\nr->1       |--|\n"))
-    assert told is not None
-    one_key = np.ones(1, dtype=bool)
-    assert not find_orders(told[0], one_key, told[1], steps=3, compiled=False).found[0]
-    assert find_orders(told[0], one_key, told[1], steps=30, compiled=False).found[0]
+    automaton = states(history("w:1 |--|\nw:1    |--|\nr->1       |--|\n"))
+    assert automaton is not None
+    assert not find_orders(automaton, ONE_KEY, steps=3, compiled=False).found[0]
+    assert find_orders(automaton, ONE_KEY, steps=30, compiled=False).found[0]
 
 
 def disagreements(count: int, *, compiled: bool = False) -> tuple[int, int]:
@@ -100,14 +98,14 @@ def disagreements(count: int, *, compiled: bool = False) -> tuple[int, int]:
         for _ in range(number % 3):
             operations = mutate(operations, dice)
         drawn = History.of(operations)
-        told = states(drawn)
-        if told is None:
+        automaton = states(drawn)
+        if automaton is None:
             continue
         legal = isinstance(decide_wgl(drawn, CasRegister() if name == "cas-register" else KeyValue(), Budget()), Legal)
-        if told[2]:
+        if automaton.impossible:
             wrong += legal
             continue
-        said = bool(find_orders(told[0], np.ones(1, dtype=bool), told[1], compiled=compiled).found[0])
+        said = bool(find_orders(automaton, ONE_KEY, compiled=compiled).found[0])
         wrong += said and not legal
         undecided += legal and not said
     return wrong, undecided
@@ -131,7 +129,7 @@ def test_the_compiled_form_agrees_with_the_oracle() -> None:
 @pytest.mark.parametrize(
     ("helper", "broken"),
     [
-        ("swapped", lambda state, a, b: b),
+        ("follow", lambda state, kind, a, b, appends: follow(a if kind == CAS else state, kind, a, b, appends)),
         ("within_reach", lambda used, available: used <= available),
         ("may_be_covered", lambda kind: kind != 0),
     ],

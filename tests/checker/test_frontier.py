@@ -7,15 +7,14 @@ import subprocess
 import sys
 from pathlib import Path
 
-import numpy as np
 import pytest
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable, frontier, frontier_kernel
 from capsize.checker.linearizability.automaton import Automaton, register_automaton, string_automaton
 from capsize.checker.linearizability.encoding import encode
-from capsize.checker.linearizability.frontier import BEAMS, EXACT, RELAXED, Frontier, FrontierAnswer, judge_frontier
-from capsize.checker.linearizability.outcome import Legal
+from capsize.checker.linearizability.frontier import BEAMS, Frontier, judge_frontier
+from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
@@ -25,20 +24,18 @@ from .random_histories import draw, mutate
 from .scripts import history
 
 
-def automaton(drawn: History) -> Automaton | int | None:
+def automaton(drawn: History) -> Automaton | None:
     encoded = encode(drawn, None)
     if encoded is None or not len(encoded[0]):
         return None
     columns, appends = encoded
-    rows, initial = np.arange(len(columns)), int(columns.initial[0])
-    if appends[0]:
-        return string_automaton(columns, rows, initial, None, drawn.table)
-    return register_automaton(columns, rows, initial, drawn.table)
+    return string_automaton(columns, None, drawn.table) if appends[0] else register_automaton(columns, drawn.table)
 
 
-def judged(text: str, budget: Budget | None = None) -> FrontierAnswer:
+def judged(text: str, budget: Budget | None = None) -> Outcome:
     built = automaton(history(text))
-    assert isinstance(built, Automaton)
+    assert built is not None
+    assert not built.impossible
     return judge_frontier(built, budget or Budget(), compiled=False)
 
 
@@ -50,8 +47,8 @@ def test_a_write_seen_twice_with_another_in_between_needs_two_writes() -> None:
         r->2                  |--|
         r->1                       |--|
     """
-    assert judged(once).valid is False
-    assert judged(once.replace("w:2 ", "w:1                 |-------------|\n        w:2 ")).valid is True
+    assert isinstance(judged(once), Illegal)
+    assert isinstance(judged(once.replace("w:2 ", "w:1                 |-------------|\n        w:2 ")), Legal)
 
 
 def test_a_pending_write_may_take_effect_late_but_only_once() -> None:
@@ -63,43 +60,43 @@ def test_a_pending_write_may_take_effect_late_but_only_once() -> None:
         w:2                             |--|
         r->2                                 |--|
     """
-    assert judged(text).valid is True
-    assert judged(text.rstrip() + "\n        r->1                                      |--|\n").valid is False
+    assert isinstance(judged(text), Legal)
+    assert isinstance(judged(text.rstrip() + "\n        r->1                                      |--|\n"), Illegal)
 
 
 def test_a_covered_append_may_be_seen_by_nobody() -> None:
-    assert (
-        judged("""
+    text = """
         put:a      |--------|
         append:b   |------------|
         get->a                       |--|
-    """).valid
-        is True
-    )
+    """
+    assert isinstance(judged(text), Legal)
 
 
 def test_two_appends_that_end_one_by_one_after_a_put_may_both_be_seen() -> None:
-    assert (
-        judged("""
+    text = """
         append:b   |---------------------|
         put:c      |------|
         append:b        |------------|
         get->c               |---|
         get->cbb                             |--|
-    """).valid
-        is True
-    )
+    """
+    assert isinstance(judged(text), Legal)
 
 
-def test_an_illegal_key_names_the_return_and_what_the_last_configurations_were() -> None:
-    answer = judged("""
-        w:1     |--|
-        w:2         |--|
-        r->1             |--|
-    """)
-    assert answer.valid is False
-    assert answer.at == 2
-    assert answer.configurations
+@pytest.mark.parametrize(
+    ("text", "state"),
+    [
+        ("w:1 |--|\nw:2      |--|\nr->1          |--|", "a value that was never observed"),
+        ("put:é |--|\nappend:b      |--|\nget->ébc           |--|\nappend:c                |--|", "éb"),
+        ("append:a |--|\nappend:b         |--|\nget->abc              |--|\nappend:c                   |--|", "ab"),
+    ],
+)
+def test_an_illegal_key_names_the_return_and_what_the_last_configurations_were(text: str, state: str) -> None:
+    answer = judged(text)
+    assert isinstance(answer, Illegal)
+    assert answer.reason["at"] == 2
+    assert answer.reason["last"][0]["state"] == state
 
 
 @pytest.mark.slow
@@ -107,9 +104,8 @@ def test_out_of_steps_is_unknown_with_the_place() -> None:
     lines = [f"        w:{n % 3}     |----------|" for n in range(9)]
     lines += [f"        r->{n % 3}     |----------|" for n in range(9)]
     answer = judged("\n".join(lines), Budget(steps=3))
-    assert answer.valid == "unknown"
-    assert answer.exhausted == "steps"
-    assert len(answer.open_operations) == 18
+    assert isinstance(answer, Exhausted)
+    assert (answer.what, answer.open) == ("steps", 18)
 
 
 def disagreements(count: int, *, compiled: bool = False) -> int:
@@ -127,18 +123,21 @@ def disagreements(count: int, *, compiled: bool = False) -> int:
         built = automaton(drawn)
         if built is None:
             continue
-        if isinstance(built, int):
+        if built.impossible:
             wrong += legal
             continue
         run = Frontier(built, Budget(), compiled=compiled)
-        exact, relaxed, wide = run.search(EXACT).valid, run.search(RELAXED).valid, run.widening(BEAMS[:3]).valid
-        wrong += exact is not legal or (legal and relaxed is False) or (not legal and wide is True)
+        exact, refuted, wide = run.search_exactly(), run.refute(), run.widening(BEAMS[:3])
+        wrong += not isinstance(exact, Legal if legal else Illegal)
+        wrong += refuted is not None if legal else isinstance(wide, Legal)
     return wrong
 
 
 @pytest.mark.slow
 def test_every_search_agrees_with_the_oracle(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(frontier, "CHECKPOINT_EVENTS", 2)
+    monkeypatch.setattr(frontier, "ROOM_AT_FIRST", 1)  # no configuration may be lost when the room is full
+    monkeypatch.setattr("capsize.checker.linearizability.automaton.ROOM_AT_FIRST", 1)
     assert disagreements(600) == 0
 
 

@@ -8,10 +8,11 @@ from collections.abc import Callable
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability import unique_kernel
+from capsize.checker.linearizability import check_linearizable, unique_kernel
 from capsize.checker.linearizability.encoding import encode, slotted
 from capsize.checker.linearizability.outcome import Legal
-from capsize.checker.linearizability.unique import ILLEGAL, NOT_UNIQUE, UNPLACED, VALID, UniqueAnswer, judge_unique
+from capsize.checker.linearizability.unique import UniqueAnswer, judge_unique
+from capsize.checker.linearizability.unique_kernel import ILLEGAL, NOT_UNIQUE, UNPLACED, VALID
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
@@ -29,7 +30,7 @@ def judged(text: str, *, compiled: bool = False) -> UniqueAnswer:
 def rule(text: str) -> str:
     answer = judged(text)
     assert answer.status == (ILLEGAL,)
-    return answer.contradictions[0].rule
+    return answer.contradictions[0].kind
 
 
 def test_a_read_may_see_a_write_that_is_still_open() -> None:
@@ -57,9 +58,9 @@ def test_a_stale_read_names_the_two_zones() -> None:
         r->1                  |--|
     """)
     found = answer.contradictions[0]
-    assert found.rule in ("zones-overlap", "zone-inside")
-    assert len(found.zones) == 2
-    assert found.operations
+    assert found.kind in ("zones-overlap", "zone-inside")
+    assert len(found.reason["zones"]) == 2
+    assert found.rows
 
 
 def test_a_read_before_its_write_was_called_is_out_of_order() -> None:
@@ -121,8 +122,6 @@ def test_a_failed_cas_without_a_moment_of_another_value_is_never_called_legal() 
 
 
 def test_two_reads_that_disagree_on_what_an_item_was_appended_to_are_illegal() -> None:
-    from capsize.checker.linearizability import check_linearizable
-
     verdict = check_linearizable(
         history("""
         append:x;    |-----|
