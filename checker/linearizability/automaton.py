@@ -138,10 +138,9 @@ def _grow(
     compiled = worth_compiling(kernel.GROW_STATES, size, COMPILE_FROM)
     room = min(len(texts.text) + 4, ROOM_AT_FIRST)
     while room <= room_max:
-        places = 1 << (2 * room - 1).bit_length()
         trie = kernel.Trie(
-            step=np.full(places, -1, dtype=np.int64),
-            child=np.empty(places, dtype=np.int32),
+            table=hash_table(room - 1),
+            step=np.zeros(room, dtype=np.int64),
             state=np.zeros(room, dtype=np.int32),
             done=np.zeros(room, dtype=np.int8),
             path=np.zeros(int(length.max(initial=0)) + 1, dtype=np.int32),

@@ -154,8 +154,8 @@ class Strings(NamedTuple):
 class Trie(NamedTuple):
     """One node for each prefix of the strings; node 0 is the empty one."""
 
-    step: Any  # a hash table, initially -1: node * 256 + byte
-    child: Any  # the node that each step leads to
+    table: Any  # a hash table of the nodes by their step, initially -1
+    step: Any  # per node: the node before it * 256 + its last byte
     state: Any  # per node, initially UNSEEN
     done: Any  # per node, initially 0: whether it has its state and its edges
     path: Any  # the nodes of one string, by length
@@ -164,20 +164,23 @@ class Trie(NamedTuple):
 
 def add_string(s: int, strings: Strings, trie: Trie, nodes: int) -> int:
     """Put the nodes of string `s` in `trie.path`. Returns the new number of nodes, or -1 if they do not fit."""
-    steps, child, path, text = trie.step, trie.child, trie.path, strings.text
-    mask, begin, node = len(steps) - 1, strings.begin[s], 0
+    table, steps, path, text = trie.table, trie.step, trie.path, strings.text
+    mask, begin, node = len(table) - 1, strings.begin[s], 0
     for length in range(strings.finish[s] - begin):
         step = node * 256 + text[begin + length]
-        mix = (step * 1099511627) & 0xFFFFFFFFFFFF
-        place = (mix ^ (mix >> 19)) & mask
-        while steps[place] >= 0 and steps[place] != step:
-            place = (place + 1) & mask
-        if steps[place] < 0:
-            if nodes == len(trie.state):
-                return -1
-            steps[place], child[place] = step, nodes
-            nodes += 1
-        node = path[length + 1] = child[place]
+        node += 1  # in a long string that is mostly right, and saves the search
+        if node == nodes or steps[node] != step:
+            mix = (step * 1099511627) & 0xFFFFFFFFFFFF
+            place = (mix ^ (mix >> 19)) & mask
+            while table[place] >= 0 and steps[table[place]] != step:
+                place = (place + 1) & mask
+            if table[place] < 0:
+                if nodes == len(steps):
+                    return -1
+                table[place], steps[nodes] = nodes, step
+                nodes += 1
+            node = table[place]
+        path[length + 1] = node
     trie.last[s] = node
     return nodes
 
