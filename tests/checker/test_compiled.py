@@ -11,16 +11,19 @@ from pathlib import Path
 import pytest
 
 LOOPS = """
-import resource, sys
+import collections, resource, sys
 import numpy as np
 from capsize.checker.linearizability.compiled import Kernel, worth_compiling
+
+Sum = collections.namedtuple("Sum", "out limit")
 
 def double(number):
     return 2 * number
 
-def add_up(numbers, out):
+def add_up(numbers, total):
     for number in numbers:
-        out[0] += double(number)
+        if total.out[0] < total.limit:  # also keeps out vector instructions, whose constants need linking
+            total.out[0] += double(number)
     return len(numbers)
 
 def main():
@@ -28,7 +31,7 @@ def main():
         resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))  # files can be made, and nothing can be written to them
     kernel, out = Kernel(add_up, ("double",)), np.zeros(1, dtype=np.int64)
     compiled = worth_compiling(kernel, int(sys.argv[1]), 10)
-    print(kernel(compiled, np.arange(4), out), out[0], kernel.is_compiled, "numba" in sys.modules)
+    print(kernel(compiled, np.arange(4), Sum(out, 100)), out[0], kernel.is_compiled, "numba" in sys.modules)
     if "imports" in sys.argv:
         print("llvmlite" in sys.modules)
 """
