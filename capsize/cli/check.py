@@ -9,6 +9,7 @@ import click
 
 from capsize.cli import options
 from capsize.cli.checking import check_histories, parse_budget
+from capsize.history.formats import FORMATS
 
 __all__ = ["check", "parse_budget"]
 
@@ -30,8 +31,7 @@ __all__ = ["check", "parse_budget"]
 )  # fmt: skip
 @click.option(
     "--format", default="", show_default=False,
-    help="capsize, operations, json, edn, jepsen-text, etcd-report, sessions, dbcop, cobra or bench; by default "
-    "recognised.",
+    help=f"One of {', '.join(FORMATS)}; by default recognised.",
 )  # fmt: skip
 @click.option(
     "--field", "fields", multiple=True, metavar="PART=NAME", default=(), show_default=False,

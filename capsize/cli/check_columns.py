@@ -18,7 +18,7 @@ from capsize.history.formats.chosen import Place, opened
 from capsize.history.formats.operation_fields import MOMENTS, means_nothing, part_of, unit_of
 from capsize.history.formats.shapes import wrapping
 from capsize.history.formats.vocabulary import NULLS, OUTCOMES, UNITS, Part, is_nothing, plain
-from capsize.history.pairing import OK
+from capsize.history.operation import OK
 from capsize.run.criterion import OTHER_WORDS
 
 MEANINGS = OTHER_WORDS | {

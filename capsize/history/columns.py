@@ -1,57 +1,47 @@
 """The immutable history of a run, stored in columns so that a million operations fit into memory.
 
 A `History` is a sequence of `Operation`s, which are built on access. Fast checkers read the columns
-(`capsize.history.pairing.Columns`) and the value table instead.
+(`capsize.history.paired.Columns`) and the value table instead.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, overload
+from typing import Any, overload
+
+import numpy as np
+import numpy.typing as npt
 
 from capsize.errors import HistoryError
 from capsize.history.extras import Extras
 from capsize.history.interning import ValueTable
-from capsize.history.listed import MOST_LISTED, Cells, ListedColumns, cells_of
-from capsize.history.operation import NEMESIS, Operation, Value, freeze
-from capsize.history.pairing import (
-    FAIL,
-    INFO,
-    OK,
-    OUTCOME_CODES,
-    OUTCOME_NAMES,
-    Columns,
-    Paired,
-    Pairing,
-)
-
-if TYPE_CHECKING:
-    import numpy as np
-    import numpy.typing as npt
-else:
-    from capsize.history.deferred import np
+from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES, OUTCOMES, Operation, Value
+from capsize.history.own_events import add_events
+from capsize.history.paired import Columns, Ints, Paired
+from capsize.history.pairing import Pairing
 
 __all__ = ["FAIL", "INFO", "OK", "Columns", "History", "add_event"]
 
-_COMPLETIONS = frozenset(OUTCOME_CODES)
+_ROWS_AT_ONCE = 256
+"""Iteration converts so many rows to Python's integers at once."""
 
 
 class History(Sequence[Operation]):
     """An immutable sequence of operations, in the order of their calls.
 
-    columns     numpy columns, one row per operation (`capsize.history.pairing.Columns`)
-    cells       the same, but lists if the history is small: for single values, and where numpy is not worth its import
+    columns     numpy columns, one row per operation (`capsize.history.paired.Columns`)
     words       the f words that `columns.f` points into
     nodes       the node names that `columns.node` points into
     table       the values that `columns.key`, `.value` and `.result` point into; code 0 is None
     faults      the events of the nemesis; those of other tools are translated to capsize's form
     truncated   the file ends in an incomplete line, because the run was killed
-    timed       False if the recording has no times; then times are made from the order of its events
+    timed       False if the recording has no times, or only one; then times are made from the order of its events
     backwards   number of events at which the clock went back (docs/history-format.md)
-    tied        some events share a nanosecond
-    gave_up     row of an `info` operation -> when its client stopped waiting (ns)
+    tied        some events share a nanosecond, so that operations of one process may seem to overlap (`own_order`)
+    gave_up     row of an `info` operation -> when its client stopped waiting (ns); checkers ignore it
     source      the file it came from, or ""
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
@@ -63,7 +53,7 @@ class History(Sequence[Operation]):
 
     def __init__(self, paired: Paired, *, source: str = "") -> None:
         self.columns = paired.columns
-        self.cells: Cells | Columns = cells_of(paired.columns) or paired.columns
+        self.cells = paired.columns
         self.words = paired.words
         self.nodes = paired.nodes
         self.table = paired.table
@@ -82,8 +72,7 @@ class History(Sequence[Operation]):
         self.assumed_unit = ""
         self.options: tuple[str, ...] = ()
         self.sessions_only = False
-        self._extras = paired.extras
-        self._parts: tuple[tuple[Value, Any], ...] | None = None
+        self._paired = paired
 
     # --- constructors ---
 
@@ -94,7 +83,10 @@ class History(Sequence[Operation]):
         Times order the events; at equal times, calls come before returns. If all times are equal, the positions
         `call` and `ret` order them. Positions that agree with the times are kept.
         """
-        return cls(_pair_operations(list(operations)))
+        try:
+            return cls(_pair_operations(sorted(operations, key=lambda op: (op.call_ns, op.call))))
+        except OverflowError:
+            raise HistoryError("a time or a process of more than 64 bits; expected a smaller number") from None
 
     @classmethod
     def from_events(cls, events: Iterable[Mapping[str, Any]]) -> History:
@@ -102,15 +94,14 @@ class History(Sequence[Operation]):
 
         Raises HistoryError with the number of the wrong event, counted from 0.
         """
-        pairing = Pairing()
-        for number, event in enumerate(events):
-            add_event(pairing, event, number)
+        pairing, objects = Pairing(), list(events)
+        add_events(pairing, range(len(objects)), objects)
         return cls(pairing.finish())
 
     # --- a sequence of operations ---
 
     def __len__(self) -> int:
-        return len(self.cells.call)
+        return len(self.columns.call)
 
     @overload
     def __getitem__(self, index: int) -> Operation: ...
@@ -122,8 +113,8 @@ class History(Sequence[Operation]):
         return self.operation(index)
 
     def __iter__(self) -> Iterator[Operation]:
-        for index in range(len(self)):
-            yield self.operation(index)
+        for first in range(0, len(self), _ROWS_AT_ONCE):
+            yield from map(self._built, *(column[first : first + _ROWS_AT_ONCE].tolist() for column in self.columns))
 
     def __repr__(self) -> str:
         cut = ", truncated" if self.truncated else ""
@@ -132,46 +123,42 @@ class History(Sequence[Operation]):
     @cached_property
     def asked(self) -> frozenset[str]:
         """The f words that some operation has; `words` may have more."""
-        listed = isinstance(self.cells, Cells)
-        codes = set(self.cells.f) if listed else np.flatnonzero(np.bincount(self.columns.f)).tolist()
-        return frozenset(self.words[code] for code in codes)
+        return frozenset(self.words[code] for code in np.flatnonzero(np.bincount(self.columns.f)).tolist())
 
     @cached_property
     def last_ns(self) -> int:
         """Time of the last event, including the nemesis' events and clients that gave up; 0 for an empty history."""
         faults = [at for fault in self.faults if isinstance(at := fault.get("time_ns"), int)]
-        if isinstance(self.cells, Cells):
-            answered, called = max(self.cells.return_ns, default=0), max(self.cells.call_ns, default=0)
-        else:
-            answered = int(self.columns.return_ns.max(initial=0))
-            called = int(self.columns.call_ns.max(initial=0))
+        answered, called = int(self.columns.return_ns.max(initial=0)), int(self.columns.call_ns.max(initial=0))
         return max(answered, called, *self.gave_up.values(), *faults, 0)
 
     def has_evidence(self, field: str) -> bool:
         """Return False if no operation has `field` in its evidence; quick, for histories whose systems report none."""
-        return self._extras.mentions(field)
+        return self._paired.extras.mentions(field)
 
     def evidence(self, index: int) -> dict[str, Any]:
         """Return the recorded "error" and "meta" of operation number `index`."""
-        return self._extras.get(int(self.cells.row[index]))
+        return self._paired.extras.get(self.columns.row.item(index))
 
     def operation(self, index: int) -> Operation:
         """Build operation number `index`."""
-        columns, table = self.cells, self.table
-        returned = int(columns.ret[index])
-        extra = self.evidence(index)
-        node = int(columns.node[index])
+        return self._built(*[column.item(index) for column in self.columns])
+
+    def _built(self, *cells: int) -> Operation:
+        """Return the operation of one row of the columns."""
+        row, process, f, key, value, result, outcome, call, ret, call_ns, return_ns, node = cells
+        table, extra = self.table, self._paired.extras.get(row)
         return Operation(
-            process=int(columns.process[index]),
-            f=self.words[columns.f[index]],
-            key=table[int(columns.key[index])],
-            value=table[int(columns.value[index])],
-            call_ns=int(columns.call_ns[index]),
-            return_ns=None if returned < 0 else int(columns.return_ns[index]),
-            outcome=OUTCOME_NAMES[columns.outcome[index]],
-            result=table[int(columns.result[index])],
-            call=int(columns.call[index]),
-            ret=None if returned < 0 else returned,
+            process=process,
+            f=self.words[f],
+            key=table[key],
+            value=table[value],
+            call_ns=call_ns,
+            return_ns=None if ret < 0 else return_ns,
+            outcome=OUTCOMES[outcome],
+            result=table[result],
+            call=call,
+            ret=None if ret < 0 else ret,
             node=None if node < 0 else self.nodes[node],
             error=extra.get("error"),
             meta=extra.get("meta", {}),
@@ -181,173 +168,99 @@ class History(Sequence[Operation]):
 
     def take(self, rows: npt.NDArray[Any] | list[int] | range) -> History:
         """Return the history of some rows (indices or a mask); values, nodes and faults are shared."""
-        if isinstance(self.cells, Cells) and isinstance(rows, list | range):
-            columns: Columns = ListedColumns.of(self.cells.take(rows))
-        else:
-            columns = self.columns.take(np.asarray(rows, dtype=np.int64) if isinstance(rows, list | range) else rows)
-        part = Paired(
-            columns, self.words, self.nodes, self.table, self._extras, self.faults, self.truncated, self.timed,
-            self.backwards, self.tied, self.gave_up,
-        )  # fmt: skip
-        return History(part, source=self.source)
+        columns = self.columns.take(np.asarray(rows, dtype=np.int64) if isinstance(rows, list | range) else rows)
+        return History(replace(self._paired, columns=columns, faults=self.faults, timed=self.timed), source=self.source)
 
-    def split(self) -> tuple[tuple[Value, npt.NDArray[np.int64]], ...]:
+    def split(self) -> tuple[tuple[Value, Ints], ...]:
         """Return (key, its rows) for each key, in the order of first appearance. O(n), then cached."""
-        return tuple((key, np.asarray(rows, dtype=np.int64)) for key, rows in self._rows_by_key())
-
-    def _rows_by_key(self) -> tuple[tuple[Value, Any], ...]:
-        """Return the same as `split`, with lists if the history is small."""
-        if self._parts is None:
-            if isinstance(self.cells, Cells):
-                rows: dict[int, list[int]] = {}
-                for row, code in enumerate(self.cells.key):
-                    rows.setdefault(code, []).append(row)
-                self._parts = tuple((self.table[code], group) for code, group in rows.items())
-                return self._parts
-            codes = self.columns.key
-            order = np.argsort(codes, kind="stable")
-            cuts = np.flatnonzero(np.diff(codes[order])) + 1
-            groups = [group for group in np.split(order, cuts) if len(group)]
-            groups.sort(key=lambda group: int(group[0]))
-            self._parts = tuple((self.table[int(codes[group[0]])], group) for group in groups)
         return self._parts
+
+    @cached_property
+    def _parts(self) -> tuple[tuple[Value, Ints], ...]:
+        codes = self.columns.key
+        order = np.argsort(codes, kind="stable")
+        cuts = np.flatnonzero(np.diff(codes[order])) + 1
+        groups = [group for group in np.split(order, cuts) if len(group)]
+        groups.sort(key=lambda group: int(group[0]))
+        return tuple((self.table[int(codes[group[0]])], group) for group in groups)
 
     def keys(self) -> tuple[Value, ...]:
         """Return the keys in the order of first appearance."""
-        return tuple(key for key, _ in self._rows_by_key())
+        return tuple(key for key, _ in self._parts)
 
     def by_key(self) -> Iterator[tuple[Value, History]]:
         """Yield each key with its operations."""
-        for key, rows in self._rows_by_key():
+        for key, rows in self._parts:
             yield key, self.take(rows)
 
     def only(self, key: Value) -> History:
         """Return the operations on `key`."""
         code = self.table.find(key)
-        for _, rows in self._rows_by_key():
-            if self.cells.key[rows[0]] == code:
+        for _, rows in self._parts:
+            if self.columns.key[rows[0]] == code:
                 return self.take(rows)
         return self.take([])
 
     def with_f(self, *words: str) -> History:
         """Return the operations whose f is one of `words`."""
-        wanted = [code for code, word in enumerate(self.words) if word in words]
-        if isinstance(self.cells, Cells):
-            return self.take([row for row, code in enumerate(self.cells.f) if code in wanted])
-        return self.take(np.isin(self.columns.f, wanted))
+        return self.take(self._paired.has_f(words))
 
     def arguments(self, f: str) -> list[Value]:
-        """Return the different values of the operations `f`, in the order in which the history first has them."""
-        cells = self.with_f(f).cells
-        codes = set(cells.value if isinstance(cells, Cells) else cells.value.tolist())
-        return [self.table[code] for code in sorted(codes)]
+        """Return the different values of the operations `f`, in the order in which they first appear."""
+        codes = self.columns.value[self._paired.has_f([f])]
+        return [self.table[code] for code in dict.fromkeys(codes.tolist())]
 
     def answers(self, f: str) -> list[Value]:
         """Return the different answers to the successful operations `f`, in the order in which they first appear."""
-        cells = self.with_f(f).cells
-        if isinstance(cells, Cells):
-            codes = {code for code, outcome in zip(cells.result, cells.outcome, strict=True) if outcome == OK}
-        else:
-            codes = set(cells.result[cells.outcome == OK].tolist())
-        return [self.table[code] for code in sorted(codes)]
+        codes = self.columns.result[self._paired.has_f([f]) & (self.columns.outcome == OK)]
+        return [self.table[code] for code in dict.fromkeys(codes.tolist())]
 
 
 def add_event(pairing: Pairing, event: Mapping[str, Any], line: int) -> None:
-    """Feed one event object of `history.jsonl` to `pairing`."""
-    try:
-        process, kind = event["process"], event["type"]
-        if kind == "invoke" and type(process) is int:
-            pairing.invoke(
-                process,
-                event["f"],
-                event.get("key"),
-                event.get("value"),
-                event["time_ns"],
-                line,
-                node=event.get("node"),
-                final=event.get("final", False) is True,
-            )
-            return
-        if kind in _COMPLETIONS and type(process) is int:
-            row = pairing.complete(
-                process,
-                OUTCOME_CODES[kind],
-                event.get("result"),
-                event["time_ns"],
-                line,
-                f=event["f"],
-                error=event.get("error"),
-                meta=meta if isinstance(meta := event.get("meta"), dict) else None,
-            )
-            misnamed = kind == "ok" and "value" in event and "result" not in event
-            if misnamed and pairing.value_code(event["value"], line) != pairing.value[row]:
-                raise pairing.error("an ok line has another 'value'; expected the answer as 'result'", line)
-            return
-    except KeyError as missing:
-        problem = f"the event has no {missing.args[0]!r}; expected process, type, f and time_ns"
-        raise pairing.error(problem, line) from None
-    except (TypeError, OverflowError):
-        problem = "an event field of the wrong type; expected integers for process and time_ns"
-        raise pairing.error(problem, line) from None
-    if process == NEMESIS:
-        pairing.fault(event)
-        return
-    if type(process) is not int:
-        raise pairing.error(f"process is {process!r}; expected an integer or {NEMESIS!r}", line)
-    raise pairing.error(f"type is {kind!r}; expected invoke, ok, fail or info", line)
+    """Add one event object of `history.jsonl` to `pairing`. `History.from_events` is much faster."""
+    add_events(pairing, [line], [event])
 
 
-def _pair_operations(operations: list[Operation]) -> Paired:
-    """Return the columns of `operations`, with positions such that intervals are closed."""
-    operations.sort(key=lambda op: (op.call_ns, op.call))
-    ends = [(op.call_ns, op.call, False) for op in operations]
-    ends += [(op.return_ns, op.ret or 0, True) for op in operations if op.return_ns is not None]
-    returned = [op.ret for op in operations if op.return_ns is not None]
-    given = [op.call for op in operations] + [ret for ret in returned if ret is not None]
+def _positions(operations: Sequence[Operation]) -> tuple[list[int], bool]:
+    """Return the positions of all calls, then of all returns, such that intervals are closed; and whether times tie."""
+    ends = [(op.call_ns, False, op.call) for op in operations]
+    ends += [(op.return_ns, True, op.ret or 0) for op in operations if op.return_ns is not None]
+    given = [op.call for op in operations]
+    given += [op.ret for op in operations if op.return_ns is not None and op.ret is not None]
     positions_given = len(set(given)) == len(ends)
-    if positions_given and len({time for time, _, _ in ends}) == 1:
-        ends = [(position, position, is_return) for _, position, is_return in ends]
-    order = sorted(range(len(ends)), key=lambda number: (ends[number][0], ends[number][2], ends[number][1]))
-    position = [0] * len(ends)
-    for place, number in enumerate(order):  # the order has closed intervals: at equal times, calls come first
-        position[number] = place
-    if positions_given and all(given[one] < given[other] for one, other in pairwise(order)):
-        position = given
-    return _columns_of(operations, position, tied=any(ends[one][0] == ends[other][0] for one, other in pairwise(order)))
+    times = {time for time, _, _ in ends}
+    if positions_given and len(times) == 1:
+        return given, False
+    order = sorted(range(len(ends)), key=ends.__getitem__)  # at equal times, calls come first
+    if not positions_given or any(given[one] > given[other] for one, other in pairwise(order)):
+        given = sorted(range(len(order)), key=order.__getitem__)
+    return given, len(times) < len(ends)
 
 
-def _columns_of(operations: list[Operation], position: Sequence[int], *, tied: bool) -> Paired:
-    table, words, nodes = ValueTable(), dict[str, int](), dict[str, int]()
-    extras = Extras()
-    count = len(operations)
-    returns = iter(position[count:])
-    ret = [-1 if op.return_ns is None else next(returns) for op in operations]
-    by_call = sorted(range(count), key=position.__getitem__)
-    for row, number in enumerate(by_call):
-        op = operations[number]
+def _pair_operations(operations: Sequence[Operation]) -> Paired:
+    """Return the columns of `operations`, which are in the order of their calls."""
+    table, words, nodes, extras = ValueTable(), dict[str, int](), dict[str, int](), Extras()
+    for row, op in enumerate(operations):
         if (op.outcome == "info") != (op.return_ns is None):
             raise HistoryError(
                 f"{op.f} of process {op.process} is {op.outcome!r}; expected a return for ok and fail, none for info",
                 where=f"operation {row}",
             )
-        extra = {name: value for name, value in (("error", op.error), ("meta", dict(op.meta))) if value}
-        if extra:
-            extras.set(row, extra)
-    ordered = [operations[number] for number in by_call]
-    columns: Columns = ListedColumns.of(Cells(
-        row=range(count),
-        process=[op.process for op in ordered],
-        f=[words.setdefault(op.f, len(words)) for op in ordered],
-        key=[table.code(op.key) for op in ordered],
-        value=[table.code(freeze(op.value)) for op in ordered],
-        result=[table.code(op.result) for op in ordered],
-        outcome=[OUTCOME_CODES[op.outcome] for op in ordered],
-        call=[position[number] for number in by_call],
-        ret=[ret[number] for number in by_call],
-        call_ns=[op.call_ns for op in ordered],
-        return_ns=[-1 if op.return_ns is None else op.return_ns for op in ordered],
-        node=[-1 if op.node is None else nodes.setdefault(op.node, len(nodes)) for op in ordered],
-    ))  # fmt: skip
-    if count > MOST_LISTED:
-        columns = columns.take(np.arange(count))
+        if op.error or op.meta:
+            extras.set(row, op.error or None, dict(op.meta))
+    positions, tied = _positions(operations)
+    returns = iter(positions[len(operations) :])
+    columns = Columns.of(
+        process=[op.process for op in operations],
+        f=[words.setdefault(op.f, len(words)) for op in operations],
+        key=table.codes([op.key for op in operations]),
+        value=table.codes([op.value for op in operations]),
+        result=table.codes([op.result for op in operations]),
+        outcome=[OUTCOME_CODES[op.outcome] for op in operations],
+        call=positions[: len(operations)],
+        ret=[-1 if op.return_ns is None else next(returns) for op in operations],
+        call_ns=[op.call_ns for op in operations],
+        return_ns=[-1 if op.return_ns is None else op.return_ns for op in operations],
+        node=[-1 if op.node is None else nodes.setdefault(op.node, len(nodes)) for op in operations],
+    )
     return Paired(columns, tuple(words), tuple(nodes), table, extras, tied=tied)

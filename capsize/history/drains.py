@@ -7,17 +7,12 @@ queue. A dequeue that returns nothing would prove less: a queue that delivers at
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
 
-from capsize.history.extras import Extras
+import numpy as np
+
 from capsize.history.interning import NONE
-from capsize.history.pairing import COLUMN_NAMES, INFO, OK, Codes, Columns, Ints, Paired, freeze_array
-
-if TYPE_CHECKING:
-    import numpy as np
-    import numpy.typing as npt
-else:
-    from capsize.history.deferred import np
+from capsize.history.operation import FAIL, INFO, OK
+from capsize.history.paired import Codes, Ints, Paired
 
 DRAIN, DEQUEUE, READ = "drain", "dequeue", "read"
 
@@ -61,18 +56,11 @@ def without_drains(paired: Paired) -> Paired:
 
 def _not_taken(paired: Paired) -> int:
     """Return how many enqueued elements no operation is known to have taken."""
-    columns, words = paired.columns, paired.words
-    count = 0
-    for code, word in enumerate(words):
-        rows = columns.f == code
-        if word == "enqueue":
-            count += int(np.count_nonzero(rows & (columns.outcome != 1)))
-        elif word == DEQUEUE:
-            count -= int(np.count_nonzero(rows & (columns.result != NONE)))
-        elif word == DRAIN:
-            listed = (paired.table[code] for code in columns.result[rows & (columns.outcome == OK)].tolist())
-            count -= sum(len(elements) for elements in listed if isinstance(elements, tuple))
-    return count
+    columns = paired.columns
+    enqueued = np.count_nonzero(paired.has_f(["enqueue"]) & (columns.outcome != FAIL))
+    dequeued = np.count_nonzero(paired.has_f([DEQUEUE]) & (columns.result != NONE))
+    drained = (paired.table[code] for code in columns.result[paired.has_f([DRAIN])].tolist())
+    return int(enqueued - dequeued) - sum(len(elements) for elements in drained if isinstance(elements, tuple))
 
 
 def _expanded(paired: Paired, words: tuple[str, ...], f: Codes, shape: Ints, results: list[int]) -> Paired:
@@ -98,17 +86,7 @@ def _expanded(paired: Paired, words: tuple[str, ...], f: Codes, shape: Ints, res
     call_ns = old.call_ns[rows].copy()
     later = alone & (parts > 0)
     call_ns[later] = old.return_ns[rows][later]
-    changed: dict[str, npt.NDArray[Any]] = {
-        "row": np.arange(len(rows), dtype=np.int64), "f": f, "result": np.array(results, dtype=np.int32),
-        "process": process, "call": position[: len(rows)], "ret": new_ret, "call_ns": call_ns,
-    }  # fmt: skip
-    new_row = np.flatnonzero(parts == 0)  # old row -> new row
-    extras = Extras()
-    for row, extra in ((row, paired.extras.get(row)) for row in range(len(new_row) if len(paired.extras) else 0)):
-        if extra:
-            extras.set(int(new_row[row]), extra)
-    gave_up = {int(new_row[row]): time_ns for row, time_ns in paired.gave_up.items()}
-    columns = Columns(
-        *(freeze_array(changed[name] if name in changed else getattr(old, name)[rows]) for name in COLUMN_NAMES)
-    )
-    return replace(paired, columns=columns, words=words, extras=extras, gave_up=gave_up)
+    return replace(paired.rearranged(rows), words=words).with_columns(
+        f=f, result=np.array(results, dtype=np.int32), process=process, call=position[: len(rows)], ret=new_ret,
+        call_ns=call_ns,
+    )  # fmt: skip

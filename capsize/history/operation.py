@@ -17,6 +17,9 @@ Value = Union[Scalar, tuple["Value", ...]]  # noqa: UP007 (a name in quotes cann
 Outcome = Literal["ok", "fail", "info"]
 EventType = Literal["invoke", "ok", "fail", "info"]
 OUTCOMES: tuple[Outcome, ...] = ("ok", "fail", "info")
+OK, FAIL, INFO = 0, 1, 2
+"""The outcomes in the columns of a history: their places in `OUTCOMES`."""
+OUTCOME_CODES: dict[str, int] = {"ok": OK, "fail": FAIL, "info": INFO}
 NEMESIS = "nemesis"
 """The process name of fault events."""
 

@@ -7,7 +7,6 @@ be too wide, which never makes a correct history look wrong.
 from __future__ import annotations
 
 import errno
-import json
 import os
 import threading
 from collections import Counter
@@ -15,10 +14,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import orjson
-
 from capsize.errors import StoreError
 from capsize.history.clock import Clock
+from capsize.history.extras import dump_json
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
 from capsize.history.store import explained
 
@@ -94,12 +92,7 @@ class Recorder:
     def _event(self, event: dict[str, Any]) -> None:
         # Times are unique, so that consecutive events never look concurrent.
         self._time_ns = max(self._clock.now_ns(), self._time_ns + 1)
-        head = {"index": self._index, "time_ns": self._time_ns}
-        try:
-            line = orjson.dumps(head | event, default=str)
-        except TypeError:  # more than 64 bits, or a key that is no string: use Python's slower writer
-            line = json.dumps(head | event, default=str).encode()
-        self._write(line + b"\n")
+        self._write(dump_json({"index": self._index, "time_ns": self._time_ns} | event) + b"\n")
         self._index += 1
 
     def _write(self, line: bytes) -> None:

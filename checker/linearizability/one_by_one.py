@@ -1,4 +1,4 @@
-"""Check keys one by one in plain Python: objects other than registers, and registers of small histories."""
+"""Check keys one by one in plain Python: objects other than registers."""
 
 from __future__ import annotations
 
@@ -10,11 +10,9 @@ from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budge
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.models import CasRegister, Counter, KeyValue, Model, Register, as_delivered
-from capsize.checker.models.model import typed
 from capsize.history.columns import History
-from capsize.history.listed import Cells
 from capsize.history.operation import Value
-from capsize.history.pairing import own_order
+from capsize.history.ordering import own_order
 
 REGISTERS: tuple[type[Model[Any]], ...] = (Register, CasRegister, KeyValue)
 """The models built into the fast engines. A subclass may behave differently, so the general engine checks it."""
@@ -24,9 +22,6 @@ HARD_KEYS = 4
 
 STEPS_AT_LEAST = 50_000
 """Steps that the general engine may always spend on a key, whatever the others cost: about a second."""
-
-STEPS_SMALL = 4_000
-"""Steps for a small key of registers: a tenth of a second. After them, loading the fast engines pays."""
 
 GENERAL = "general"
 
@@ -43,30 +38,8 @@ class KeyOutcome:
 def judge_small(
     history: History, model: Model[Any], budget: Budget, progress: Callable[[int, int], None] | None = None
 ) -> list[KeyOutcome] | None:
-    """Check every key of a small history without numpy; None if it is large, or too hard for plain Python."""
-    if not isinstance(history.cells, Cells):
-        return None
-    parts = list(model.partition(history))
-    if type(model) not in REGISTERS:
-        return judge_apart(parts, model, budget, progress)
-    limited = replace(budget, steps=min(budget.steps_or_all, STEPS_SMALL))
-    done: list[KeyOutcome] = []
-    for key, part in parts:
-        outcome = decide_general(part, model, limited)
-        if isinstance(outcome, Exhausted) or (isinstance(outcome, Illegal) and _writes_once(part)):
-            return None  # if each value was written once, the engine for that names the contradiction more exactly
-        done.append(KeyOutcome(key, GENERAL, outcome))
-    if progress is not None:
-        progress(len(done), len(parts))
-    return done
-
-
-def _writes_once(part: History) -> bool:
-    """Return whether no two operations can have written the same value."""
-    from capsize.checker.explain.effects import written
-
-    values = [typed(value) for op in part for value in written(op)]
-    return len(set(values)) == len(values)
+    """Return None: `engines.judge_keys` checks histories of every size."""
+    return None
 
 
 def judge_apart(
@@ -89,7 +62,7 @@ def judge_apart(
         if isinstance(answer, Legal | Exhausted):
             done.append(KeyOutcome(key, fitting.name, answer))
         elif answer is not None:
-            rows = tuple(int(part.cells.row[operations.index(op)]) for op in answer.operations)
+            rows = tuple(int(part.columns.row[operations.index(op)]) for op in answer.operations)
             done.append(KeyOutcome(key, fitting.name, Illegal(answer.kind, rows)))
         else:
             each = budget

@@ -17,7 +17,6 @@ from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.interning import ValueTable
 from capsize.history.operation import Operation
-from capsize.history.pairing import mended_times, without_steps_back
 
 HEADER = b'{"capsize":"history","version":1}\n'
 
@@ -138,7 +137,7 @@ def test_true_and_one_are_different_values_and_one_point_zero_is_one() -> None:
         (event(0, "great", "read", 20), "type is 'great'; expected invoke, ok, fail or info"),
         (event("p", "invoke", "read", 20), "process is 'p'; expected an integer or 'nemesis'"),
         ({"process": 0, "type": "invoke", "time_ns": 3}, "no 'f'"),
-        (event(0, "invoke", "read", "noon"), "expected integers"),  # type: ignore[arg-type]
+        (event(0, "invoke", "read", "noon"), "expected an integer"),  # type: ignore[arg-type]
     ],
 )
 def test_what_is_no_history_is_refused_with_its_line(tmp_path: Path, line: dict[str, Any], says: str) -> None:
@@ -229,19 +228,15 @@ def test_transactions_read_in_bulk_have_the_same_values_as_single_ones() -> None
         assert [bulk[code] for code in bulk.transactions(values)] == [single[single.code(value)] for value in values]
 
 
-def test_times_that_no_clock_set_back_are_mended_alike_in_bulk_and_one_by_one() -> None:
-    draw = random.Random(1)
-    for _ in range(300):
-        times = [draw.randrange(8) for _ in range(draw.randrange(2, 9))]
-        processes = [draw.randrange(4) for _ in times]
-        assert without_steps_back(np.array(times), np.array(processes)).tolist() == list(mended_times(times, processes))
+def test_true_is_told_from_a_one_that_stands_only_in_transactions() -> None:
+    table = ValueTable()
+    table.transactions([[["w", "x", 1]]])
+    assert not table.mixes_truth
+    table.transactions([[["r", "x", True]]])
+    assert table.mixes_truth
 
 
-@pytest.mark.parametrize("most_listed", [500, 0])
-def test_the_joined_logs_of_several_clients_are_sorted_by_their_times(
-    most_listed: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    monkeypatch.setattr("capsize.history.listed.MOST_LISTED", most_listed)
+def test_the_joined_logs_of_several_clients_are_sorted_by_their_times(tmp_path: Path) -> None:
     draw = random.Random(3)
     for _ in range(100):
         events: list[dict[str, Any]] = []

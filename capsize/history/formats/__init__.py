@@ -2,48 +2,42 @@
 
 `read_history` recognises the format by the first bytes of the file. All readers return a `History`, and raise
 HistoryError with the file, the line and what was expected.
+
+A new format needs a module here, its line in `FORMATS`, perhaps a test in `recognise`, and docs/history-format.md.
+Its reader gives blocks of `Events` to a `Pairing`, or complete operations to `History.of`.
+`capsize --help` imports this module, so it imports the others only when it needs them.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.errors import HistoryError, UsageError, no_such
-from capsize.history.formats.blocks import open_text
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
 from capsize.history.garbage import uncollected
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
+    from capsize.history.formats.chosen import Chosen
 
 __all__ = ["FORMATS", "read_history", "recognise"]
 
-
-def _read(module: str, function: str, path: Path, *chosen: Chosen) -> History:
-    """Read `path` with a function of a module in this folder, which is imported only then."""
-    history: History = getattr(import_module(f"{__name__}.{module}"), function)(path, *chosen)
-    return history
-
-
-FORMATS: dict[str, Callable[..., History]] = {
-    "capsize": partial(_read, "jsonl", "load_history"),
-    "operations": partial(_read, "operations", "read_operations"),
-    "json": partial(_read, "json_events", "read_json_events"),
-    "edn": partial(_read, "edn", "read_edn"),
-    "jepsen-text": partial(_read, "jepsen_text", "read_jepsen_text"),
-    "etcd-log": partial(_read, "jepsen_text", "read_jepsen_text"),
-    "bench": partial(_read, "bench", "read_bench"),
-    "etcd-report": partial(_read, "etcd_report", "read_etcd_report"),
-    "sessions": partial(_read, "sessions", "read_sessions"),
-    "dbcop": partial(_read, "dbcop", "read_dbcop"),
-    "cobra": partial(_read, "sessions", "read_cobra"),
+FORMATS = {
+    "capsize": "jsonl:load_history",
+    "operations": "operations:read_operations",
+    "json": "json_events:read_json_events",
+    "edn": "edn:read_edn",
+    "jepsen-text": "jepsen_text:read_jepsen_text",
+    "etcd-log": "jepsen_text:read_jepsen_text",
+    "etcd-report": "etcd_report:read_etcd_report",
+    "sessions": "sessions:read_sessions",
+    "dbcop": "dbcop:read_dbcop",
+    "cobra": "sessions:read_cobra",
+    "bench": "bench:read_bench",
 }
-"""The values of --format and their readers; "edn" reads Jepsen's histories and Porcupine's KV histories."""
+"""The values of --format, and their readers: a module in this folder, which is imported only then, and its function."""
 WITH_FIELDS = frozenset({"json", "operations", "edn", "jepsen-text"})
 """The formats in which `--field` can name other fields."""
 
@@ -88,13 +82,19 @@ def read_history(
             return salvage_jsonl(path, problems)
         format = format or recognise(path, chosen)
         if chosen is None:
-            return FORMATS[format](path)
+            return _read(format, path)
         format = "json" if format == "capsize" else format
         if format not in WITH_FIELDS:
             raise UsageError(f"--field, --word: {path} is in the format {format}, whose fields have fixed names")
-        history = FORMATS[format](path, chosen)
+        history = _read(format, path, chosen)
         history.options = chosen.options
         return history
+
+
+def _read(format: str, path: Path, *chosen: Chosen) -> History:
+    module, _, function = FORMATS[format].partition(":")
+    history: History = getattr(import_module(f"{__name__}.{module}"), function)(path, *chosen)
+    return history
 
 
 def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = False) -> str:
@@ -103,6 +103,9 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     Tables may have names that capsize does not know: then their reader says how to name them. With `known_names`, they
     are no histories.
     """
+    from capsize.history.formats.blocks import open_text
+    from capsize.history.formats.chosen import NOTHING_CHOSEN
+
     with open_text(path) as file:
         head = file.read(_HEAD_BYTES)
     lines = [line.strip() for line in head.split(b"\n") if line.strip()]

@@ -18,8 +18,9 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.blocks import blocks_of_lines, read_text
 from capsize.history.interning import NONE, ValueTable
-from capsize.history.operation import Value
-from capsize.history.pairing import INFO, OK, UNTIMED_NS, Columns, Paired, freeze_array
+from capsize.history.operation import INFO, OK, Value
+from capsize.history.ordering import UNTIMED_NS
+from capsize.history.paired import Columns, Paired
 
 _WORDS = {b"r": "read", b"w": "write", b"c": "cas", b"g": "get", b"p": "put", b"a": "append"}
 _CODES = {letter: code for code, letter in enumerate(_WORDS)}
@@ -53,11 +54,11 @@ def read_bench(path: Path) -> History:
     _refuse(path, open_still, "its process already has an open operation; expected its return first")
     order = np.argsort(call, kind="stable")
     process, call, ret, f, outcome, key, value, result = (column[order] for column in columns)
-    rows, nodes = np.arange(len(call)), np.full(len(call), -1, dtype=np.int32)
-    times = call * UNTIMED_NS, np.where(ret < 0, -1, ret * UNTIMED_NS)
-    made = (rows, process, f, key, value, result, outcome, call, ret, *times, nodes)
-    paired = Paired(Columns(*map(freeze_array, made)), tuple(_WORDS.values()), (), table, timed=False)
-    return History(paired, source=str(path))
+    made = Columns.of(
+        process=process, f=f, key=key, value=value, result=result, outcome=outcome, call=call, ret=ret,
+        call_ns=call * UNTIMED_NS, return_ns=np.where(ret < 0, -1, ret * UNTIMED_NS), node=np.full(len(call), -1),
+    )  # fmt: skip
+    return History(Paired(made, tuple(_WORDS.values()), (), table, timed=False), source=str(path))
 
 
 def _columns(tokens: list[bytes], table: ValueTable, codes: dict[bytes, int]) -> list[npt.NDArray[Any]]:

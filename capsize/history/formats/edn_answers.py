@@ -8,9 +8,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
+
+from capsize.errors import HistoryError
 from capsize.history.formats.edn_values import is_pair
-from capsize.history.interning import NONE, ValueTable
-from capsize.history.pairing import OK, Pairing
+from capsize.history.interning import NONE
+from capsize.history.operation import OK
+from capsize.history.paired import Paired
 
 ANSWERS = frozenset({"read", "get", "dequeue", "txn"})
 """Their `:ok` line always has the answer."""
@@ -25,58 +29,48 @@ YES = frozenset({"ok", "OK"})
 
 
 class OddAnswer(ValueError):
-    """An ambiguous answer of the operation in `row`."""
-
-    def __init__(self, reason: str, row: int = -1) -> None:
-        super().__init__(reason)
-        self.row = row
+    """An ambiguous answer."""
 
 
 class KeyAnswered(Exception):
     """`contains [3 5]` was answered `[3 true]`: 3 is a key of `jepsen.independent`."""
 
 
-def separate_answers(pairing: Pairing) -> None:
-    """Give all operations the right `value` and `result`; before, `result` is the value on the `:ok` line.
+def with_answers_separated(paired: Paired, source: str) -> Paired:
+    """Return `paired` with the right `value` and `result`; before, `result` is the value on the `:ok` line.
 
-    Raises OddAnswer, or KeyAnswered.
+    Raises HistoryError for an ambiguous answer, or KeyAnswered.
     """
-    table, words, value, result = pairing.table, list(pairing.words), pairing.value, pairing.result
-    counted: bool | None = None
-    known: dict[tuple[str, int, int], tuple[int, int]] = {}
-    for row, (code, outcome) in enumerate(zip(pairing.f, pairing.outcome, strict=True)):
-        word = words[code]
-        if word in ANSWERS or outcome != OK:
-            continue
-        if word in SILENT:
-            result[row] = NONE
-        elif word not in COMPARED and result[row] in (value[row], NONE):
-            result[row] = table.code(True) if word == "cas" else NONE
-        else:
-            if counted is None:
-                counted = _counts(pairing)
-            codes = word, value[row], result[row]
-            if codes not in known:
-                known[codes] = _meant(table, *codes, row, counted=counted and word == "add")
-            value[row], result[row] = known[codes]
+    columns, table = paired.columns, paired.table
+    value, result = columns.value.copy(), columns.result.copy()
+    unclear = (columns.outcome == OK) & ~paired.has_f(ANSWERS)
+    repeats = ~paired.has_f(COMPARED) & ((result == value) | (result == NONE))
+    confirmed = unclear & (repeats | paired.has_f(SILENT))
+    result[confirmed] = NONE
+    if np.any(swapped := confirmed & paired.has_f(["cas"])):
+        result[swapped] = table.code(True)
+    rows = np.flatnonzero(unclear & ~confirmed)
+    counted = len(rows) > 0 and _counts(paired)
+    known: dict[tuple[int, ...], tuple[int, int]] = {}
+    for row in rows.tolist():
+        codes = columns.f.item(row), value.item(row), result.item(row)
+        if codes not in known:
+            word = paired.words[codes[0]]
+            try:
+                asked, answered = meaning(word, table[codes[1]], table[codes[2]], counted=counted and word == "add")
+            except OddAnswer as odd:
+                raise HistoryError(str(odd), where=f"{source}:{paired.last_lines[row]}") from None
+            known[codes] = table.code(asked), table.code(answered)
+        value[row], result[row] = known[codes]
+    return paired.with_columns(value=value, result=result)
 
 
-def _meant(table: ValueTable, word: str, asked: int, answered: int, row: int, *, counted: bool) -> tuple[int, int]:
-    """Return the codes of the value and the result of the operation in `row`. Raises OddAnswer, or KeyAnswered."""
-    try:
-        value, result = meaning(word, table[asked], table[answered], counted=counted)
-    except OddAnswer as odd:
-        raise OddAnswer(str(odd), row) from None
-    return table.code(value), table.code(result)
-
-
-def _counts(pairing: Pairing) -> bool:
+def _counts(paired: Paired) -> bool:
     """Return whether `add` changes a counter: reads return numbers, or there are incr or decr operations."""
-    if not {"incr", "decr"}.isdisjoint(pairing.words):
+    if not {"incr", "decr"}.isdisjoint(paired.words):
         return True
-    answers = zip(pairing.f, pairing.outcome, pairing.result, strict=True)
-    reads = {answer for word, code, answer in answers if word == pairing.words.get("read") and code == OK}
-    return any(type(pairing.table[code]) is int for code in reads)
+    reads = set(paired.columns.result[paired.has_f(["read"])].tolist())
+    return any(type(paired.table[code]) is int for code in reads)
 
 
 def meaning(f: str, asked: Any, answered: Any, *, counted: bool = False) -> tuple[Any, Any]:

@@ -34,7 +34,7 @@ def read_columns(block: bytes) -> Columns | None:
         shapes.setdefault(-1 if strange and _ODD.search(line, 1) else line.count(_BETWEEN), []).append(at)
     columns: Columns = {name: [None] * len(lines) for name in KEYS}
     for shape, places in shapes.items():
-        part = (_read_each if shape < 0 else _one_shape)([lines[at] for at in places])
+        part = (_any_shapes if shape < 0 else _one_shape)([lines[at] for at in places])
         if part is None:
             return None
         for name, items in part.items():
@@ -75,8 +75,10 @@ def _values(key: str, text: bytes, count: int) -> list[Any] | None:
     if key not in ("value", "key", "time"):
         items = text.split(b"\n")
         different = list(set(items))
-        found = _read_each([b"{:%b %b}" % (key.encode(), item) for item in different])
-        return list(map(dict(zip(different, found[key], strict=True)).__getitem__, items)) if found else None
+        maps = _read_each([b"{:%b %b}" % (key.encode(), item) for item in different])
+        if maps is None or any(each.keys() != {key} for each in maps):
+            return None
+        return list(map({item: each[key] for item, each in zip(different, maps, strict=True)}.__getitem__, items))
     parts = text.split(b'"')
     body = b"," + b"\0".join(parts[::2]).replace(b", ", b" ").replace(b" ", b",").replace(b"\n", b",")
     if b":" in body:
@@ -90,11 +92,20 @@ def _values(key: str, text: bytes, count: int) -> list[Any] | None:
         values: list[Any] = parse_json(b"[" + body[1:] + b"]")
     except orjson.JSONDecodeError:
         return None
-    return values if len(values) == count else None
+    whole_times = key != "time" or float not in set(map(type, values))  # in EDN, 1.0 is the integer 1
+    return values if len(values) == count and whole_times else None
 
 
-def _read_each(lines: list[bytes]) -> Columns | None:
-    """Read maps of any shape; None unless each line has one."""
+def _any_shapes(lines: list[bytes]) -> Columns | None:
+    """Read lines one by one; None if one has no process, or other names for its fields."""
+    maps = _read_each(lines)
+    if maps is None or not all("process" in each and each.keys() <= KEYS for each in maps):
+        return None
+    return {name: [each.get(name) for each in maps] for name in KEYS}
+
+
+def _read_each(lines: list[bytes]) -> list[dict[str, Any]] | None:
+    """Return the map of each line; None unless each line has one."""
     reader, events = EdnReader(), list[dict[str, Any]]()
     try:
         for number, line in enumerate(lines, 1):
@@ -103,4 +114,4 @@ def _read_each(lines: list[bytes]) -> Columns | None:
                 return None
     except (EdnError, UnicodeDecodeError):
         return None
-    return {name: [event.get(name) for event in events] for name in KEYS}
+    return events

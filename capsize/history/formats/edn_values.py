@@ -5,14 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, TypeGuard
 
+from capsize.history.formats.chosen import READS
 from capsize.history.operation import Unordered
-from capsize.history.pairing import Pairing
+from capsize.history.paired import Paired
 
 MICRO = frozenset({"r", "w", "append"})
 """Operations inside transactions, as in Elle's workloads."""
-ASKS_NOTHING = frozenset({"read", "get", "dequeue", "drain"})
-"""Operations without a value except a key."""
-_OF_A_KEY = ASKS_NOTHING | {"acquire", "release"}
+_OF_A_KEY = READS | {"acquire", "release"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,30 +25,6 @@ class Form:
     independent: bool = False
     versioned: bool = False
 
-    def parts(self, f: str, value: Any, *, needed: bool) -> tuple[Any, Any]:
-        """Return (key, value) of a `:value`.
-
-        Raises NotOfThisForm if it has another form and is `needed`; values of failed operations are not.
-        """
-        key = None
-        if self.independent:
-            if is_vector(value) and len(value) == 2:
-                key, value = value
-            elif f == "cas" and is_vector(value) and len(value) == 3:
-                key, value = value[0], (value[1], value[2])
-            elif needed:
-                raise NotOfThisForm("[key value]")
-            else:
-                return None, None
-        if self.versioned:
-            if is_vector(value) and len(value) == 2:
-                value = value[1]
-            elif needed:
-                raise NotOfThisForm("[version value]")
-            else:
-                value = None
-        return key, value
-
     def refuse_other(self, f: str, key: Any, value: Any) -> None:
         """Raise OtherForm if a request shows that the file has another form."""
         if not self.independent and key is None:
@@ -61,10 +36,6 @@ class Form:
                 raise OtherForm(Form(independent=self.independent, versioned=True))
             if not self.independent and _unknown(value[1]):
                 raise OtherForm(Form(independent=True, versioned=True))
-
-
-class NotOfThisForm(ValueError):
-    """A value has another form than the others."""
 
 
 class OtherForm(Exception):
@@ -99,30 +70,28 @@ def asks_for_keys(value: Any) -> bool:
     return is_vector(value) and all(is_vector(item) and len(item) == 2 and item[1] is None for item in value)
 
 
-def old_and_new(value: Any) -> Any:
-    """Return the argument of a cas; `{:old 1 :new 2}` becomes a pair.
+def old_and_new(value: Unordered) -> tuple[Any, Any] | None:
+    """Return the argument of a cas that is a map, `{:old 1 :new 2}`, as a pair; None for other maps.
 
     >>> old_and_new(Unordered.of_map([("new", 2), ("old", 1)]))
     (1, 2)
     """
-    if type(value) is not Unordered:
-        return value
     asked = dict(value) if all(isinstance(entry, tuple) and len(entry) == 2 for entry in value) else {}
     for old, new in (("old", "new"), ("from", "to"), ("expected", "new")):
         if asked.keys() == {old, new}:
             return asked[old], asked[new]
-    raise NotOfThisForm("[old new]")
+    return None
 
 
-def names_keys(pairing: Pairing) -> bool:
+def names_keys(paired: Paired) -> bool:
     """Return whether every value is [key value]. If no read shows it, the complete file does: every cas is
     [key [old new]]."""
-    if "cas" not in pairing.words or "txn" in pairing.words:
+    columns = paired.columns
+    if "cas" not in paired.words or "txn" in paired.words or columns.key.any():
         return False
-    table, swap = pairing.table, pairing.words["cas"]
-    return not any(pairing.key) and all(
-        is_pair(value := table[code]) and (f != swap or (is_pair(value[1]) and not is_pair(value[0])))
-        for f, code in zip(pairing.f, pairing.value, strict=True)
+    return all(
+        is_pair(value := paired.table[code]) and (not swaps or (is_pair(value[1]) and not is_pair(value[0])))
+        for swaps, code in zip(paired.has_f(["cas"]), columns.value, strict=True)
     )
 
 

@@ -9,7 +9,7 @@ from typing import Any
 from capsize.errors import UsageError
 from capsize.history.formats.chosen import READS, Chosen, option
 from capsize.history.formats.vocabulary import PARTS, plain
-from capsize.history.pairing import OUTCOME_CODES
+from capsize.history.operation import OUTCOME_CODES
 
 OWN = frozenset({
     "capsize", "version", "index", "time", "time_ns", "process", "type", "f", "key", "value", "result", "error", "node",

@@ -16,7 +16,8 @@ from typing import Any
 
 from capsize.history.formats.chosen import opened
 from capsize.history.operation import NEMESIS
-from capsize.history.pairing import UNTIMED_NS, Paired
+from capsize.history.ordering import TIME_LIMIT, UNTIMED_NS
+from capsize.history.paired import Paired
 
 Line = Mapping[str, Any]
 
@@ -40,9 +41,6 @@ BY_THEMSELVES: dict[str, tuple[str, ...]] = {
 BEGINS = {"stop": "start", "end": "begin", "disable": "enable", "heal": "inject"}
 """Parts of the names of end actions, and what the fault is called instead: start-partition, packet-start."""
 
-NUMBER_MAX = 1 << 62
-"""The largest valid time. Nemesis events after it are ignored; operations after it are refused."""
-
 _LASTING = frozenset({"kill", "crash", "pause", "suspend", "freeze", "partition", "isolate", "start-partition"})
 """Faults that last to the end of the recording if it contains no action that could end them."""
 _CUTS = re.compile(r"[^\w{]*(?:isolated|cut off)", re.IGNORECASE)
@@ -50,9 +48,9 @@ _CUTS = re.compile(r"[^\w{]*(?:isolated|cut off)", re.IGNORECASE)
 
 
 def in_our_words(paired: Paired) -> Paired:
-    """Return `paired` with its nemesis events in the form of `history.jsonl`, sorted by time."""
+    """Return `paired` with its nemesis events in the form of `history.jsonl`, sorted by time; absurd times go."""
     lines = _timed(paired.faults) if not paired.timed else [
-        line for line in paired.faults if 0 <= int(line["time_ns"]) <= NUMBER_MAX
+        line for line in paired.faults if 0 <= int(line["time_ns"]) <= TIME_LIMIT
     ]  # fmt: skip
     actions = _actions(lines)
     words = {word for word, _ in actions}

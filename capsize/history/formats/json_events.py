@@ -13,14 +13,17 @@ from pathlib import Path
 from typing import Any
 
 from capsize.errors import HistoryError
-from capsize.history.columns import History, add_event
+from capsize.history.columns import History
+from capsize.history.formats import ONE_LINE, TWO_LINES
+from capsize.history.formats.blocks import in_blocks
 from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
-from capsize.history.formats.edn import read_batches
 from capsize.history.formats.edn_values import MICRO
 from capsize.history.formats.event_fields import as_event
+from capsize.history.formats.jepsen_events import events_of_maps, read_jepsen_events
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.jsonl import check_history_version
 from capsize.history.operation import Unordered
+from capsize.history.own_events import Event, add_events
 from capsize.history.pairing import Pairing
 
 _NEEDED = ("type", "f", "process")
@@ -31,32 +34,31 @@ def read_json_events(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     """Return the history in `path`. Raises HistoryError with the line of a wrong event."""
     for _, event in json_values(path):
         if isinstance(event, dict) and ("time_ns" in event or event.get("capsize") == "history"):
-            return _read_own(path, chosen)
+            pairing = Pairing(str(path))
+            for block in in_blocks(_own_events(path, chosen)):
+                add_events(pairing, *zip(*block, strict=True))
+            return History(pairing.finish(), source=str(path))
         break
-    return read_batches(path, lambda _: _batches(path, chosen))
+    return read_jepsen_events(path, lambda: map(events_of_maps, in_blocks(_jepsen_maps(path, chosen))))
 
 
-def _read_own(path: Path, chosen: Chosen) -> History:
-    """Read the events of `history.jsonl`, with or without its header."""
-    pairing = Pairing(str(path))
+def _own_events(path: Path, chosen: Chosen) -> Iterator[tuple[int, Event]]:
+    """Yield the events of `history.jsonl` with their lines; the header may be missing."""
     for number, (line, event) in enumerate(json_values(path)):
         if number == 0 and isinstance(event, dict) and "capsize" in event:
             check_history_version(event, f"{path}:{line}")
-            continue
-        add_event(pairing, _normalized(event, path, line, chosen, own=True), line)
-    return History(pairing.finish(), source=str(path))
+        else:
+            yield line, _normalized(event, path, line, chosen, own=True)
 
 
-def _batches(path: Path, chosen: Chosen) -> Iterator[list[tuple[int, Mapping[str, Any]]]]:
+def _jepsen_maps(path: Path, chosen: Chosen) -> Iterator[tuple[int, Event]]:
     """Yield Jepsen's events with their lines, as the reader of EDN has them."""
-    batch: list[tuple[int, Mapping[str, Any]]] = []
     for line, event in json_values(path):
         try:
-            batch.append((line, _as_jepsen(_normalized(event, path, line, chosen, own=False))))
+            yield line, _as_jepsen(_normalized(event, path, line, chosen, own=False))
         except RecursionError:
             problem = "a value nested too deep; expected a number, a string or a short array"
             raise HistoryError(problem, where=f"{path}:{line}") from None
-    yield batch
 
 
 def _normalized(event: Any, path: Path, line: int, chosen: Chosen, *, own: bool) -> Mapping[str, Any]:
@@ -70,8 +72,6 @@ def _normalized(event: Any, path: Path, line: int, chosen: Chosen, *, own: bool)
         problem = f"an object with {', '.join(map(repr, list(given)[:6])) or 'nothing'}"
     else:
         problem = f"{json.dumps(event)[:60]}"
-    from capsize.history.formats import ONE_LINE, TWO_LINES
-
     expected = f"expected events with type, f and process: {TWO_LINES}; or {ONE_LINE}"
     raise HistoryError(f"{problem}; {expected}", where=f"{path}:{line}")
 

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
 from heapq import merge
 from operator import itemgetter
 from pathlib import Path
@@ -14,10 +12,12 @@ from typing import Any
 import orjson
 
 from capsize.errors import HistoryError, StoreError
-from capsize.history.columns import History, add_event
-from capsize.history.formats.blocks import blocks_of_lines, is_small, parse_json, parse_object
+from capsize.history.columns import History
+from capsize.history.extras import dump_json
+from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_object
 from capsize.history.operation import NEMESIS, Operation
-from capsize.history.pairing import NotInBulk, Pairing
+from capsize.history.own_events import Event, add_events
+from capsize.history.pairing import Events, Pairing
 from capsize.history.store import check_version
 
 VERSION = 1
@@ -30,132 +30,102 @@ def load_history(path: str | Path, *, strict: bool = True) -> History:
     line, as a killed run leaves it, is dropped and sets `truncated`.
     """
     path = Path(path)
-    if not is_small(path):
-        with suppress(NotInBulk):  # event by event is slower, but errors name the line
-            return _read(path, _feed_block)
-    return _read(path, partial(_feed_lines, strict=strict))
-
-
-read_jsonl = load_history
-"""The name that this module had for it first; programs import it."""
-
-
-def salvage_jsonl(path: Path, problems: list[str]) -> History:
-    """Return the readable part of a damaged history; `problems` gets a message for each unreadable line."""
-    try:
-        return load_history(path, strict=False)
-    except HistoryError:
-        pass
-    pairing = Pairing(path.name)
-    try:
-        with path.open("rb") as file:
-            for number, line in enumerate(file, 1):
-                event = parse_object(line)
-                if not line.strip() or (event and "capsize" in event and "type" not in event):
-                    continue
-                try:
-                    if event is None or type(event.get("time_ns")) is not int or not isinstance(event.get("f"), str):
-                        raise pairing.error("no JSON object with time_ns and f", number)
-                    process = event.get("process")
-                    if event.get("type") == "invoke" and type(process) is int and pairing.abandon(process):
-                        calls = f"process {process} calls again, but its last call has not ended"
-                        problems.append(f"{pairing.where(number)}: {calls}")
-                    add_event(pairing, event, number)
-                except HistoryError as problem:
-                    problems.append(f"{problem}; this line is skipped")
-    except OSError as error:
-        problems.append(f"{path.name} cannot be read: {error.strerror}")
-    return History(pairing.finish(), source=str(path))
-
-
-def _read(path: Path, feed: Callable[[Pairing, int, bytes], bool]) -> History:
-    """Return the history whose blocks `feed` adds; it returns whether it dropped an incomplete last line."""
     pairing = Pairing(str(path))
     truncated, empty = False, True
     for first_line, block in blocks_of_lines(path):
         if empty:
             head, _, block = block.partition(b"\n")
             _check_header(path, head)
-            first_line += 1
-        truncated, empty = feed(pairing, first_line, block), False
+            first_line, empty = first_line + 1, False
+        if not strict and _is_cut(last := block.rpartition(b"\n")[2]):
+            block, truncated = block.removesuffix(last), True
+        add_events(pairing, *_parse_block(pairing, first_line, block))
     if empty:
         raise HistoryError("the file is empty; expected the header line of a history", where=f"{path}:1")
     return History(pairing.finish(truncated=truncated), source=str(path))
 
 
-def _feed_lines(pairing: Pairing, first_line: int, block: bytes, *, strict: bool) -> bool:
-    """Add the events one by one."""
-    lines = block.split(b"\n")
-    for number, line in enumerate(lines, first_line):
+read_jsonl = load_history
+"""The name that this module had for it first; programs import it."""
+
+
+def _is_cut(rest: bytes) -> bool:
+    """Return whether the text after the last newline is an incomplete line."""
+    try:
+        parse_json(rest)
+    except orjson.JSONDecodeError:
+        return bool(rest.strip())
+    return False
+
+
+def _parse_block(pairing: Pairing, first_line: int, block: bytes) -> tuple[Sequence[int], list[Event]]:
+    """Return the numbers of the lines that are not blank, and their objects. Raises HistoryError."""
+    body = block.rstrip(b"\n")
+    with suppress(orjson.JSONDecodeError):  # all lines at once, if each has one object
+        objects: list[Event] = parse_json(b"[" + body.replace(b"\n", b",") + b"]")
+        if len(objects) == body.count(b"\n") + 1 and set(map(type, objects)) == {dict}:
+            return range(first_line, first_line + len(objects)), objects
+    numbers, objects = list[int](), []
+    for number, line in enumerate(block.split(b"\n"), first_line):
         if not line.strip():
             continue
         try:
             event = parse_json(line)
         except orjson.JSONDecodeError as reason:
-            is_cut = number == first_line + len(lines) - 1  # all others end with a newline
-            if is_cut and not strict:
-                return True
-            cut = " (the last line is cut)" if is_cut else ""
+            cut = " (the last line is cut)" if number == first_line + block.count(b"\n") else ""
             raise pairing.error(f"no JSON: {reason.msg}{cut}; expected one event object a line", number) from None
         if type(event) is not dict:
             problem = f"{type(event).__name__} instead of an object; expected one event object a line"
             raise pairing.error(problem, number)
-        add_event(pairing, event, number)
-    return False
+        numbers.append(number)
+        objects.append(event)
+    return numbers, objects
 
 
-def _feed_block(pairing: Pairing, _: int, block: bytes) -> bool:
-    """Add all events at once. Raises NotInBulk if one may be wrong."""
-    body = block.rstrip(b"\n")
+def salvage_jsonl(path: Path, problems: list[str]) -> History:
+    """Return the readable part of a damaged history; `problems` gets a message for each unreadable line."""
+    with suppress(HistoryError):
+        return load_history(path, strict=False)
+    pairing = _Salvage(path.name)
     try:
-        clients: list[dict[str, Any]] = parse_json(b"[" + body.replace(b"\n", b",") + b"]")
-        if len(clients) != body.count(b"\n") + bool(body) or set(map(type, clients)) - {dict}:
-            raise NotInBulk
-        processes = [event["process"] for event in clients]
-        if NEMESIS in processes:
-            for event in clients:
-                if event["process"] == NEMESIS:
-                    pairing.fault(event)
-            clients = [event for event in clients if event["process"] != NEMESIS]
-            processes = [event["process"] for event in clients]
+        with path.open("rb") as file:
+            for block in in_blocks(pairing.readable(file)):
+                add_events(pairing, *zip(*block, strict=True))
+    except OSError as error:
+        problems.append(f"{path.name} cannot be read: {error.strerror}")
+    problems += [problem for _, problem in sorted(pairing.problems, key=itemgetter(0))]
+    return History(pairing.finish(), source=str(path))
 
-        def requests(places: list[int]) -> tuple[list[Any], list[Any], list[str | None]]:
-            calls = [clients[at] for at in places]
-            return (
-                [event.get("key") for event in calls],
-                [event.get("value") for event in calls],
-                [event.get("node") for event in calls],
-            )
 
-        def results(places: list[int]) -> list[Any]:
-            answers = [clients[at] for at in places]
-            if any("value" in event and "result" not in event for event in answers):
-                raise NotInBulk
-            return [event.get("result") for event in answers]
+class _Salvage(Pairing):
+    """A pairing that skips wrong events, and lets a process call again although its last call has not ended."""
 
-        kinds = [event["type"] for event in clients]
-        rows = pairing.extend(
-            kinds,
-            processes,
-            [event["f"] for event in clients],
-            [event["time_ns"] for event in clients],
-            requests,
-            results,
-        )
-    except (KeyError, TypeError, OverflowError, orjson.JSONDecodeError):
-        raise NotInBulk from None
-    extras: dict[int, dict[str, Any]] = {}
-    for row, kind, event in zip(rows.tolist(), kinds, clients, strict=True):
-        if kind == "invoke":
-            if "final" in event and event["final"] is True:
-                pairing.mark_final(row)
-        elif "meta" in event or "error" in event:
-            meta = event.get("meta") if isinstance(event.get("meta"), dict) else None
-            given = (("error", event.get("error")), ("meta", meta or None))
-            if extra := {name: item for name, item in given if item is not None}:
-                extras[row] = extra
-    pairing.add_extras(list(extras), list(extras.values()))
-    return False
+    def __init__(self, source: str) -> None:
+        super().__init__(source)
+        self.problems: list[tuple[int, str]] = []
+
+    def readable(self, lines: Iterable[bytes]) -> Iterator[tuple[int, Event]]:
+        """Yield the events with their lines; refuse other lines, except blank ones and the header."""
+        for number, line in enumerate(lines, 1):
+            event = parse_object(line)
+            if not line.strip() or (event and "capsize" in event and "type" not in event):
+                continue
+            if event is None or type(event.get("time_ns")) is not int or not isinstance(event.get("f"), str):
+                self.refuse("no JSON object with time_ns and f", number)
+            else:
+                yield number, event
+
+    def refuse(self, problem: str, line: int) -> None:
+        self.problems.append((line, f"{self.error(problem, line)}; this line is skipped"))
+
+    def add(self, events: Events) -> list[int]:
+        if events.type == ["invoke"]:
+            process, line = events.process[0], events.line[0]
+            if self.open.pop(process, None) or process in self.ended:
+                self.ended.discard(process)
+                problem = self.error(f"process {process} calls again, but its last call has not ended", line)
+                self.problems.append((line, str(problem)))
+        return super().add(events)
 
 
 def _check_header(path: Path, line: bytes) -> None:
@@ -221,11 +191,6 @@ def _event(op: Operation, *, is_call: bool) -> dict[str, Any]:
 def _as_line(event: dict[str, Any]) -> bytes:
     """Return an event as one line. Values that no JSON writer accepts are replaced by "(no JSON)"."""
     try:
-        return orjson.dumps(event, option=orjson.OPT_NON_STR_KEYS, default=str)
-    except TypeError:  # an integer of more than 64 bits, a lone surrogate, deep nesting
-        pass
-    try:
-        return json.dumps(event, default=str).encode()
+        return dump_json(event)
     except (RecursionError, TypeError, ValueError):
-        reduced = {name: item if isinstance(item, int | str) else "(no JSON)" for name, item in event.items()}
-        return json.dumps(reduced).encode()
+        return dump_json({name: item if isinstance(item, int | str) else "(no JSON)" for name, item in event.items()})

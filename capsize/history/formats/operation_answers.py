@@ -10,13 +10,14 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
+from capsize.history.formats import TWO_LINES
 from capsize.history.formats.chosen import READS, Chosen, option
 from capsize.history.formats.operation_fields import Parts
 from capsize.history.formats.operation_table import Table
 from capsize.history.formats.operation_times import Time
 from capsize.history.formats.operation_values import as_truth, typed, unified
 from capsize.history.formats.vocabulary import NO_ERROR, NOTHING, NULLS, OUTCOMES, WORDS, Part, is_nothing, plain
-from capsize.history.pairing import INFO, OK
+from capsize.history.operation import INFO, OK
 
 CONFIRMED = frozenset({"write", "put"})
 """Operations whose answer has no information."""
@@ -40,8 +41,6 @@ def read_words(table: Table, column: Sequence[Any], chosen: Chosen) -> list[str]
             advice = f", or its meaning: --word {word}=read" if word not in (None, "") else ""
             raise table.error(row, f"{problem}; expected a word such as read or write{advice}")
         if word.lower().removeprefix(":") == "invoke":
-            from capsize.history.formats import TWO_LINES
-
             raise table.error(row, f"calls and answers on lines of their own; expected JSON for them: {TWO_LINES}")
         simple = word if word[1:] != word[1:].lower() and word != word.upper() else word.lower()
         words.append(SYNONYMS.get(simple, simple))

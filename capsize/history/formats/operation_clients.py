@@ -9,7 +9,7 @@ from typing import Any
 from capsize.history.formats.operation_answers import LOCKED, hashable
 from capsize.history.formats.operation_table import Table
 from capsize.history.formats.operation_times import Time
-from capsize.history.pairing import INFO
+from capsize.history.operation import INFO
 
 _CLIENT = re.compile(r"0$|[1-9]\d{0,17}$")
 _NEVER = 1 << 62

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from capsize.errors import HistoryError
+from capsize.history.formats import ONE_LINE, TWO_LINES
 from capsize.history.formats.chosen import READS, Chosen, Place, option
 from capsize.history.formats.operation_table import Table
 from capsize.history.formats.vocabulary import FIELDS, PARTS, UNITS, Part, plain
@@ -125,8 +126,6 @@ def find_parts(table: Table, chosen: Chosen) -> tuple[Parts, dict[Part, str]]:
     if "duration" in names and missing in (["start"], ["end"]):
         missing = []
     if missing:
-        from capsize.history.formats import ONE_LINE, TWO_LINES
-
         problem = f"no {' and no '.join(map(repr, missing))} among {_listed(table.columns)}"
         advice = f"name them with {' '.join(option(part, 'NAME') for part in missing)}"
         raise HistoryError(f"{problem}; {advice}; expected {ONE_LINE}, or {TWO_LINES}", where=where)

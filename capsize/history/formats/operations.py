@@ -13,6 +13,7 @@ from typing import Any
 
 from capsize.errors import HistoryError
 from capsize.history.columns import History
+from capsize.history.formats.blocks import in_blocks
 from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.operation_answers import Answers, read_words
 from capsize.history.formats.operation_clients import by_start, processes_of
@@ -21,7 +22,8 @@ from capsize.history.formats.operation_pairs import with_calls_joined
 from capsize.history.formats.operation_table import read_table
 from capsize.history.formats.operation_times import Time, read_times
 from capsize.history.formats.operation_values import typed
-from capsize.history.pairing import INFO, Pairing
+from capsize.history.operation import INFO, OUTCOMES
+from capsize.history.pairing import Events, Pairing
 
 
 def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
@@ -49,14 +51,16 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     order = by_start(start, end)
     process = processes_of(table, parts.get("client"), f, outcome, start, end, order)
     pairing = Pairing(str(table.path))
-    for time, row, called in _events(order, start, end, outcome):
-        line = table.lines[row]
-        if called:
-            node = _text(parts["node"][row]) if "node" in parts else None
-            pairing.invoke(process[row], f[row], key[row], value[row], time, line, node=node)
-        else:
-            error = _text(parts["error"][row]) if "error" in parts else None
-            pairing.complete(process[row], outcome[row], result[row], time, line, f=f[row], error=error)
+    nothing = [None] * len(f)
+    node, error = (list(map(_text, parts[part])) if part in parts else nothing for part in ("node", "error"))
+    by_row: dict[str, Sequence[Any]] = {
+        "line": table.lines, "process": process, "f": f, "word": f, "key": key, "value": value, "result": result,
+        "error": error, "node": node, "meta": nothing, "final": nothing,
+    }  # fmt: skip
+    for block in in_blocks(_events(order, start, end, outcome)):
+        times, rows, types = map(list, zip(*block, strict=True))
+        columns = {name: [column[row] for row in rows] for name, column in by_row.items()}
+        pairing.add(Events(time_ns=times, type=types, **columns))
     history = History(pairing.finish(), source=str(table.path))
     history.reading = tuple(answers.notes)
     history.answer_field = names.get("result", names.get("value", "result"))
@@ -70,13 +74,13 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
 
 def _events(
     order: Sequence[int], start: Sequence[int], end: Sequence[Time], outcome: Sequence[int]
-) -> list[tuple[int, int, bool]]:  # fmt: skip
-    """Return the calls and answers of all rows by their times: (time, row, whether it is the call)."""
-    events: list[tuple[int, int, bool]] = []
+) -> list[tuple[int, int, str]]:  # fmt: skip
+    """Return the calls and answers of all rows by their times: (time, row, type)."""
+    events: list[tuple[int, int, str]] = []
     for row in order:
-        events.append((start[row], row, True))
+        events.append((start[row], row, "invoke"))
         if (time := end[row]) is not None or outcome[row] != INFO:
-            events.append((start[row] if time is None else time, row, False))
+            events.append((start[row] if time is None else time, row, OUTCOMES[outcome[row]]))
     return sorted(events, key=itemgetter(0))  # stable: the events of one client keep their order
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Any, Literal
 
-from capsize.history.pairing import FAIL, INFO, OK
+from capsize.history.operation import FAIL, INFO, OK
 
 Part = Literal[
     "client", "op", "key", "old", "value", "result", "start", "end", "duration", "outcome", "error", "node", "found",

@@ -36,7 +36,7 @@ def read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Read:
         path.write_text(events[0] if len(events) == 1 else lines(*events))
         quick = read_history(path, "edn")
         with monkeypatch.context() as patch:
-            patch.setattr(edn, "is_small", lambda _: True)
+            patch.setattr(edn, "read_columns", lambda _: None)
             slow = read_history(path, "edn")
         assert list(quick) == list(slow)
         assert list(quick.faults) == list(slow.faults)
@@ -285,6 +285,11 @@ def test_a_read_may_be_asked_with_a_value_as_knossos_does(read: Read) -> None:
     asked = "0 invoke write 5", "0 ok write 5", "1 invoke read 5"
     assert word(read(*asked, "1 ok read 5")) == "VALID"
     assert word(read(*asked, "1 ok read 6")) == "INVALID"
+
+
+def test_other_names_and_notations_count_on_every_line(read: Read) -> None:
+    assert read(*WRITTEN, "1 invoke read nil", "1 ok read nil | :output #{2}")[1].result == (2,)
+    assert read(lines(*WRITTEN).replace(":time 1", ":time 1e3"))[0].return_ns == 1000
 
 
 def test_final_reads_are_marked_as_such(read: Read) -> None:

@@ -250,7 +250,7 @@ def test_the_bench_text_has_positions_instead_of_times(write: Write) -> None:
 @pytest.mark.parametrize(
     ("text", "line", "says"),
     [
-        (EDN.replace(":type :ok", ":type :great", 1), 4, ":great|'great'.*expected :invoke"),
+        (EDN.replace(":type :ok", ":type :great", 1), 4, "'great'.*expected invoke"),
         (EDN.replace("{:process 0, :type :invoke, :f :write, :value 4, :time 10}\n", ""), 3, "none open"),
         (EDN + "{:process 3, :type :invoke, :f :read, :value nil, :time 90}\n", 10, "expected a new process id"),
         (EDN + "{:process 5, :type :inv", 10, "cut"),

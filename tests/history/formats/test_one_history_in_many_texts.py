@@ -10,7 +10,6 @@ import json
 import random
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +18,7 @@ import pytest
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import CasRegister, Inconsistent
 from capsize.history.columns import History
-from capsize.history.formats import edn, jsonl, read_history
+from capsize.history.formats import edn, read_history
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, freeze
 
@@ -156,15 +155,14 @@ def verdicts(path: Path, operations: list[Drawn], times: list[int], monkeypatch:
 
     path.write_text(in_json(operations, times))
     judge("json", read_history(path))
-    judge("json, event by event", jsonl._read(path, partial(jsonl._feed_lines, strict=True)))
     write_jsonl(read_history(path), path.with_suffix(".again"))
     judge("json, written again", read_history(path.with_suffix(".again")))
     for style in STYLES:
         path.write_text(in_edn(operations, times, style))
         judge(style, read_history(path, "edn"))
         with monkeypatch.context() as patch:
-            patch.setattr(edn, "is_small", lambda _: True)
-            judge(f"{style}, event by event", read_history(path, "edn"))
+            patch.setattr(edn, "read_columns", lambda _: None)
+            judge(f"{style}, line by line", read_history(path, "edn"))
     return found
 
 

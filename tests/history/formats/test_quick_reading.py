@@ -15,10 +15,7 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import edn, jepsen_text, jsonl
 from capsize.history.formats.blocks import blocks_of_lines
-from capsize.history.formats.chosen import NOTHING_CHOSEN
 from capsize.history.formats.edn_columns import read_columns
-from capsize.history.formats.edn_values import Form
-from capsize.history.pairing import NotInBulk
 
 Event = dict[str, Any]
 
@@ -122,19 +119,15 @@ def told(read: Callable[[], History]) -> Any:
 
 
 def both(module: Any, path: Path, monkeypatch: pytest.MonkeyPatch, dice: random.Random) -> tuple[Any, Any]:
-    """Read at once, in blocks of a few lines, and event by event in one block."""
+    """Read in blocks of a few lines, and event by event."""
+    reader = {edn: edn.read_edn, jsonl: jsonl.load_history, jepsen_text: jepsen_text.read_jepsen_text}[module]
     with monkeypatch.context() as patch:
-        small = functools.partial(blocks_of_lines, block_bytes=dice.choice([200, 700, 3_000]))
-        patch.setattr(module, "blocks_of_lines", small)
-        readers = {edn: edn.read_edn, jsonl: jsonl.load_history, jepsen_text: jepsen_text.read_jepsen_text}
-        reader = readers[module]
+        few = functools.partial(blocks_of_lines, block_bytes=dice.choice([200, 700, 3_000]))
+        patch.setattr(module, "blocks_of_lines", few)
         quick = told(lambda: reader(path))
-        if module is jsonl:
-            slow = told(lambda: jsonl._read(path, functools.partial(jsonl._feed_lines, strict=True)))
-        else:
-            patch.setattr(edn, "is_small", lambda _: True)
-            slow = told(lambda: reader(path))
-    return quick, slow
+        patch.setattr(module, "blocks_of_lines", functools.partial(blocks_of_lines, block_bytes=1))
+        patch.setattr(edn, "read_columns", lambda _: None)
+        return quick, told(lambda: reader(path))
 
 
 @pytest.mark.slow
@@ -179,11 +172,10 @@ def test_the_columns_take_what_jepsen_writes_and_decline_what_is_not_plain() -> 
     assert read_columns(b"\n".join([twice, twice])) is None
 
 
-def test_what_a_block_may_not_hold_is_doubted_and_then_named(tmp_path: Path) -> None:
+@pytest.mark.parametrize("wrong", [1, 2, 499, 998])
+def test_a_refused_block_names_its_first_wrong_line(wrong: int, tmp_path: Path) -> None:
+    processes = [0 if number in (wrong, 999) else number for number in range(1000)]
     path = tmp_path / "history"
-    line = "{:type :invoke, :f :write, :value 1, :process 0}\n"
-    path.write_text(line.replace("0}", "1}") * 0 + line * 2)
-    with pytest.raises(NotInBulk):
-        edn._read(path, edn._batches(path, edn._blocks(path), NOTHING_CHOSEN, bulk=True), bulk=True, form=Form())
-    with pytest.raises(HistoryError, match=r":2: process 0 invokes 'write' while its 'write' is open"):
+    path.write_text("".join(f"{{:type :invoke, :f :write, :value 1, :process {each}}}\n" for each in processes))
+    with pytest.raises(HistoryError, match=rf":{wrong + 1}: process 0 invokes 'write' while its 'write' is open"):
         edn.read_edn(path)
