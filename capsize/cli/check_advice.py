@@ -12,10 +12,10 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from capsize.cli.check_columns import FEW, Columns, Log, text_of
+from capsize.cli.check_columns import FEW, Log, TextColumns, text_of
 from capsize.errors import CapsizeError
 from capsize.history.formats import read_history, recognise
-from capsize.history.formats.chosen import NOTHING_CHOSEN, opened, parse_chosen
+from capsize.history.formats.chosen import NOTHING_CHOSEN, opened, parse_chosen, part_at
 from capsize.history.formats.event_fields import OWN
 from capsize.history.formats.operation_answers import SYNONYMS
 from capsize.history.formats.operation_fields import means_nothing, part_of
@@ -72,7 +72,7 @@ def _columns(path: Path, format: str) -> Mapping[str, Sequence[Any]]:
     }
 
 
-def _flat(name: str, column: Sequence[Any]) -> Columns:
+def _flat(name: str, column: Sequence[Any]) -> TextColumns:
     """Return the texts of a column, or of all parts of its objects and short arrays."""
     items = [opened(item) for item in column]
     steps: dict[str, None] = {}
@@ -83,14 +83,8 @@ def _flat(name: str, column: Sequence[Any]) -> Columns:
     alone = [text_of(item) if not steps or not isinstance(item, dict | list | tuple) else "" for item in items]
     found = {name: alone} if not steps or any(alone) else {}
     for step in steps:
-        found |= _flat(f"{name}.{step}", [_inside(item, step) for item in items])
+        found |= _flat(f"{name}.{step}", [part_at(item, step) for item in items])
     return found
-
-
-def _inside(item: Any, step: str) -> Any:
-    if isinstance(item, dict):
-        return item.get(step)
-    return item[int(step)] if isinstance(item, list | tuple) and step.isdecimal() and int(step) < len(item) else None
 
 
 def _options(log: Log) -> Iterator[Option]:

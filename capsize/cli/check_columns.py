@@ -41,7 +41,7 @@ _SUBWORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _TOOK = re.compile(r"(\d+(?:[.,]\d+)?(?:[eE][+-]?\d+)?)\s*([a-zµ]*)$")
 _UNIT_WORDS = {1: "ns", 10**3: "us", 10**6: "ms", 10**9: "s"}
 
-Columns = dict[str, list[str]]
+TextColumns = dict[str, list[str]]
 """Name of a column, or the path to a part of its objects -> its texts; "" if there is none."""
 Spans = list[tuple[float, float]]
 """When each operation began and ended."""
@@ -57,7 +57,7 @@ class Log:
     """
 
     def __init__(
-        self, columns: Columns, readable: Sequence[str], named: Mapping[Part, str], words: Mapping[str, str]
+        self, columns: TextColumns, readable: Sequence[str], named: Mapping[Part, str], words: Mapping[str, str]
     ) -> None:  # fmt: skip
         self.columns = self.asked = self.answered = columns
         self.readable, self.parts, self.words = readable, dict(named), dict(words)
@@ -89,7 +89,7 @@ class Log:
         self._find_words()
         return True
 
-    def _free(self, columns: Columns) -> list[tuple[str, list[str]]]:
+    def _free(self, columns: TextColumns) -> list[tuple[str, list[str]]]:
         """Return the columns that have no part yet."""
         return [(name, column) for name, column in columns.items() if name not in self.parts.values()]
 

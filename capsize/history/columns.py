@@ -94,7 +94,7 @@ class History(Sequence[Operation]):
 
         Raises HistoryError with the number of the wrong event, counted from 0.
         """
-        pairing, objects = Pairing(), list(events)
+        pairing, objects = Pairing(), list(map(dict, events))
         add_events(pairing, range(len(objects)), objects)
         return cls(pairing.finish())
 
@@ -218,7 +218,7 @@ class History(Sequence[Operation]):
 
 def add_event(pairing: Pairing, event: Mapping[str, Any], line: int) -> None:
     """Add one event object of `history.jsonl` to `pairing`. `History.from_events` is much faster."""
-    add_events(pairing, [line], [event])
+    add_events(pairing, [line], [dict(event)])
 
 
 def _positions(operations: Sequence[Operation]) -> tuple[list[int], bool]:

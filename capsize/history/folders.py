@@ -8,6 +8,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from capsize.errors import HistoryError, UsageError
+from capsize.history.formats import recognise
+from capsize.history.formats.blocks import open_text
 from capsize.history.store import RUN
 
 SUFFIXES = frozenset({".jsonl", ".edn", ".log", ".txt", ".hist"})
@@ -79,9 +81,6 @@ def _may_be_history(path: Path) -> bool:
     suffix = path.suffix.lower()
     if suffix not in (".json", ".csv", ".tsv"):
         return suffix in SUFFIXES
-    from capsize.history.formats import recognise
-    from capsize.history.formats.blocks import open_text
-
     try:
         with open_text(path) as file:
             head = file.read(4096)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import compress, count
 from typing import Any
@@ -235,11 +236,10 @@ def _checked_kinds(events: Events) -> bytes:
 
 def _checked_numbers(name: str, numbers: list[Any]) -> array[int]:
     """Return times or processes in an array. Raises _Refused."""
-    try:
-        if not numbers or (min(numbers) > -TIME_LIMIT and max(numbers) < TIME_LIMIT):
-            return array("q", numbers)
-    except TypeError:
-        pass
+    with suppress(TypeError, OverflowError):
+        checked = array("q", numbers)
+        if np.min(checked, initial=0) > -TIME_LIMIT and np.max(checked, initial=0) < TIME_LIMIT:
+            return checked
     raise _Refused(f"{name} is {numbers[0]!r}; expected an integer below 2^62")
 
 

@@ -46,7 +46,7 @@ class Place:
             inside = opened(item)
             if not isinstance(inside, dict | list | tuple):
                 break
-            item = inside.get(step) if isinstance(inside, dict) else _at(inside, step)
+            item = part_at(inside, step)
         return self._unwrapped(item) if self.pattern not in ("", *UNITS) and isinstance(item, str) else item
 
     def lacks(self, item: Any, steps: Sequence[str], read: Set[str] = frozenset()) -> bool:
@@ -88,8 +88,11 @@ def opened(item: Any) -> Any:
     return item
 
 
-def _at(items: Sequence[Any], step: str) -> Any:
-    return items[int(step)] if step.isdecimal() and int(step) < len(items) else None
+def part_at(item: Any, step: str) -> Any:
+    """Return a field of an object, or an item of an array; None if there is none."""
+    if isinstance(item, dict):
+        return item.get(step)
+    return item[int(step)] if isinstance(item, list | tuple) and step.isdecimal() and int(step) < len(item) else None
 
 
 @dataclass(frozen=True, slots=True)

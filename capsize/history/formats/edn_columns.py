@@ -15,7 +15,7 @@ from capsize.history.formats.blocks import parse_json
 from capsize.history.formats.edn_text import KEYS, EdnError, EdnReader
 from capsize.history.formats.event_fields import other_name
 
-Columns = dict[str, list[Any]]
+MapColumns = dict[str, list[Any]]
 """Key of an operation -> its value in each map, None where it is missing."""
 
 _BETWEEN = b", :"
@@ -25,14 +25,14 @@ _KEYWORD = re.compile(rb":([^\s,{}\[\]:\"]+)")
 _WHOLE = re.compile(rb'[^\s\[\]"]+ (?:[^\[\]"]*|\[[^\[\]"]*\]|"[^"]*")')
 
 
-def read_columns(block: bytes) -> Columns | None:
+def read_columns(block: bytes) -> MapColumns | None:
     """Return the maps of `block`, one a line, or None if they are not plain enough."""
     lines = block.rstrip(b"\n").split(b"\n")
     strange = block.count(b"{") > len(lines) or any(sign in block for sign in (b"#", b"(", b";", b"^", b"\\", b"\t"))
     shapes: dict[int, list[int]] = {}
     for at, line in enumerate(lines):
         shapes.setdefault(-1 if strange and _ODD.search(line, 1) else line.count(_BETWEEN), []).append(at)
-    columns: Columns = {name: [None] * len(lines) for name in KEYS}
+    columns: MapColumns = {name: [None] * len(lines) for name in KEYS}
     for shape, places in shapes.items():
         part = (_any_shapes if shape < 0 else _one_shape)([lines[at] for at in places])
         if part is None:
@@ -43,7 +43,7 @@ def read_columns(block: bytes) -> Columns | None:
     return columns
 
 
-def _one_shape(lines: list[bytes]) -> Columns | None:
+def _one_shape(lines: list[bytes]) -> MapColumns | None:
     """Read lines that have the same keys in the same order; None for others."""
     text = b"\n".join(lines)
     if not text.startswith(b"{:") or not text.endswith(b"}") or text.count(b"}\n{:") != len(lines) - 1:
@@ -96,7 +96,7 @@ def _values(key: str, text: bytes, count: int) -> list[Any] | None:
     return values if len(values) == count and whole_times else None
 
 
-def _any_shapes(lines: list[bytes]) -> Columns | None:
+def _any_shapes(lines: list[bytes]) -> MapColumns | None:
     """Read lines one by one; None if one has no process, or other names for its fields."""
     maps = _read_each(lines)
     if maps is None or not all("process" in each and each.keys() <= KEYS for each in maps):

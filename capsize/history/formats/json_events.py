@@ -61,7 +61,7 @@ def _jepsen_maps(path: Path, chosen: Chosen) -> Iterator[tuple[int, Event]]:
             raise HistoryError(problem, where=f"{path}:{line}") from None
 
 
-def _normalized(event: Any, path: Path, line: int, chosen: Chosen, *, own: bool) -> Mapping[str, Any]:
+def _normalized(event: Any, path: Path, line: int, chosen: Chosen, *, own: bool) -> Event:
     """Return an event with our names for its fields. Raises HistoryError if `event` is no event."""
     if isinstance(event, dict):
         given: dict[str, Any] = {str(name).removeprefix(":"): value for name, value in event.items()}

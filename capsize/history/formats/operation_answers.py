@@ -13,9 +13,9 @@ from typing import Any
 from capsize.history.formats import TWO_LINES
 from capsize.history.formats.chosen import READS, Chosen, option
 from capsize.history.formats.operation_fields import Parts
-from capsize.history.formats.operation_table import Table
+from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_times import Time
-from capsize.history.formats.operation_values import as_truth, typed, unified
+from capsize.history.formats.operation_values import as_truth, unified, with_types
 from capsize.history.formats.vocabulary import NO_ERROR, NOTHING, NULLS, OUTCOMES, WORDS, Part, is_nothing, plain
 from capsize.history.operation import INFO, OK
 
@@ -31,7 +31,7 @@ WORDS_SHOWN = 3
 _SCALARS = frozenset({int, float, str, bool, type(None)})
 
 
-def read_words(table: Table, column: Sequence[Any], chosen: Chosen) -> list[str]:
+def read_words(table: LogTable, column: Sequence[Any], chosen: Chosen) -> list[str]:
     """Return the operations in lower case, unless they are written `likeThis`."""
     words: list[str] = []
     for row, item in enumerate(column):
@@ -57,7 +57,7 @@ def hashable(column: Sequence[Any]) -> Sequence[Any]:
 class Answers:
     """The outcomes, arguments and answers of a table's operations `f`, and `notes` on what was chosen."""
 
-    def __init__(self, table: Table, parts: Parts, names: dict[Part, str], f: list[str], chosen: Chosen) -> None:
+    def __init__(self, table: LogTable, parts: Parts, names: dict[Part, str], f: list[str], chosen: Chosen) -> None:
         self.table, self.parts, self.names, self.f, self.chosen = table, parts, names, f, chosen
         self.absent = "" if table.textual else None
         nothing = [self.absent] * len(f)
@@ -218,7 +218,7 @@ class Answers:
         if table.textual:
             columns = [arguments, answers, *([old] if old else [])]
             try:
-                arguments, answers, *rest = typed(columns, joined=joined)
+                arguments, answers, *rest = with_types(columns, joined=joined)
             except ValueError as reason:
                 raise table.error(0, f"the values have {reason}") from None
             old = rest[0] if rest else None
@@ -256,7 +256,7 @@ def _is_argument(value: Any) -> bool:
     return value not in (*NULLS, None, 0, "0")
 
 
-def _refuse_texts(table: Table, f: list[str], arguments: list[Any], answers: list[Any]) -> None:
+def _refuse_texts(table: LogTable, f: list[str], arguments: list[Any], answers: list[Any]) -> None:
     """Raise HistoryError if an operation counts, but the columns have texts, so that no cell is a number."""
     for row, (word, amount, total) in enumerate(zip(f, arguments, answers, strict=True)):
         if word in COUNTS and (isinstance(amount, str) or isinstance(total, str)):
@@ -264,7 +264,7 @@ def _refuse_texts(table: Table, f: list[str], arguments: list[Any], answers: lis
             raise table.error(row, f"{problem}; expected JSON, in which each value has its type")
 
 
-def _refuse_reason(table: Table, row: int, word: str, answer: Any, value: Any) -> None:
+def _refuse_reason(table: LogTable, row: int, word: str, answer: Any, value: Any) -> None:
     """Raise HistoryError if a write was answered with a text that may be an error."""
     if isinstance(answer, str) and answer != value and not answer.isdecimal():
         advice = f"if so, add --word {shlex.quote(f'{answer[:40]}=ok')}, else =fail, or =info if unknown"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsize.history.formats.operation_answers import LOCKED, hashable
-from capsize.history.formats.operation_table import Table
+from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_times import Time
 from capsize.history.operation import INFO
 
@@ -16,7 +16,7 @@ _NEVER = 1 << 62
 
 
 def processes_of(
-    table: Table, clients: Sequence[Any] | None, f: list[str], outcome: list[int], start: list[int], end: list[Time],
+    table: LogTable, clients: Sequence[Any] | None, f: list[str], outcome: list[int], start: list[int], end: list[Time],
     order: list[int],
 ) -> list[int]:  # fmt: skip
     """Return the process of each operation; a client whose operation has an unknown outcome continues as a new one.

@@ -10,7 +10,7 @@ from typing import Any
 from capsize.errors import HistoryError
 from capsize.history.formats import ONE_LINE, TWO_LINES
 from capsize.history.formats.chosen import READS, Chosen, Place, option
-from capsize.history.formats.operation_table import Table
+from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.vocabulary import FIELDS, PARTS, UNITS, Part, plain
 
 Parts = dict[Part, Sequence[Any]]
@@ -71,13 +71,13 @@ def is_header(names: Iterable[str], chosen: Chosen) -> bool:
     return {"op", "start"} <= parts
 
 
-def calls_in(table: Table, chosen: Chosen) -> str:
+def calls_in(table: LogTable, chosen: Chosen) -> str:
     """Return the column that says `invoke`, so that calls and answers have lines of their own; "" without one."""
     calling = {"invoke", ":invoke", "INVOKE", *(word for word, meaning in chosen.words.items() if meaning == "invoke")}
     return next((name for name, column in table.columns.items() if any(word in column for word in calling)), "")
 
 
-def find_parts(table: Table, chosen: Chosen) -> tuple[Parts, dict[Part, str]]:
+def find_parts(table: LogTable, chosen: Chosen) -> tuple[Parts, dict[Part, str]]:
     """Return the column of each part, and its name. Raises HistoryError for unknown, missing and ambiguous columns."""
     where = f"{table.path}:{table.lines[0] if table.lines else 1}"
     names: dict[Part, str] = {}
@@ -138,7 +138,7 @@ def find_parts(table: Table, chosen: Chosen) -> tuple[Parts, dict[Part, str]]:
     return parts, names
 
 
-def refuse_lacking(table: Table, chosen: Chosen, operations: Sequence[Any]) -> None:
+def refuse_lacking(table: LogTable, chosen: Chosen, operations: Sequence[Any]) -> None:
     """Raise HistoryError if the answer to a read is an object without the part that `--field` names."""
     place = chosen.places.get("result")
     name, steps = (place and place.within(table.columns)) or ("", [])

@@ -8,14 +8,14 @@ from typing import Any
 
 from capsize.history.formats.chosen import READS, Chosen
 from capsize.history.formats.operation_fields import Parts, calls_in, refuse_lacking
-from capsize.history.formats.operation_table import Table
+from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.vocabulary import Part, plain
 
 _OF_ANSWERS = frozenset({"result", "error", "found", "outcome", "end"})
 _VALUE_READ = READS | {"cas", "contains"}
 
 
-def with_calls_joined(table: Table, parts: Parts, chosen: Chosen) -> tuple[Table, Parts]:
+def with_calls_joined(table: LogTable, parts: Parts, chosen: Chosen) -> tuple[LogTable, Parts]:
     """Return the lines of the calls, and the parts of the operations with what the lines of their answers say.
 
     Both lines have the same client, or the same id. Without times, the order of the lines counts. Raises HistoryError.

@@ -27,7 +27,7 @@ _TRAILING = re.compile(r" +(?=\r?\n)")
 
 
 @dataclass(frozen=True, slots=True)
-class Table:
+class LogTable:
     """Named columns of equal length, and the line of each row. Cells of a `textual` table are text, without types."""
 
     path: Path
@@ -41,14 +41,14 @@ class Table:
         return HistoryError(problem, where=f"{self.path}:{self.lines[row]}")
 
 
-def read_table(path: Path, chosen: Chosen) -> Table:
+def read_table(path: Path, chosen: Chosen) -> LogTable:
     """Return the table in a file of JSON objects or of text with separators. Raises HistoryError."""
     with open_text(path) as file:
         first = file.read(64).lstrip()[:1]
     return _read_objects(path) if first in (b"[", b"{") else _read_cells(path, chosen)
 
 
-def _read_objects(path: Path) -> Table:
+def _read_objects(path: Path) -> LogTable:
     """Return the table of JSON objects. Raises HistoryError for other values."""
     values = list(json_values(path))
     lines, records = [line for line, _ in values], [record for _, record in values]
@@ -60,7 +60,7 @@ def _read_objects(path: Path) -> Table:
     if nested or any(type(item) is dict and _is_part(name) for record in records for name, item in record.items()):
         records = [dict(_flat(record)) for record in records]
     names = dict.fromkeys(name for shape in dict.fromkeys(map(tuple, records)) for name in shape)
-    return Table(path, {name: [record.get(name) for record in records] for name in names}, lines)
+    return LogTable(path, {name: [record.get(name) for record in records] for name in names}, lines)
 
 
 def _is_part(name: str) -> bool:
@@ -79,7 +79,7 @@ def _flat(record: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
             yield name, None if item == "" and _is_part(name) else item
 
 
-def _read_cells(path: Path, chosen: Chosen) -> Table:
+def _read_cells(path: Path, chosen: Chosen) -> LogTable:
     """Return the table of a text with separators. Raises HistoryError for rows of another length."""
     data = read_text(path)
     try:
@@ -119,7 +119,7 @@ def _read_cells(path: Path, chosen: Chosen) -> Table:
         raise HistoryError(f"two columns are called {twice!r}; expected one", where=f"{path}:{number + 1}")
     columns = zip(*rows, strict=True) if rows else [() for _ in names]
     notes = (NOT_UTF8,) if blanks else ()
-    return Table(path, dict(zip(names, columns, strict=True)), lines, textual=True, notes=notes)
+    return LogTable(path, dict(zip(names, columns, strict=True)), lines, textual=True, notes=notes)
 
 
 def looks_like_table(head: bytes, chosen: Chosen, *, known_names: bool) -> bool:

@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.history.formats.chosen import Chosen, option
 from capsize.history.formats.operation_fields import Parts, unit_of
-from capsize.history.formats.operation_table import Table
+from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_values import lost_digits
 from capsize.history.formats.vocabulary import UNITS, Part
 
@@ -38,7 +38,9 @@ TIMES: tuple[Part, ...] = ("start", "end", "duration")
 Time = int | None
 
 
-def read_times(table: Table, parts: Parts, names: dict[Part, str], chosen: Chosen) -> tuple[list[int], list[Time], str]:
+def read_times(
+    table: LogTable, parts: Parts, names: dict[Part, str], chosen: Chosen
+) -> tuple[list[int], list[Time], str]:
     """Return the starts and ends in nanoseconds, None for an empty end, and the unit if it was assumed.
 
     Beside a duration, one of both is enough. Times since 1970 count from the first one, others as they are.
@@ -82,7 +84,7 @@ def read_times(table: Table, parts: Parts, names: dict[Part, str], chosen: Chose
     return passed[: len(starts)], finished, "" if certain else _SHOWN_UNITS[factor]
 
 
-def _durations(table: Table, column: Sequence[Any], name: str, unit: int) -> list[Time]:
+def _durations(table: LogTable, column: Sequence[Any], name: str, unit: int) -> list[Time]:
     """Return durations in nanoseconds; None for an empty one. Raises HistoryError if one has no unit."""
     took: list[Time] = []
     for row, cell in enumerate(column):
@@ -105,7 +107,7 @@ def _nanoseconds(first: float, last: float) -> int:
     return 10**6 if last < 10**6 else 1  # a run takes longer than a millisecond
 
 
-def _refuse_units(table: Table, times: Sequence[float], starts: int) -> None:
+def _refuse_units(table: LogTable, times: Sequence[float], starts: int) -> None:
     """Raise HistoryError if starts and ends are times since 1970 in different units."""
     if starts == len(times) or min(times) < _EPOCH:
         return
@@ -114,7 +116,7 @@ def _refuse_units(table: Table, times: Sequence[float], starts: int) -> None:
         raise table.error(0, f"starts up to {one}, ends up to {other}; expected one unit for both")
 
 
-def _parsed(table: Table, cells: Sequence[str], rows: Sequence[int]) -> list[int] | list[float]:
+def _parsed(table: LogTable, cells: Sequence[str], rows: Sequence[int]) -> list[int] | list[float]:
     """Return the times in texts. Raises HistoryError unless all have the same form."""
     if all(map(_INTEGER.match, cells)):
         return list(map(int, cells))
@@ -133,7 +135,7 @@ def _parsed(table: Table, cells: Sequence[str], rows: Sequence[int]) -> list[int
     return _instants(table, cells, rows)
 
 
-def _instants(table: Table, cells: Sequence[str], rows: Sequence[int]) -> list[int]:
+def _instants(table: LogTable, cells: Sequence[str], rows: Sequence[int]) -> list[int]:
     """Return ISO 8601 times in nanoseconds since 1970. All must have a zone, or none."""
     times: list[int] = []
     zoned: set[bool] = set()

@@ -35,7 +35,7 @@ def lost_digits(number: str) -> bool:
     return match is not None and int(match[2]) > len(match[1] or "")
 
 
-def typed(columns: Sequence[Sequence[Any]], *, joined: bool) -> list[list[Any]]:
+def with_types(columns: Sequence[Sequence[Any]], *, joined: bool) -> list[list[Any]]:
     """Return columns of texts as numbers if all of them are numbers, else as texts; empty cells are None.
 
     JSON and Python's lists inside cells are read. `joined`: texts are appended to each other, so `1` and `2` make `12`.
@@ -60,7 +60,7 @@ def unified(arguments: list[Any], answers: list[Any], *, joined: bool) -> tuple[
     texts = [["" if item is None else str(item) for item in column] for column in (arguments, answers)]
     if not all(_WHOLE.match(item) for column in texts for item in column if item):
         return arguments, answers
-    one, other = typed(texts, joined=joined)
+    one, other = with_types(texts, joined=joined)
     return one, other
 
 

@@ -21,7 +21,7 @@ from capsize.history.formats.operation_fields import calls_in, find_parts, refus
 from capsize.history.formats.operation_pairs import with_calls_joined
 from capsize.history.formats.operation_table import read_table
 from capsize.history.formats.operation_times import Time, read_times
-from capsize.history.formats.operation_values import typed
+from capsize.history.formats.operation_values import with_types
 from capsize.history.operation import INFO, OUTCOMES
 from capsize.history.pairing import Events, Pairing
 
@@ -44,7 +44,7 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     key = parts.get("key", [None] * len(f))
     if table.textual and "key" in parts:
         with suppress(ValueError):  # 7 and 007 are two keys
-            (key,) = typed([key], joined=False)
+            (key,) = with_types([key], joined=False)
     known = {*start, *(time for time, code in zip(end, outcome, strict=True) if code != INFO)}
     if len(f) > 1 and len(known) == 1:
         raise table.error(0, "all operations have the same time; expected times that order them")
