@@ -294,7 +294,7 @@ def test_what_would_not_fit_into_memory_is_refused_in_time(tmp_path: Path, monke
     path = tmp_path / "history.jsonl"
     line = b'{"type":"invoke","process":0,"f":"read","time_ns":1}\n{"type":"ok","process":0,"f":"read","time_ns":2}\n'
     path.write_bytes(b'{"capsize":"history","version":1}\n' + line * 20_000)
-    monkeypatch.setattr("capsize.history.formats.blocks.LARGE_BYTES", 1)
+    monkeypatch.setattr("capsize.history.formats.blocks.LARGE_BYTES", 1 << 20)
     assert len(read_history(path)) == 20_000
     limit = tmp_path / "memory.max"
     monkeypatch.setattr("capsize.history.formats.blocks.CONTAINER_LIMITS", (limit,))
