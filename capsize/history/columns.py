@@ -1,13 +1,13 @@
 """The immutable history of a run, stored in columns so that a million operations fit into memory.
 
-A `History` is a sequence of `Operation`s, which are built on access. Fast checkers read the columns
-(`capsize.history.paired.Columns`) and the value table instead.
+A `History` is a sequence of `Operation`s, which are built on access. Fast checkers read its `Columns` and the value
+table instead.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
 from typing import Any, overload
@@ -19,23 +19,68 @@ from capsize.errors import HistoryError
 from capsize.history.extras import Extras
 from capsize.history.interning import ValueTable
 from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES, OUTCOMES, Operation, Value
-from capsize.history.own_events import add_events
-from capsize.history.paired import Columns, Ints, Paired
-from capsize.history.pairing import Pairing
 
-__all__ = ["FAIL", "INFO", "OK", "Columns", "History", "add_event"]
+__all__ = ["FAIL", "INFO", "OK", "Columns", "History"]
 
+Ints = npt.NDArray[np.int64]
+Codes = npt.NDArray[np.int32]
+
+_NARROW = {"f": "int32", "key": "int32", "value": "int32", "result": "int32", "node": "int32", "outcome": "int8"}
+"""The types of the columns; others are int64."""
 _ROWS_AT_ONCE = 256
 """Iteration converts so many rows to Python's integers at once."""
 
 
+@dataclass(frozen=True, slots=True)
+class Columns:
+    """One row per operation, in the order of their calls. The arrays are read-only.
+
+    `call` and `ret` are positions in the order of all events; `ret` and `return_ns` are -1 if the operation never
+    returned. Intervals are closed: at equal times, calls come before returns.
+    `row` is the number of the operation in the whole history; `f`, `node` (-1 none) index `words` and `nodes`;
+    `key`, `value` and `result` are codes of the value table.
+    """
+
+    row: Ints
+    process: Ints
+    f: Codes
+    key: Codes
+    value: Codes
+    result: Codes
+    outcome: npt.NDArray[np.int8]
+    call: Ints
+    ret: Ints
+    call_ns: Ints
+    return_ns: Ints
+    node: Codes
+
+    def __post_init__(self) -> None:
+        for column in self:
+            column.setflags(write=False)
+
+    def __iter__(self) -> Iterator[npt.NDArray[Any]]:
+        return (getattr(self, name) for name in self.__slots__)
+
+    @classmethod
+    def of(cls, **columns: npt.ArrayLike) -> Columns:
+        """Return the columns of a whole history from all of them but `row`. Raises OverflowError."""
+        arrays = {name: np.asarray(column, dtype=_NARROW.get(name, "int64")) for name, column in columns.items()}
+        return cls(row=np.arange(len(arrays["call"])), **arrays)
+
+    def take(self, rows: npt.NDArray[Any]) -> Columns:
+        """Return the columns of `rows` (indices or a mask)."""
+        return Columns(*(column[rows] for column in self))
+
+
+@dataclass(eq=False, repr=False)
 class History(Sequence[Operation]):
     """An immutable sequence of operations, in the order of their calls.
 
-    columns     numpy columns, one row per operation (`capsize.history.paired.Columns`)
+    columns     numpy columns, one row per operation
     words       the f words that `columns.f` points into
     nodes       the node names that `columns.node` points into
     table       the values that `columns.key`, `.value` and `.result` point into; code 0 is None
+    extras      the errors and the meta data, by row
     faults      the events of the nemesis; those of other tools are translated to capsize's form
     truncated   the file ends in an incomplete line, because the run was killed
     timed       False if the recording has no times, or only one; then times are made from the order of its events
@@ -43,6 +88,7 @@ class History(Sequence[Operation]):
     tied        some events share a nanosecond, so that operations of one process may seem to overlap (`own_order`)
     gave_up     row of an `info` operation -> when its client stopped waiting (ns); checkers ignore it
     source      the file it came from, or ""
+    last_lines  the line of each operation's last event, for error messages; empty if it was not made of events
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
     lines, clients  for tables: the line of each operation, and the clients of processes with another name
@@ -51,28 +97,32 @@ class History(Sequence[Operation]):
     sessions_only   only the order within each process is known, not between processes
     """
 
-    def __init__(self, paired: Paired, *, source: str = "") -> None:
-        self.columns = paired.columns
-        self.cells = paired.columns
-        self.words = paired.words
-        self.nodes = paired.nodes
-        self.table = paired.table
-        self.faults = paired.faults
-        self.truncated = paired.truncated
-        self.timed = paired.timed
-        self.backwards = paired.backwards
-        self.tied = paired.tied
-        self.gave_up = paired.gave_up
-        self.source = source
-        self.reading: tuple[str, ...] = ()
-        self.answer_field = "result"
-        self.unread: tuple[str, ...] = ()
-        self.lines: Sequence[int] = ()
-        self.clients: Mapping[int, str] = {}
-        self.assumed_unit = ""
-        self.options: tuple[str, ...] = ()
-        self.sessions_only = False
-        self._paired = paired
+    columns: Columns
+    words: tuple[str, ...]
+    nodes: tuple[str, ...]
+    table: ValueTable
+    extras: Extras = field(default_factory=Extras)
+    faults: tuple[Mapping[str, Any], ...] = ()
+    truncated: bool = False
+    timed: bool = True
+    backwards: int = 0
+    tied: bool = False
+    gave_up: Mapping[int, int] = field(default_factory=dict[int, int])
+    source: str = ""
+    last_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
+    reading: tuple[str, ...] = ()
+    answer_field: str = "result"
+    unread: tuple[str, ...] = ()
+    lines: Sequence[int] = ()
+    clients: Mapping[int, str] = field(default_factory=dict[int, str])
+    assumed_unit: str = ""
+    options: tuple[str, ...] = ()
+    sessions_only: bool = False
+
+    @property
+    def cells(self) -> Columns:
+        """Another name for `columns`."""
+        return self.columns
 
     # --- constructors ---
 
@@ -84,7 +134,7 @@ class History(Sequence[Operation]):
         `call` and `ret` order them. Positions that agree with the times are kept.
         """
         try:
-            return cls(_pair_operations(sorted(operations, key=lambda op: (op.call_ns, op.call))))
+            return _of_operations(sorted(operations, key=lambda op: (op.call_ns, op.call)))
         except OverflowError:
             raise HistoryError("a time or a process of more than 64 bits; expected a smaller number") from None
 
@@ -94,9 +144,12 @@ class History(Sequence[Operation]):
 
         Raises HistoryError with the number of the wrong event, counted from 0.
         """
+        from capsize.history.own_events import add_events  # both import this module
+        from capsize.history.pairing import Pairing
+
         pairing, objects = Pairing(), list(map(dict, events))
         add_events(pairing, range(len(objects)), objects)
-        return cls(pairing.finish())
+        return pairing.finish()
 
     # --- a sequence of operations ---
 
@@ -134,11 +187,11 @@ class History(Sequence[Operation]):
 
     def has_evidence(self, field: str) -> bool:
         """Return False if no operation has `field` in its evidence; quick, for histories whose systems report none."""
-        return self._paired.extras.mentions(field)
+        return self.extras.mentions(field)
 
     def evidence(self, index: int) -> dict[str, Any]:
         """Return the recorded "error" and "meta" of operation number `index`."""
-        return self._paired.extras.get(self.columns.row.item(index))
+        return self.extras.get(self.columns.row.item(index))
 
     def operation(self, index: int) -> Operation:
         """Build operation number `index`."""
@@ -147,7 +200,7 @@ class History(Sequence[Operation]):
     def _built(self, *cells: int) -> Operation:
         """Return the operation of one row of the columns."""
         row, process, f, key, value, result, outcome, call, ret, call_ns, return_ns, node = cells
-        table, extra = self.table, self._paired.extras.get(row)
+        table, extra = self.table, self.extras.get(row)
         return Operation(
             process=process,
             f=self.words[f],
@@ -169,7 +222,15 @@ class History(Sequence[Operation]):
     def take(self, rows: npt.NDArray[Any] | list[int] | range) -> History:
         """Return the history of some rows (indices or a mask); values, nodes and faults are shared."""
         columns = self.columns.take(np.asarray(rows, dtype=np.int64) if isinstance(rows, list | range) else rows)
-        return History(replace(self._paired, columns=columns, faults=self.faults, timed=self.timed), source=self.source)
+        return replace(self, columns=columns)
+
+    def with_columns(self, **columns: Any) -> History:
+        """Return a copy in which these columns are replaced."""
+        return replace(self, columns=replace(self.columns, **columns))
+
+    def has_f(self, words: Collection[str]) -> npt.NDArray[np.bool_]:
+        """Return the mask of the operations whose f is one of `words`."""
+        return np.array([word in words for word in self.words], dtype=bool)[self.columns.f]
 
     def split(self) -> tuple[tuple[Value, Ints], ...]:
         """Return (key, its rows) for each key, in the order of first appearance. O(n), then cached."""
@@ -203,22 +264,17 @@ class History(Sequence[Operation]):
 
     def with_f(self, *words: str) -> History:
         """Return the operations whose f is one of `words`."""
-        return self.take(self._paired.has_f(words))
+        return self.take(self.has_f(words))
 
     def arguments(self, f: str) -> list[Value]:
         """Return the different values of the operations `f`, in the order in which they first appear."""
-        codes = self.columns.value[self._paired.has_f([f])]
+        codes = self.columns.value[self.has_f([f])]
         return [self.table[code] for code in dict.fromkeys(codes.tolist())]
 
     def answers(self, f: str) -> list[Value]:
         """Return the different answers to the successful operations `f`, in the order in which they first appear."""
-        codes = self.columns.result[self._paired.has_f([f]) & (self.columns.outcome == OK)]
+        codes = self.columns.result[self.has_f([f]) & (self.columns.outcome == OK)]
         return [self.table[code] for code in dict.fromkeys(codes.tolist())]
-
-
-def add_event(pairing: Pairing, event: Mapping[str, Any], line: int) -> None:
-    """Add one event object of `history.jsonl` to `pairing`. `History.from_events` is much faster."""
-    add_events(pairing, [line], [dict(event)])
 
 
 def _positions(operations: Sequence[Operation]) -> tuple[list[int], bool]:
@@ -237,8 +293,8 @@ def _positions(operations: Sequence[Operation]) -> tuple[list[int], bool]:
     return given, len(times) < len(ends)
 
 
-def _pair_operations(operations: Sequence[Operation]) -> Paired:
-    """Return the columns of `operations`, which are in the order of their calls."""
+def _of_operations(operations: Sequence[Operation]) -> History:
+    """Return the history of `operations`, which are in the order of their calls."""
     table, words, nodes, extras = ValueTable(), dict[str, int](), dict[str, int](), Extras()
     for row, op in enumerate(operations):
         if (op.outcome == "info") != (op.return_ns is None):
@@ -263,4 +319,4 @@ def _pair_operations(operations: Sequence[Operation]) -> Paired:
         return_ns=[-1 if op.return_ns is None else op.return_ns for op in operations],
         node=[-1 if op.node is None else nodes.setdefault(op.node, len(nodes)) for op in operations],
     )
-    return Paired(columns, tuple(words), tuple(nodes), table, extras, tied=tied)
+    return History(columns, tuple(words), tuple(nodes), table, extras, tied=tied)

@@ -10,31 +10,32 @@ from dataclasses import replace
 
 import numpy as np
 
+from capsize.history.columns import Codes, History, Ints
 from capsize.history.interning import NONE
 from capsize.history.operation import FAIL, INFO, OK
-from capsize.history.paired import Codes, Ints, Paired
+from capsize.history.ordering import rearranged
 
 DRAIN, DEQUEUE, READ = "drain", "dequeue", "read"
 
 
-def without_drains(paired: Paired) -> Paired:
-    """Return `paired` with dequeues and a read in place of each drain.
+def without_drains(history: History) -> History:
+    """Return `history` with dequeues and a read in place of each drain.
 
     If no other event happened during a drain, these operations follow each other. Otherwise each one gets a process of
     its own and the whole interval of the drain, so that their order is not checked. A drain that never returned may
     have taken every element that no other operation took.
     """
-    if DRAIN not in paired.words:
-        return paired
-    columns, table = paired.columns, paired.table
-    drain = paired.words.index(DRAIN)
-    words = tuple(word for word in paired.words if word != DRAIN)
+    if DRAIN not in history.words:
+        return history
+    columns, table = history.columns, history.table
+    drain = history.words.index(DRAIN)
+    words = tuple(word for word in history.words if word != DRAIN)
     words = (*words, *(word for word in (DEQUEUE, READ) if word not in words))
-    codes = [words.index(DEQUEUE if word == DRAIN else word) for word in paired.words]
+    codes = [words.index(DEQUEUE if word == DRAIN else word) for word in history.words]
     read, nothing = words.index(READ), table.code(())
     f, rows, parts, sizes = list[int](), list[int](), list[int](), list[int]()
     results: list[int] = []
-    most = _not_taken(paired)
+    most = _not_taken(history)
     for row in range(len(columns.f)):
         taken = [int(columns.result[row])]
         own = [codes[columns.f[row]]]
@@ -51,22 +52,22 @@ def without_drains(paired: Paired) -> Paired:
         sizes += [len(taken)] * len(taken)
         results += taken
     shape = np.array([rows, parts, sizes], dtype=np.int64)
-    return _expanded(paired, words, np.array(f, dtype=np.int32), shape, results)
+    return _expanded(history, words, np.array(f, dtype=np.int32), shape, results)
 
 
-def _not_taken(paired: Paired) -> int:
+def _not_taken(history: History) -> int:
     """Return how many enqueued elements no operation is known to have taken."""
-    columns = paired.columns
-    enqueued = np.count_nonzero(paired.has_f(["enqueue"]) & (columns.outcome != FAIL))
-    dequeued = np.count_nonzero(paired.has_f([DEQUEUE]) & (columns.result != NONE))
-    drained = (paired.table[code] for code in columns.result[paired.has_f([DRAIN])].tolist())
+    columns = history.columns
+    enqueued = np.count_nonzero(history.has_f(["enqueue"]) & (columns.outcome != FAIL))
+    dequeued = np.count_nonzero(history.has_f([DEQUEUE]) & (columns.result != NONE))
+    drained = (history.table[code] for code in columns.result[history.has_f([DRAIN])].tolist())
     return int(enqueued - dequeued) - sum(len(elements) for elements in drained if isinstance(elements, tuple))
 
 
-def _expanded(paired: Paired, words: tuple[str, ...], f: Codes, shape: Ints, results: list[int]) -> Paired:
-    """Return `paired` with new rows; `shape` has for each its old row, its part, and the number of parts."""
+def _expanded(history: History, words: tuple[str, ...], f: Codes, shape: Ints, results: list[int]) -> History:
+    """Return `history` with new rows; `shape` has for each its old row, its part, and the number of parts."""
     rows, parts, sizes = shape
-    old = paired.columns
+    old = history.columns
     call, ret = old.call[rows], old.ret[rows]
     alone = (ret == call + 1) & (sizes > 1)
     # Sort by the position of the old event, then by the part.
@@ -86,7 +87,7 @@ def _expanded(paired: Paired, words: tuple[str, ...], f: Codes, shape: Ints, res
     call_ns = old.call_ns[rows].copy()
     later = alone & (parts > 0)
     call_ns[later] = old.return_ns[rows][later]
-    return replace(paired.rearranged(rows), words=words).with_columns(
+    return replace(rearranged(history, rows), words=words).with_columns(
         f=f, result=np.array(results, dtype=np.int32), process=process, call=position[: len(rows)], ret=new_ret,
         call_ns=call_ns,
     )  # fmt: skip

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import numpy as np
 
+from capsize.history.columns import Columns, History, Ints
 from capsize.history.operation import FAIL
-from capsize.history.paired import Columns, Ints, Paired
 
 UNTIMED_NS = 1_000_000
 """Distance between the events of a recording without times, so that the report can draw them."""
@@ -15,21 +15,21 @@ TIME_LIMIT = 1 << 62
 """Times must be nearer to 0 than this: a century."""
 
 
-def in_order(paired: Paired, *, may_sort: bool) -> Paired:
-    """Return `paired` with times that never decrease, and with positions such that intervals are closed.
+def in_order(history: History, *, may_sort: bool) -> History:
+    """Return `history` with times that never decrease, and with positions such that intervals are closed.
 
     Before, `call` and `ret` number the events as they were recorded. They keep this order, except that at equal times
     all calls come before all returns. With `may_sort`, they are sorted by time if their order means nothing.
     """
-    times = _by_event(paired.columns, paired.columns.call_ns, paired.columns.return_ns)
-    backwards = int(np.count_nonzero(times[1:] < times[:-1])) if paired.timed else 0
-    if backwards and may_sort and (sort_by := _times_to_sort_by(paired, times)) is not None:
+    times = _by_event(history.columns, history.columns.call_ns, history.columns.return_ns)
+    backwards = int(np.count_nonzero(times[1:] < times[:-1])) if history.timed else 0
+    if backwards and may_sort and (sort_by := _times_to_sort_by(history, times)) is not None:
         order = np.argsort(sort_by, kind="stable")
-        paired = _moved(paired, sort_by, order)
-        paired, times = paired.rearranged(np.argsort(paired.columns.call)), sort_by[order]
-    columns = paired.columns
+        history = _moved(history, sort_by, order)
+        history, times = rearranged(history, np.argsort(history.columns.call)), sort_by[order]
+    columns = history.columns
     # If all times are equal, only the order of the lines counts.
-    timed = paired.timed and (len(columns.call) < 2 or bool(np.any(times != times[0])))
+    timed = history.timed and (len(columns.call) < 2 or bool(np.any(times != times[0])))
     if not timed:
         times = np.arange(len(times)) * UNTIMED_NS
     elif backwards:
@@ -37,8 +37,21 @@ def in_order(paired: Paired, *, may_sort: bool) -> Paired:
     tied = bool(np.any(times[1:] == times[:-1]))
     returns = np.ones(len(times), dtype=bool)
     returns[columns.call] = False
-    paired = _moved(paired, times, np.lexsort((returns, times)) if tied else np.arange(len(times)))
-    return replace(paired, timed=timed, backwards=backwards, tied=tied, gave_up=paired.gave_up if timed else {})
+    history = _moved(history, times, np.lexsort((returns, times)) if tied else np.arange(len(times)))
+    return replace(history, timed=timed, backwards=backwards, tied=tied, gave_up=history.gave_up if timed else {})
+
+
+def rearranged(history: History, rows: Ints) -> History:
+    """Return a recording with all its rows in the order `rows`. Of a repeated row, the first copy keeps the extras."""
+    numbers = np.arange(len(rows))
+    new_row = np.empty_like(history.columns.row)
+    new_row[rows[::-1]] = numbers[::-1]
+    return replace(
+        history.take(rows).with_columns(row=numbers),
+        extras=history.extras.renumbered(new_row),
+        gave_up={int(new_row[row]): time_ns for row, time_ns in history.gave_up.items()},
+        last_lines=history.last_lines[rows],
+    )
 
 
 def _by_event(columns: Columns, of_calls: Ints, of_returns: Ints) -> Ints:
@@ -50,12 +63,12 @@ def _by_event(columns: Columns, of_calls: Ints, of_returns: Ints) -> Ints:
     return items
 
 
-def _moved(paired: Paired, times: Ints, order: Ints) -> Paired:
-    """Return `paired` with a new time for each event, and with its events in this order."""
+def _moved(history: History, times: Ints, order: Ints) -> History:
+    """Return `history` with a new time for each event, and with its events in this order."""
     positions = np.empty_like(order)
     positions[order] = np.arange(len(order))
-    call, ret = paired.columns.call, paired.columns.ret
-    return paired.with_columns(
+    call, ret = history.columns.call, history.columns.ret
+    return history.with_columns(
         call=positions[call],
         ret=np.where(ret < 0, -1, positions[ret]),
         call_ns=times[call],
@@ -96,7 +109,7 @@ def without_steps_back(times: Ints, processes: Ints) -> Ints:
     return np.array(mended) if latest < TIME_LIMIT else np.arange(len(times))  # else nonsense: use only the order
 
 
-def _times_to_sort_by(paired: Paired, times: Ints) -> Ints | None:
+def _times_to_sort_by(history: History, times: Ints) -> Ints | None:
     """Return the time of each event if a file must be sorted by time, because its lines are not in order.
 
     That is so for whole logs of different processes, joined one after the other: the time runs back only where one log
@@ -106,8 +119,8 @@ def _times_to_sort_by(paired: Paired, times: Ints) -> Ints | None:
     the latest time so far: that makes operations concurrent, but never changes their order.
     The same lines result if the clock was set back just when the last process gave up, but files are hardly ever so.
     """
-    columns = paired.columns
-    if any(time < columns.call_ns[row] for row, time in paired.gave_up.items()):  # a client's clock was set back
+    columns = history.columns
+    if any(time < columns.call_ns[row] for row, time in history.gave_up.items()):  # a client's clock was set back
         return None
     processes = _by_event(columns, columns.process, columns.process)
     log = np.cumsum(np.diff(times, prepend=times[0]) < 0, dtype=np.int64)

@@ -16,11 +16,11 @@ from typing import Any
 import numpy as np
 
 from capsize.errors import HistoryError
+from capsize.history.columns import Columns, History
 from capsize.history.extras import Extras
 from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO, OK, OUTCOME_CODES
 from capsize.history.ordering import TIME_LIMIT, in_order, own_order
-from capsize.history.paired import Columns, Paired
 
 __all__ = ["OUTCOME_CODES", "Events", "Pairing", "own_order"]
 
@@ -67,7 +67,7 @@ class _Refused(Exception):
 
 
 class Pairing:
-    """Collects events in their recorded order; `finish` returns the columns.
+    """Collects events in their recorded order; `finish` returns the history.
 
     `source` is the file for error messages; "" for events from memory.
     """
@@ -186,8 +186,8 @@ class Pairing:
                 given: dict[str, Any] = meta if isinstance(meta, dict) else {}
                 self._extras.set(row, error, given | {"final": True} if row in self._finals else given)
 
-    def finish(self, *, timed: bool = True, truncated: bool = False) -> Paired:
-        """Return the columns. Operations without a completion are `info`. Unless `timed`, only the order counts."""
+    def finish(self, *, timed: bool = True, truncated: bool = False) -> History:
+        """Return the history. Operations without a completion are `info`. Unless `timed`, only the order counts."""
         kinds, rows, times, lines = (np.asarray(each) for each in (self._kind, self._row, self._time, self._line))
         calls, infos = kinds == _CALL, kinds == INFO
         returns = ~calls & ~infos
@@ -211,7 +211,7 @@ class Pairing:
             return_ns=by_row(returns, times[returns], -1),
             node=np.asarray(self._node) - 1,
         )
-        recorded = Paired(
+        recorded = History(
             columns,
             words=tuple(self.words),
             nodes=tuple(node for node in self._nodes if node is not None),
@@ -221,6 +221,7 @@ class Pairing:
             truncated=truncated,
             timed=timed,
             gave_up=dict(zip(rows[infos].tolist(), times[infos].tolist(), strict=True)),
+            source=self.source,
             last_lines=by_row(slice(None), lines, 0),
         )
         return in_order(recorded, may_sort=bool(self.source))  # programs record events in order

@@ -15,12 +15,11 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.errors import HistoryError
-from capsize.history.columns import History
+from capsize.history.columns import Columns, History
 from capsize.history.formats.blocks import blocks_of_lines, read_text
 from capsize.history.interning import NONE, ValueTable
 from capsize.history.operation import INFO, OK, Value
 from capsize.history.ordering import UNTIMED_NS
-from capsize.history.paired import Columns, Paired
 
 _WORDS = {b"r": "read", b"w": "write", b"c": "cas", b"g": "get", b"p": "put", b"a": "append"}
 _CODES = {letter: code for code, letter in enumerate(_WORDS)}
@@ -58,7 +57,7 @@ def read_bench(path: Path) -> History:
         process=process, f=f, key=key, value=value, result=result, outcome=outcome, call=call, ret=ret,
         call_ns=call * UNTIMED_NS, return_ns=np.where(ret < 0, -1, ret * UNTIMED_NS), node=np.full(len(call), -1),
     )  # fmt: skip
-    return History(Paired(made, tuple(_WORDS.values()), (), table, timed=False), source=str(path))
+    return History(made, tuple(_WORDS.values()), (), table, timed=False, source=str(path))
 
 
 def _columns(tokens: list[bytes], table: ValueTable, codes: dict[bytes, int]) -> list[npt.NDArray[Any]]:

@@ -11,10 +11,10 @@ from typing import Any
 import numpy as np
 
 from capsize.errors import HistoryError
+from capsize.history.columns import History
 from capsize.history.formats.edn_values import is_pair
 from capsize.history.interning import NONE
 from capsize.history.operation import OK
-from capsize.history.paired import Paired
 
 ANSWERS = frozenset({"read", "get", "dequeue", "txn"})
 """Their `:ok` line always has the answer."""
@@ -36,41 +36,41 @@ class KeyAnswered(Exception):
     """`contains [3 5]` was answered `[3 true]`: 3 is a key of `jepsen.independent`."""
 
 
-def with_answers_separated(paired: Paired, source: str) -> Paired:
-    """Return `paired` with the right `value` and `result`; before, `result` is the value on the `:ok` line.
+def with_answers_separated(history: History) -> History:
+    """Return `history` with the right `value` and `result`; before, `result` is the value on the `:ok` line.
 
     Raises HistoryError for an ambiguous answer, or KeyAnswered.
     """
-    columns, table = paired.columns, paired.table
+    columns, table = history.columns, history.table
     value, result = columns.value.copy(), columns.result.copy()
-    unclear = (columns.outcome == OK) & ~paired.has_f(ANSWERS)
-    repeats = ~paired.has_f(COMPARED) & ((result == value) | (result == NONE))
-    confirmed = unclear & (repeats | paired.has_f(SILENT))
+    unclear = (columns.outcome == OK) & ~history.has_f(ANSWERS)
+    repeats = ~history.has_f(COMPARED) & ((result == value) | (result == NONE))
+    confirmed = unclear & (repeats | history.has_f(SILENT))
     result[confirmed] = NONE
-    if np.any(swapped := confirmed & paired.has_f(["cas"])):
+    if np.any(swapped := confirmed & history.has_f(["cas"])):
         result[swapped] = table.code(True)
     rows = np.flatnonzero(unclear & ~confirmed)
-    counted = len(rows) > 0 and _counts(paired)
+    counted = len(rows) > 0 and _counts(history)
     known: dict[tuple[int, ...], tuple[int, int]] = {}
     for row in rows.tolist():
         codes = columns.f.item(row), value.item(row), result.item(row)
         if codes not in known:
-            word = paired.words[codes[0]]
+            word = history.words[codes[0]]
             try:
                 asked, answered = meaning(word, table[codes[1]], table[codes[2]], counted=counted and word == "add")
             except OddAnswer as odd:
-                raise HistoryError(str(odd), where=f"{source}:{paired.last_lines[row]}") from None
+                raise HistoryError(str(odd), where=f"{history.source}:{history.last_lines[row]}") from None
             known[codes] = table.code(asked), table.code(answered)
         value[row], result[row] = known[codes]
-    return paired.with_columns(value=value, result=result)
+    return history.with_columns(value=value, result=result)
 
 
-def _counts(paired: Paired) -> bool:
+def _counts(history: History) -> bool:
     """Return whether `add` changes a counter: reads return numbers, or there are incr or decr operations."""
-    if not {"incr", "decr"}.isdisjoint(paired.words):
+    if not {"incr", "decr"}.isdisjoint(history.words):
         return True
-    reads = set(paired.columns.result[paired.has_f(["read"])].tolist())
-    return any(type(paired.table[code]) is int for code in reads)
+    reads = set(history.columns.result[history.has_f(["read"])].tolist())
+    return any(type(history.table[code]) is int for code in reads)
 
 
 def meaning(f: str, asked: Any, answered: Any, *, counted: bool = False) -> tuple[Any, Any]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, TypeGuard
 
+from capsize.history.columns import History
 from capsize.history.formats.chosen import READS
 from capsize.history.operation import Unordered
-from capsize.history.paired import Paired
 
 MICRO = frozenset({"r", "w", "append"})
 """Operations inside transactions, as in Elle's workloads."""
@@ -83,15 +83,15 @@ def old_and_new(value: Unordered) -> tuple[Any, Any] | None:
     return None
 
 
-def names_keys(paired: Paired) -> bool:
+def names_keys(history: History) -> bool:
     """Return whether every value is [key value]. If no read shows it, the complete file does: every cas is
     [key [old new]]."""
-    columns = paired.columns
-    if "cas" not in paired.words or "txn" in paired.words or columns.key.any():
+    columns = history.columns
+    if "cas" not in history.words or "txn" in history.words or columns.key.any():
         return False
     return all(
-        is_pair(value := paired.table[code]) and (not swaps or (is_pair(value[1]) and not is_pair(value[0])))
-        for swaps, code in zip(paired.has_f(["cas"]), columns.value, strict=True)
+        is_pair(value := history.table[code]) and (not swaps or (is_pair(value[1]) and not is_pair(value[0])))
+        for swaps, code in zip(history.has_f(["cas"]), columns.value, strict=True)
     )
 
 

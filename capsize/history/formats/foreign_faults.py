@@ -14,10 +14,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsize.history.columns import History
 from capsize.history.formats.chosen import opened
 from capsize.history.operation import NEMESIS
 from capsize.history.ordering import TIME_LIMIT, UNTIMED_NS
-from capsize.history.paired import Paired
 
 Line = Mapping[str, Any]
 
@@ -47,10 +47,10 @@ _CUTS = re.compile(r"[^\w{]*(?:isolated|cut off)", re.IGNORECASE)
 """Matches the messages of Jepsen's partitioner, alone or at the beginning of a vector."""
 
 
-def in_our_words(paired: Paired) -> Paired:
-    """Return `paired` with its nemesis events in the form of `history.jsonl`, sorted by time; absurd times go."""
-    lines = _timed(paired.faults) if not paired.timed else [
-        line for line in paired.faults if 0 <= int(line["time_ns"]) <= TIME_LIMIT
+def in_our_words(history: History) -> History:
+    """Return `history` with its nemesis events in the form of `history.jsonl`, sorted by time; absurd times go."""
+    lines = _timed(history.faults) if not history.timed else [
+        line for line in history.faults if 0 <= int(line["time_ns"]) <= TIME_LIMIT
     ]  # fmt: skip
     actions = _actions(lines)
     words = {word for word, _ in actions}
@@ -75,7 +75,7 @@ def in_our_words(paired: Paired) -> Paired:
             going_on.setdefault(word, []).append((name, value))
         else:
             events.append(_event(lines[-1], "heal", name, value))
-    return replace(paired, faults=tuple(sorted(events, key=lambda event: event["time_ns"])))
+    return replace(history, faults=tuple(sorted(events, key=lambda event: event["time_ns"])))
 
 
 def _event(line: Line, phase: str, name: str, value: Line) -> Line:

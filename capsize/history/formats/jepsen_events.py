@@ -71,18 +71,16 @@ def _read(path: Path, blocks: Iterable[Events], form: Form) -> History:
     if empty:
         raise HistoryError("no operation; expected maps with :process, :type, :f and :value", where=f"{path}:1")
     clients.refuse_onlookers()
-    paired = pairing.finish(timed=clients.timed)
-    if not form.independent and names_keys(paired):
+    history = pairing.finish(timed=clients.timed)
+    if not form.independent and names_keys(history):
         raise OtherForm(replace(form, independent=True))
     try:
-        paired = with_answers_separated(paired, str(path))
+        history = with_answers_separated(history)
     except KeyAnswered:
         if form.independent:
             raise pairing.error("contains was answered [element true] for another key", 1) from None
         raise OtherForm(replace(form, independent=True)) from None
-    history = History(in_our_words(without_drains(paired)), source=str(path))
-    history.answer_field = "value.1" if form.independent else "value"
-    return history
+    return replace(in_our_words(without_drains(history)), answer_field="value.1" if form.independent else "value")
 
 
 class _Values:

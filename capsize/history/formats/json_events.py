@@ -37,7 +37,7 @@ def read_json_events(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
             pairing = Pairing(str(path))
             for block in in_blocks(_own_events(path, chosen)):
                 add_events(pairing, *zip(*block, strict=True))
-            return History(pairing.finish(), source=str(path))
+            return pairing.finish()
         break
     return read_jepsen_events(path, lambda: map(events_of_maps, in_blocks(_jepsen_maps(path, chosen))))
 

@@ -61,7 +61,7 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
         times, rows, types = map(list, zip(*block, strict=True))
         columns = {name: [column[row] for row in rows] for name, column in by_row.items()}
         pairing.add(Events(time_ns=times, type=types, **columns))
-    history = History(pairing.finish(), source=str(table.path))
+    history = pairing.finish()
     history.reading = tuple(answers.notes)
     history.answer_field = names.get("result", names.get("value", "result"))
     history.unread = tuple(name for name in table.columns if name and name not in names.values())
