@@ -133,9 +133,11 @@ class ValueTable:
         """Return the code of an array that stands in `level` - 1 others."""
         if level > DEPTH_MAX:
             raise TypeError(f"an array nested deeper than {DEPTH_MAX} is no operation value")
-        known = self._codes
-        codes: tuple[Any, ...] = tuple(map(known.get, items)) if _PLAIN.issuperset(map(type, items)) else (None,)
-        if None in codes:
+        known: dict[Any, Any] = self._codes
+        codes: tuple[Any, ...]
+        if len(items) == 2:  # the argument of each compare-and-set: worth a way without loops
+            codes = self.code(items[0], level + 1), self.code(items[1], level + 1)
+        elif not _PLAIN.issuperset(map(type, items)) or None in (codes := tuple(map(known.get, items))):
             codes = tuple([self.code(item, level + 1) for item in items])
         code = known.get(codes)
         if code is None:

@@ -19,10 +19,10 @@ from capsize.errors import HistoryError
 from capsize.history.columns import Columns, History
 from capsize.history.extras import Extras
 from capsize.history.interning import ValueTable
-from capsize.history.operation import INFO, OK, OUTCOME_CODES
+from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES
 from capsize.history.ordering import TIME_LIMIT, in_order, own_order
 
-__all__ = ["OUTCOME_CODES", "Events", "Pairing", "own_order"]
+__all__ = ["FAIL", "INFO", "OK", "OUTCOME_CODES", "Events", "Pairing", "own_order"]
 
 _CALL = 3
 _KINDS = {"invoke": _CALL, **OUTCOME_CODES}
@@ -176,6 +176,8 @@ class Pairing:
 
     def _add_extras(self, events: Events, rows: Sequence[int]) -> None:
         """Store errors and meta data. A final read has `final` in its meta data."""
+        if all(column.count(None) == len(rows) for column in (events.error, events.meta, events.final)):
+            return
         for row, kind, error, meta, final in zip(
             rows, events.type, events.error, events.meta, events.final, strict=True
         ):
