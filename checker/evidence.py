@@ -21,13 +21,13 @@ def lack_of_evidence(history: History, model: Model[Any] | None) -> str:
         return "no operation was recorded"
     untouched = None if model is None else model.init()
     seen: set[tuple[int, ...]] = set()
-    cells = history.cells
+    columns = history.columns
     succeeded = False
-    for row, outcome in enumerate(cells.outcome):
+    for row, outcome in enumerate(columns.outcome):
         if outcome != OK:
             continue
         succeeded = True
-        alike = int(cells.f[row]), int(cells.value[row]), int(cells.result[row])
+        alike = int(columns.f[row]), int(columns.value[row]), int(columns.result[row])
         if alike in seen:
             continue
         seen.add(alike)

@@ -254,6 +254,6 @@ def _has_coarse_times(history: History) -> bool:
     """Return whether a fifth of the first events have the same time as others, so that anomalies may be hidden."""
     if not (history.timed and history.tied) or history.backwards:
         return False
-    first = history[:1000].cells
+    first = history[:1000].columns
     times = [int(time) for column in (first.call_ns, first.return_ns) for time in column if time >= 0]
     return len(set(times)) < len(times) * 0.8

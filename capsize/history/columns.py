@@ -119,11 +119,6 @@ class History(Sequence[Operation]):
     options: tuple[str, ...] = ()
     sessions_only: bool = False
 
-    @property
-    def cells(self) -> Columns:
-        """Another name for `columns`."""
-        return self.columns
-
     # --- constructors ---
 
     @classmethod

@@ -19,10 +19,8 @@ from capsize.errors import HistoryError
 from capsize.history.columns import Columns, History
 from capsize.history.extras import Extras
 from capsize.history.interning import ValueTable
-from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES
-from capsize.history.ordering import TIME_LIMIT, in_order, own_order
-
-__all__ = ["FAIL", "INFO", "OK", "OUTCOME_CODES", "Events", "Pairing", "own_order"]
+from capsize.history.operation import INFO, OK, OUTCOME_CODES
+from capsize.history.ordering import TIME_LIMIT, in_order
 
 _CALL = 3
 _KINDS = {"invoke": _CALL, **OUTCOME_CODES}

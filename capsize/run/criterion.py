@@ -90,7 +90,7 @@ def by_model(word: str, progress: Progress | None = None, promise: str = "") -> 
     from capsize.checker.linearizability import Linearizability
 
     model = _load_model(word)
-    judge = Linearizability(model, progress=progress, plain=True)
+    judge = Linearizability(model, progress=progress)
     return Criterion(model.name or word, [judge], model, ("--model", word), promise)
 
 
@@ -143,7 +143,7 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
         word = weaker.name if isinstance(weaker, AtLeastOnceQueue) else f"{weaker.name}=2"
         from capsize.checker.linearizability import Linearizability
 
-        judge = Linearizability(weaker, plain=True)
+        judge = Linearizability(weaker)
         return [strongest, Criterion(weaker.name, [judge], weaker, ("--model", word), PROMISES[weaker.name])]
     if name in (Set.name, Counter.name) and frozenset(history.words) == ADD_AND_READ:
         workload = "g-set" if name == Set.name else _eventual_counter(history)

@@ -94,7 +94,7 @@ def explain(
     part = history.only(anomaly.key) if anomaly.key is not None or len(history.keys()) == 1 else history
     everything = tuple(part)
     model = as_delivered(model, everything)
-    numbers = {op.identity: int(row) for op, row in zip(everything, part.cells.row, strict=True)}
+    numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}
     until = _until(anomaly, everything, numbers)
     case = Case(anomaly.key, (), everything, numbers, context or Context.of(history), timed=history.timed, until=until)
     allowance = allowance or Allowance(STEPS)

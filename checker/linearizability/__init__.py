@@ -18,7 +18,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability.one_by_one import KeyOutcome, judge_small
+from capsize.checker.linearizability.engines import judge_keys
+from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
@@ -45,18 +46,12 @@ def check_linearizable(
     Cost: linear for unique values; otherwise linear in the length, and exponential at worst in the number of
     operations open at once.
 
-    `plain` checks a small history in plain Python if that is easy, without loading numpy and the fast engines.
+    `plain` has no effect; programs for earlier releases pass it.
 
     Raises UsageError if the history has operation types that the model does not know.
     """
     model.refuse_unknown(history)
-    limit = budget or Budget()
-    outcomes = judge_small(history, model, limit, progress) if plain else None
-    if outcomes is None:
-        from capsize.checker.linearizability.engines import judge_keys
-
-        outcomes = judge_keys(history, model, limit, progress=progress)
-    return _verdict(history, outcomes)
+    return _verdict(history, judge_keys(history, model, budget or Budget(), progress=progress))
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,11 +61,10 @@ class Linearizability:
     model: Model[Any]
     name: str = NAME
     progress: Progress | None = None
-    plain: bool = False
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Check `history`; see `check_linearizable`."""
-        return check_linearizable(history, self.model, budget=budget, progress=self.progress, plain=self.plain)
+        return check_linearizable(history, self.model, budget=budget, progress=self.progress)
 
 
 def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
@@ -125,7 +119,7 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
 
 def _index(history: History, row: int) -> int:
     """Return the index in `history` of the operation with number `row`; `history` may be part of a longer one."""
-    return bisect_left(history.cells.row, row)
+    return bisect_left(history.columns.row, row)
 
 
 SENTENCES = {

@@ -6,7 +6,7 @@ from typing import Any
 
 from capsize.checker.linearizability.compiled import Kernel
 from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ
-from capsize.history.pairing import FAIL, INFO, OK
+from capsize.history.operation import FAIL, INFO, OK
 
 
 def encode_rows(

@@ -31,7 +31,7 @@ from capsize.checker.models.apart import distinguish_types
 from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.pairing import own_order
+from capsize.history.ordering import own_order
 
 _CONFIGURATION_BYTES = 400
 """Memory of one configuration in Python, measured with tracemalloc on small states."""
@@ -73,7 +73,7 @@ class _Frontier:
         self.rows: list[int] = []
         self.operations: list[Operation] = []
         place: dict[int, int] = {}
-        for number, (row, op) in enumerate(zip(history.cells.row, history, strict=True)):
+        for number, (row, op) in enumerate(zip(history.columns.row, history, strict=True)):
             if op.outcome != "fail" and not (op.ret is None and model.observes(op)):
                 place[number] = len(self.rows)
                 self.rows.append(int(row))

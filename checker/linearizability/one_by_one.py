@@ -35,13 +35,6 @@ class KeyOutcome:
     outcome: Outcome
 
 
-def judge_small(
-    history: History, model: Model[Any], budget: Budget, progress: Callable[[int, int], None] | None = None
-) -> list[KeyOutcome] | None:
-    """Return None: `engines.judge_keys` checks histories of every size."""
-    return None
-
-
 def judge_apart(
     parts: list[tuple[Value, History]],
     model: Model[Any],

@@ -26,7 +26,7 @@ def decide_wgl(history: History, model: Model[Any], budget: Budget) -> Outcome:
     Pending operations are tried last, because they need not take effect.
     """
     model = distinguish_types(model, history)
-    kept = [(int(row), op) for row, op in zip(history.cells.row, history, strict=True) if op.outcome != "fail"]
+    kept = [(int(row), op) for row, op in zip(history.columns.row, history, strict=True) if op.outcome != "fail"]
     return _Search([row for row, _ in kept], [op for _, op in kept], model, budget).run()
 
 

@@ -21,7 +21,7 @@ from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
-from capsize.history.pairing import OUTCOME_CODES
+from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data

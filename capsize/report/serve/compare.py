@@ -10,7 +10,7 @@ from typing import Any
 
 from capsize.history.columns import OK, History
 from capsize.history.formats import read_history
-from capsize.history.pairing import OUTCOME_CODES
+from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY
 from capsize.history.verdict import Verdict
 from capsize.report.page.faults import FaultRow, fault_rows
