@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.workers import InProcess, Workers, in_order
+from capsize.cluster.backends.choose import place_of
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
@@ -103,8 +104,6 @@ def options_of(system: str, systems: Sequence[str], options: Mapping[str, str]) 
 
 def where(configs: Sequence[RunConfig]) -> str:
     """Return why the runs use their backend; raises Refused if it does not support one of them."""
-    from capsize.cluster.backends.choose import place_of
-
     backend, why = place_of(plan_run(configs[0]).config, "campaign")
     for config in {(config.system, config.faults): config for config in configs}.values():
         fit(plan_run(config), backend)

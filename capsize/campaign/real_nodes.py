@@ -11,6 +11,7 @@ from typing import Any
 
 from capsize.campaign.situations import situations
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.cluster.backends.choose import place_of
 from capsize.cluster.loading.find import make
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
@@ -120,8 +121,6 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
 
     Raises Refused or UsageError for a choice that is impossible.
     """
-    from capsize.cluster.backends.choose import place_of
-
     drawn = {name: values for name, values in DRAWN.items() if name not in given}
     drawn["workload"] = tuple(base.workload.split(",")) if "workload" in given else usual_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:

@@ -8,16 +8,22 @@ import sys
 from collections.abc import Generator, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from capsize.campaign.bisect import SURE, Bisected, Bisection, at_most, tries_for
+from capsize.campaign.finding import FILE, HuntFinding
+from capsize.campaign.real_nodes import RealNodes
+from capsize.campaign.trial import Trial
+from capsize.campaign.workers import in_order, open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
-
-if TYPE_CHECKING:
-    from capsize.campaign.bisect import Bisected
-    from capsize.campaign.trial import Trial
+from capsize.cluster.loading.find import load, make
+from capsize.config import RunConfig
+from capsize.errors import UsageError
+from capsize.history import store as kept
+from capsize.run.interrupts import EndedEarly, interruptible
 
 MEMORY = "bisect.json"
 
@@ -43,16 +49,6 @@ def bisect(
     FINDING is a folder below findings/ of a hunt on real nodes. The rarer the finding is, the more often each version
     is tried. After an interruption, the same command continues.
     """
-    from capsize.campaign.bisect import Bisection, tries_for
-    from capsize.campaign.finding import FILE, HuntFinding
-    from capsize.campaign.real_nodes import RealNodes
-    from capsize.campaign.workers import in_order, open_workers
-    from capsize.cluster.loading.find import load, make
-    from capsize.config import RunConfig
-    from capsize.errors import UsageError
-    from capsize.history import store as kept
-    from capsize.run.interrupts import EndedEarly, interruptible
-
     if not (folder / FILE).is_file():
         raise UsageError(f"{folder}: this is not a finding; expected a folder like store/hunt-…/findings/…")
     finding = HuntFinding.read(folder)
@@ -104,8 +100,6 @@ def bisect(
 
 
 def _text(result: Bisected, known: str, missing: dict[str, str], repeat: str) -> str:
-    from capsize.campaign.bisect import SURE, at_most
-
     introduced = f"in {result.brought[1]}" if result.brought else "before the oldest of these versions"
     fixed = f"in {result.mended[1]}" if result.mended else "in none of these versions"
     lines = [f"INTRODUCED  {introduced}", f"FIXED       {fixed}", f"  {known:<9} is the version of the finding"]

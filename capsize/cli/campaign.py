@@ -13,17 +13,21 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from capsize.campaign import RunOutcome, carry_out, matrix, where
+from capsize.campaign.workers import open_workers
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
 from capsize.cli.run import as_data
 from capsize.config import DEFAULT, DEFAULT_RUNS, USUAL, RunConfig
 from capsize.history.store import ISSUE
+from capsize.history.verdict import gravest_code
 from capsize.report.plain import count
+from capsize.run.interrupts import interruptible
+from capsize.run.runner import Finished
+from capsize.run.untested import untested_by_all
 
 if TYPE_CHECKING:
-    from capsize.campaign import RunOutcome
     from capsize.report.result import Result
-    from capsize.run.runner import Finished
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""
@@ -58,11 +62,6 @@ def campaign(
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them.
     """
-    from capsize.campaign import carry_out, matrix, where
-    from capsize.campaign.workers import open_workers
-    from capsize.history.verdict import gravest_code
-    from capsize.run.interrupts import interruptible
-
     base = options.run_config(**settings)
     configs = matrix(
         base, systems=base.system.split(","), workloads=base.workload.split(","), runs=runs,
@@ -99,8 +98,6 @@ def campaign(
 
 def not_tested(outcomes: list[RunOutcome], planned: int) -> list[str]:
     """Return for each system what none of its runs tested; nothing if a run is missing."""
-    from capsize.run.untested import untested_by_all
-
     of_system: dict[str, list[Finished]] = {}
     for outcome in outcomes:
         if outcome.finished is not None:

@@ -10,7 +10,10 @@ from typing import Any
 import click
 
 from capsize.cli import options
+from capsize.cluster.backends.cleanup import cleanup as sweep
+from capsize.cluster.loading.container_images import remove_images
 from capsize.config import Ssh, check_place
+from capsize.report.plain import terminal_line
 
 COULD_NOT = 255
 
@@ -29,10 +32,6 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
 
     With --nodes-file, also cleans up those hosts.
     """
-    from capsize.cluster.backends.cleanup import cleanup as sweep
-    from capsize.cluster.loading.container_images import remove_images
-    from capsize.report.plain import terminal_line
-
     ssh = options.config_from(Ssh, hosts)
     check_place("auto", ssh)
     options.hosts_in(ssh)  # fails on an unreadable file before anything is removed

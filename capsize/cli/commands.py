@@ -9,10 +9,22 @@ import click
 from capsize.errors import no_such
 from capsize.version import __version__
 
-COMMANDS = (
-    "run", "campaign", "hunt", "bisect", "list", "check", "replay", "cleanup", "init", "doctor", "mutants", "simulate",
-    "trace", "serve",
-)  # fmt: skip
+COMMANDS = {
+    "run": "Test a cluster once, and judge its answers.",
+    "campaign": "Run many tests, and print one table.",
+    "hunt": "Search for bugs for hours, and write them up.",
+    "bisect": "Find the versions that introduced and fixed a bug.",
+    "list": "List systems, workloads, faults and models.",
+    "check": "Judge histories and stored runs.",
+    "replay": "Repeat the faults of a stored run.",
+    "cleanup": "Remove leftovers of crashed runs.",
+    "init": "Write the files that you need to test the system in this folder.",
+    "doctor": "Check an adapter before you test with it.",
+    "mutants": "Count how many known bugs capsize catches.",
+    "simulate": "Run a Raft library in virtual time.",
+    "trace": "Trace one write through the cluster.",
+    "serve": "Show the store in a browser.",
+}
 """The commands, in the order of the help. Each is a function in a module of the same name."""
 MODULES = {"list": "listing"}
 """Modules that have another name, because `list` is Python's."""
@@ -24,6 +36,11 @@ class Commands(click.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all commands."""
         return list(COMMANDS)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands in the help without importing them, which takes half a second."""
+        with formatter.section("Commands"):
+            formatter.write_dl(list(COMMANDS.items()))
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
         """Return a command. Raises UsageError, with the nearest name, if there is none."""

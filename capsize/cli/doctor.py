@@ -7,17 +7,19 @@ import shlex
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from capsize.cli import options
 from capsize.cli.progress import Progress
+from capsize.cluster.backends.backend import Backend
+from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options
+from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_place, parse_options, words_of
+from capsize.doctor.examination import NAMES, examine
 from capsize.errors import UsageError, no_such
-
-if TYPE_CHECKING:
-    from capsize.cluster.backends.backend import Backend
+from capsize.report.plain import count as counted_as
 
 MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}
 NEEDS_WORK = 1
@@ -45,11 +47,6 @@ def doctor(
 
     SYSTEM is a name from `capsize list systems`, module:Class or file.toml. Or name a program with --bin.
     """
-    from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options
-    from capsize.cluster.loading.find import make
-    from capsize.doctor.examination import NAMES, examine
-    from capsize.report.plain import count as counted_as
-
     for word in only:
         if word not in NAMES:
             raise no_such("check", word, NAMES, flag="--only")

@@ -11,18 +11,25 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, replace
 from datetime import timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
 
+from capsize.campaign.hunt import Hunt, Limits, claim_folder
+from capsize.campaign.library import with_library
+from capsize.campaign.real_nodes import RealNodes, real_nodes
+from capsize.campaign.search import Testbed
+from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
-from capsize.config import RunConfig
-
-if TYPE_CHECKING:
-    from capsize.campaign.hunt import Hunt
-    from capsize.campaign.search import Testbed
+from capsize.cluster.backends.run_manifest import run_manifests
+from capsize.cluster.loading.find import load, make
+from capsize.config import RunConfig, flag_of
+from capsize.errors import CapsizeError, UsageError
+from capsize.history import store
+from capsize.report.plain import count
 
 SIMULATOR = "simulator"
 """A backend that only hunts have."""
@@ -45,8 +52,6 @@ class Quantity(click.ParamType):  # type: ignore[type-arg]  # generic since clic
         >>> Quantity("duration", {"h": 3600, "m": 60}, "8h").convert("1h30m", None, None)
         5400.0
         """
-        from capsize.errors import UsageError
-
         if isinstance(value, float):
             return value
         parts = re.findall(r"(\d+(?:\.\d+)?)([a-zA-Z]+)", str(value))
@@ -91,12 +96,6 @@ def hunt(
 
     The same command continues an unfinished hunt.
     """
-    from capsize.campaign.hunt import Hunt, Limits, claim_folder
-    from capsize.campaign.library import with_library
-    from capsize.campaign.real_nodes import RealNodes
-    from capsize.campaign.workers import open_workers
-    from capsize.errors import CapsizeError
-
     source = click.get_current_context().get_parameter_source
     given = {name: value for name, value in settings.items() if source(name) is not ParameterSource.DEFAULT}
     simulated = settings["backend"] == SIMULATOR or core is not None
@@ -145,8 +144,6 @@ def hunt(
 def _short_name(system: str) -> str:
     """Return the system's name for a folder. That of a TOML file stands in it: most files are called system.toml."""
     if system.lower().endswith(".toml"):
-        from capsize.cluster.loading.find import load
-
         return re.sub(r"[^a-z0-9._-]+", "-", load(system).name.lower())
     return system.rpartition(":")[2].lower()
 
@@ -154,9 +151,6 @@ def _short_name(system: str) -> str:
 def _real(
     config: RunConfig, given: Mapping[str, Any], store: Path, say: Callable[[str], object]
 ) -> tuple[Testbed, str]:  # fmt: skip
-    from capsize.campaign.real_nodes import real_nodes
-    from capsize.cluster.loading.find import make
-
     make(config.system, config.options).prepare()  # which faults are possible may depend on the built server
     testbed, why = real_nodes(config, given, store)
     for reason in testbed.left_out:
@@ -169,10 +163,7 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
 
     Raises UsageError for options that it does not know, or draws itself.
     """
-    from capsize.campaign.simulated_core import simulated_core
     from capsize.cli.simulate import REFERENCE
-    from capsize.config import flag_of
-    from capsize.errors import UsageError
 
     known = {"options", "seed", "name", "faults", "nodes"} | ({"system", "backend"} if core is None else set())
     about = {item.name: item.metadata["option"] for item in fields(RunConfig) if "option" in item.metadata}
@@ -194,8 +185,6 @@ def _clean_up_crashed_runs(folder: Path) -> None:
     Its store lacks the runs that a killed worker carried out, so all runs go whose process is certainly dead.
     """
     from capsize.cluster.backends.cleanup import cleanup
-    from capsize.cluster.backends.run_manifest import run_manifests
-    from capsize.history import store
 
     runs = [path for path in folder.glob(f"*/{store.RUN}") if not path.with_name(store.VERDICT).exists()]
     labels = {str(store.read_json(path).get("label", "")) for path in runs}
@@ -206,8 +195,6 @@ def _clean_up_crashed_runs(folder: Path) -> None:
 
 def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = False) -> str:
     """Return the text for stdout. If the hunt is `over`, the command `repeat` starts a new one."""
-    from capsize.report.plain import count
-
     word = "FOUND" if hunt.confirmed else "NOTHING"
     lines = [f"{word:<8} {hunt.status()} · ended after {timedelta(seconds=round(took_s))}: {ended}"]
     for finding in hunt.confirmed:

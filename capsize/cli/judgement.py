@@ -12,7 +12,9 @@ from typing import TYPE_CHECKING, Any
 from capsize.checker.models import MODELS
 from capsize.checker.models.model import plain
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
+from capsize.history.columns import History
 from capsize.history.folders import is_run
+from capsize.history.formats import read_history, recognise
 from capsize.history.garbage import uncollected
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, word_of
@@ -21,7 +23,6 @@ from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problem
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
-    from capsize.history.columns import History
     from capsize.history.formats.chosen import Chosen
     from capsize.run.criterion import Criterion
 
@@ -182,7 +183,6 @@ def _judge_file(
     budget: Budget | None, on_verdict: OnVerdict, progress: Progress | None,
 ) -> tuple[Verdict, list[str]]:  # fmt: skip
     """Return verdict and notes, by the model, level or checker that the user named, else by what fits the history."""
-    from capsize.history.formats import read_history, recognise
     from capsize.run.beginning import first_value
     from capsize.run.criterion import by_checker, by_level, by_model, fitting
     from capsize.run.empty_reads import hint_for_nil_reads

@@ -10,7 +10,13 @@ from pathlib import Path
 
 import click
 
+from capsize.campaign.workers import open_workers
 from capsize.cli import options
+from capsize.errors import UsageError, no_such
+from capsize.raft.mutants import catalogue, find
+from capsize.run.provenance import commit
+from capsize.selftest.scenarios import SCENARIOS
+from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, directed_words, score
 
 PLACES = ("docker", "local")
 
@@ -51,10 +57,6 @@ def mutants(
 
     Exit code 1: a mutant was missed (on real nodes: more than a quarter of them), or a Raft without a bug was accused.
     """
-    from capsize.errors import no_such
-    from capsize.raft.mutants import catalogue
-    from capsize.selftest.simulated_score import all_names
-
     known = all_names()
     for name in only:
         if name not in known:
@@ -74,8 +76,6 @@ def mutants(
 
 def _refuse_ignored(backend: str, *, real: Mapping[str, object], simulated: Mapping[str, object]) -> None:
     """Raise UsageError for an option that would have no effect, and for an unknown backend."""
-    from capsize.errors import UsageError
-
     if backend and backend not in PLACES:
         raise UsageError(f"--backend: cannot score mutants on {backend!r}; expected {' or '.join(PLACES)}")
     for flag, given in (simulated if backend else real).items():
@@ -87,11 +87,6 @@ def _refuse_ignored(backend: str, *, real: Mapping[str, object], simulated: Mapp
 def _simulated(
     names: Sequence[str], runs: int, seed: int, scenarios: Sequence[str], workers: str, as_json: bool
 ) -> int:
-    from capsize.campaign.workers import open_workers
-    from capsize.errors import no_such
-    from capsize.selftest.scenarios import SCENARIOS
-    from capsize.selftest.simulated_score import CLEAN, SimulatedScore, directed_words, score
-
     for name in scenarios:
         if name not in SCENARIOS:
             raise no_such("scenario", name, SCENARIOS, flag="--scenario")
@@ -125,9 +120,6 @@ def _real(
     names: Sequence[str], backend: str, profiles: Sequence[str], rounds: int, minutes: float, seed: int,
     record: Path | None, workers: str, store: Path, as_json: bool, chosen: bool,
 ) -> int:  # fmt: skip
-    from capsize.campaign.workers import open_workers
-    from capsize.errors import no_such
-    from capsize.raft.mutants import find
     from capsize.selftest.real_score import CLEAN, PROFILES, Attempt, by_profile, score_on_nodes
 
     by_name = {profile.name: profile for profile in PROFILES}
@@ -164,6 +156,4 @@ def _real(
 
 def _stamp() -> dict[str, str]:
     """Return the commit of this checkout ("unknown" if it is none) and the date in UTC."""
-    from capsize.run.provenance import commit
-
     return {"commit": commit() or "unknown", "date": datetime.datetime.now(datetime.UTC).date().isoformat()}

@@ -7,18 +7,19 @@ import sys
 import time
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from capsize.campaign.shrink import Shrunk, resolved
+from capsize.campaign.shrink import shrink as search
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cli.run import carried_out
-
-if TYPE_CHECKING:
-    from capsize.campaign.shrink import Shrunk
-    from capsize.nemesis.schedule import Step
-
+from capsize.config import RunConfig
+from capsize.errors import UsageError
+from capsize.history import store as kept
+from capsize.nemesis.schedule import Step, parse
 
 ACCEPT = "1/3"
 
@@ -46,13 +47,6 @@ def replay(
 
     Runs the same faults at the same times as the run in DIR. A real cluster may still answer differently.
     """
-    from capsize.campaign.shrink import resolved
-    from capsize.campaign.shrink import shrink as search
-    from capsize.config import RunConfig
-    from capsize.errors import UsageError
-    from capsize.history import store as kept
-    from capsize.nemesis.schedule import parse
-
     if accept and not shrink:
         raise UsageError("--accept: works only with --shrink")
     k, n = _accepted(accept or ACCEPT)
@@ -107,8 +101,6 @@ def step_in_words(step: Step) -> str:
 
 
 def _accepted(text: str) -> tuple[int, int]:
-    from capsize.errors import UsageError
-
     k, slash, n = text.partition("/")
     if not (slash and k.isdigit() and n.isdigit()):
         raise UsageError(f"--accept: {text!r} is not a share of tries; use k/n, e.g. 2/3")

@@ -14,6 +14,7 @@ import click
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig
+from capsize.report.text import not_tested, render
 
 if TYPE_CHECKING:
     from capsize.run.runner import Finished
@@ -33,8 +34,6 @@ def run(store: Path, junit: Path | None, summary: Path | None, as_json: bool, qu
     Starts the cluster, has clients read and write, and injects faults meanwhile; checks that each fault really took
     effect. Then heals everything, reads every key on every node, and judges all answers that the clients got.
     """
-    from capsize.report.text import not_tested
-
     config = options.run_config(**settings)
     began = time.monotonic()
 
@@ -79,7 +78,6 @@ def carried_out(
 def as_text(finished: Finished) -> str:
     """Return the text for stdout."""
     from capsize.report.stored import StoredRun
-    from capsize.report.text import render
 
     config, run = finished.config, StoredRun.read(finished.folder)
     return render(

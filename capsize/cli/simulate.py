@@ -12,15 +12,25 @@ from concurrent.futures import ProcessPoolExecutor
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from capsize.campaign.earlier_trials import is_earlier, translated
+from capsize.campaign.simulated_core import SimulatedCore, messages_shown, simulated_core
+from capsize.campaign.trial import Trial, TrialResult, read_trial
 from capsize.cli import options
-
-if TYPE_CHECKING:
-    from capsize.campaign.simulated_core import SimulatedCore
-    from capsize.campaign.trial import Trial, TrialResult
+from capsize.cli.progress import Progress
+from capsize.cluster.loading.find import load
+from capsize.config import parse_options
+from capsize.errors import UsageError
+from capsize.history.store import explained
+from capsize.history.verdict import word_of
+from capsize.raft.mutants import UnknownMutant, find
+from capsize.report.page.meaning import anomaly_name
+from capsize.report.plain import count
+from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
+from capsize.simulator.nemesis import load as load_schedule
 
 REFERENCE = "raft"
 """The core that stands for the reference Raft."""
@@ -97,16 +107,6 @@ def simulate(
 
     Exit code 1: a run is invalid; 2: half of the runs or more proved too little.
     """
-    from capsize.campaign.simulated_core import messages_shown, simulated_core
-    from capsize.cli.progress import Progress
-    from capsize.config import parse_options
-    from capsize.errors import UsageError
-    from capsize.history.store import explained
-    from capsize.raft.mutants import UnknownMutant, find
-    from capsize.report.page.meaning import anomaly_name
-    from capsize.report.plain import count
-    from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-
     if scripts and any(value is not None for value in (nodes, operations, faults, schedule, trial)):
         raise UsageError("--scripts: cannot be combined with --nodes, --operations, --faults, --schedule or --trial")
     if system and core != REFERENCE:
@@ -193,7 +193,6 @@ def simulate(
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
     """Return the testbed for the system's library. Options that the system does not know are settings of the core."""
     from capsize.campaign.library import simulated_library
-    from capsize.cluster.loading.find import load
 
     own = {name: value for name, value in pairs.items() if name in load(system).options}
     return simulated_library(system, own, fixed={name: pairs[name] for name in pairs if name not in own}, **given)
@@ -201,9 +200,6 @@ def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) 
 
 def _read(path: Path, testbed: SimulatedCore) -> Trial:
     """Return the trial in a file, with the settings that the user fixed."""
-    from capsize.campaign.earlier_trials import is_earlier, translated
-    from capsize.campaign.trial import read_trial
-
     trial = read_trial(path)
     if is_earlier(trial):
         trial, left_out = translated(trial)
@@ -215,7 +211,6 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
 def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
     """Return the runs of scripts: all, the first `runs`, or those from a seed on."""
     from capsize.campaign.scripted_trials import chosen_scripts, possible, trials_of
-    from capsize.errors import UsageError
 
     scripts = possible(testbed, chosen_scripts(words))
     if not scripts:
@@ -229,10 +224,8 @@ def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int 
 
 
 def _following(path: Path, testbed: SimulatedCore, trial: Trial) -> Trial:
-    from capsize.simulator.nemesis import load
-
     names = [f"n{number}" for number in range(1, trial.options["nodes"] + 1)]
-    return replace(trial, schedule=load(path, names, testbed.says.places))
+    return replace(trial, schedule=load_schedule(path, names, testbed.says.places))
 
 
 def _carry_out(testbed: SimulatedCore, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
@@ -278,8 +271,6 @@ def as_text(
 
     `complete`: these are all runs of some scripts.
     """
-    from capsize.report.plain import count
-
     invalid, weak = _invalid(suspects), [result for result in suspects if result.valid is not False]
     proved = _proved(trials, suspects)
     numbers = {"invalid": len(invalid), "valid": len(trials) - len(suspects), "unknown": len(weak)}
@@ -318,9 +309,6 @@ def _broken_rule(result: TrialResult) -> list[str]:
 
 
 def _as_line(name: str, results: Sequence[TrialResult]) -> str:
-    from capsize.history.verdict import word_of
-    from capsize.report.page.meaning import anomaly_name
-
     data = [result.summary for result in results]
     seeds = ", ".join(str(one["seed"]) for one in data[:SEEDS_SHOWN])
     which = f"seed {seeds}" if len(data) == 1 else f"{len(data):,} runs, seeds {seeds}"

@@ -5,16 +5,17 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
+from capsize.checker.invariants.causality import causal_order
+from capsize.checker.invariants.trace import TraceEvent, parse_trace
 from capsize.cli import options
 from capsize.errors import StoreError, UsageError, no_such
 from capsize.history.store import explained, run_folder
-
-if TYPE_CHECKING:
-    from capsize.checker.invariants.trace import TraceEvent
+from capsize.report.entry.output import as_html, as_text
+from capsize.report.entry.output import as_json as as_object
+from capsize.report.entry.trace import commands, trace_entry
 
 
 @click.command("trace")
@@ -32,10 +33,6 @@ def trace(
     Shows append, fsync, AppendEntries, checks, acknowledgements, majority and apply. DIR is a run in the store; without
     it, the newest.
     """
-    from capsize.report.entry.output import as_html, as_text
-    from capsize.report.entry.output import as_json as as_object
-    from capsize.report.entry.trace import commands, trace_entry
-
     events, clocks = (_played(scenario), "") if scenario else _recorded(folder)
     known = commands(events)
     if index is None:
@@ -62,9 +59,7 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 
     Reads only files below the run's folder.
     """
-    from capsize.checker.invariants.causality import causal_order
     from capsize.checker.invariants.clock_offsets import on_one_clock, one_way_delays
-    from capsize.checker.invariants.trace import parse_trace
 
     files = sorted(run_folder(folder).glob("nodes/*/trace.jsonl"))
     if not files:

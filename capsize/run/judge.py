@@ -18,6 +18,7 @@ from capsize.checker.checker import checked, guarded
 from capsize.checker.evidence import lack_of_evidence
 from capsize.checker.models import Model
 from capsize.errors import StoreError, UsageError
+from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.store import HISTORY, RUN, VERDICT, read_json, write_json
 from capsize.history.verdict import Axis, Finding, Verdict, merge
@@ -64,7 +65,6 @@ def judge(
     from capsize.checker.replaced_leaders import was_asked
     from capsize.checker.timeline import Timeline
     from capsize.config import RunConfig
-    from capsize.history import load_history
     from capsize.run import library
     from capsize.run.evidence import Evidence
     from capsize.run.untested import most_lost_power, untested

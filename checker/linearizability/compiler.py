@@ -18,6 +18,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.linearizability import machine_code
+from capsize.checker.linearizability.compiled import Kernel
 from capsize.checker.linearizability.machine_code import INT
 
 SECONDS_MAX = 300
@@ -70,8 +71,6 @@ def main() -> None:
     import resource
 
     import numba
-
-    from capsize.checker.linearizability.compiled import Kernel
 
     os.nice(19)
     with suppress(ValueError, OSError):

@@ -15,6 +15,7 @@ import pytest
 from capsize.campaign import RunOutcome, matrix
 from capsize.cli import invoke
 from capsize.cli.campaign import not_tested, table
+from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.progress import Progress, line
 from capsize.cli.run import as_text, carried_out
 from capsize.cluster.announce import announced
@@ -329,3 +330,8 @@ def test_a_valid_campaign_says_what_it_did_not_test_or_that_nothing_is_left(tmp_
     assert not_tested([outcome("kill")], 2) == []  # a run is missing
     broken = RunOutcome(RunConfig(seed=7), judged(tmp_path, False), None)
     assert not_tested([broken, outcome("kill")], 2) == []
+
+
+def test_the_list_of_commands_says_what_their_own_help_says() -> None:
+    for name, summary in COMMANDS.items():
+        assert command_line.get_command(None, name).help.startswith(summary)
