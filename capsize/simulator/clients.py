@@ -16,7 +16,7 @@ from capsize.checker.invariants.trace import NOTHING
 from capsize.history.operation import Operation, Outcome, freeze
 
 if TYPE_CHECKING:
-    from capsize.simulator.node import Node
+    from capsize.simulator.node import SimulatedNode
     from capsize.simulator.run import Run
 
 BEGIN_US = 200_000
@@ -67,8 +67,9 @@ class Request:
     __slots__ = ("call_us", "client", "f", "id", "key", "node", "process", "tries", "value")
 
     def __init__(
-        self, id: str, f: str, key: str, value: Any, node: Node, call_us: int, process: int, client: Client | None
-    ) -> None:
+        self, id: str, f: str, key: str, value: Any, node: SimulatedNode, call_us: int, process: int,
+        client: SimulatedClient | None,
+    ) -> None:  # fmt: skip
         self.id, self.f, self.key, self.value = id, f, key, value
         self.node, self.call_us, self.process, self.client = node, call_us, process, client
         self.tries = 0
@@ -88,7 +89,7 @@ class Clients:
         """By key, the value that was written last, as far as clients know."""
         self.written = ""
         """The key that was written last."""
-        self.leader: Node | None = None
+        self.leader: SimulatedNode | None = None
         """The node that became leader last."""
         self.sent: dict[str, str] = {}
         """The ids of all requests, with their keys."""
@@ -102,7 +103,7 @@ class Clients:
     def begin(self) -> None:
         """Let all clients send requests."""
         for number in range(self.load.clients):
-            Client(number, self)
+            SimulatedClient(number, self)
 
     def send(self, request: Request) -> Any:
         """Send a request; return the event for its core if the node is free."""
@@ -183,12 +184,12 @@ class Clients:
         if request.client is not None:
             request.client.go_on(new=outcome == "info")
 
-    def broken(self, node: Node) -> None:
+    def broken(self, node: SimulatedNode) -> None:
         """End the requests to a node that died."""
         for request in [request for request in self.open.values() if request.node is node]:
             self._unanswered(request, "the connection broke")
 
-    def new_leader(self, node: Node) -> Node | None:
+    def new_leader(self, node: SimulatedNode) -> SimulatedNode | None:
         """Let further clients read on the old leader and on the new one. Return the old one."""
         old, self.leader = self.leader, node
         if old is None or old is node or self.closing:
@@ -238,7 +239,7 @@ class Clients:
         return self.send(request)
 
 
-class Client:
+class SimulatedClient:
     """One client. It has a plan of its requests; those that come due while it waits for an answer are left out."""
 
     __slots__ = ("_all", "_block", "_count", "_draws", "_due_us", "_every_us", "_number", "_random", "process")

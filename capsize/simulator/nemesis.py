@@ -32,7 +32,7 @@ from capsize.simulator.nemesis_lines import NemesisLines
 from capsize.simulator.network import Trouble
 
 if TYPE_CHECKING:
-    from capsize.simulator.node import Node
+    from capsize.simulator.node import SimulatedNode
     from capsize.simulator.run import Run
 
 FAULTS = (
@@ -120,7 +120,7 @@ class Waiting:
     comes: Callable[[], object]
 
 
-class Nemesis:
+class SimulatedNemesis:
     """Strikes and heals; `landed` counts the steps that had a target."""
 
     def __init__(self, run: Run, schedule: Schedule) -> None:
@@ -154,7 +154,7 @@ class Nemesis:
         """Return the term of each running node."""
         return {node.name: Status(node.state.term) for node in self.run.nodes.values() if node.up}
 
-    def _node(self, name: str) -> Node:
+    def _node(self, name: str) -> SimulatedNode:
         return self.run.nodes[int(name[1:])]
 
     # -- when --------------------------------------------------------------------------------------------------------
@@ -188,7 +188,7 @@ class Nemesis:
             strike = partial(self._strike, number, aimed)
             self._node(name).armed.append(nodes.Failpoint(when.place, when.nth, strike))
 
-    def reached(self, node: Node, place: str | None, kind: str = "") -> bool:
+    def reached(self, node: SimulatedNode, place: str | None, kind: str = "") -> bool:
         """Let faults strike that wait for this place; return whether the node has died of one.
 
         With a `kind`, only the first time of each kind counts.
@@ -281,7 +281,7 @@ class Nemesis:
         self._done.note(word, step.name)
         self.look()
 
-    def _hit(self, step: Step, node: Node, rng: random.Random) -> None:
+    def _hit(self, step: Step, node: SimulatedNode, rng: random.Random) -> None:
         run, word, disk = self.run, step.fault.word, node.disk
         if word in ("kill", "hand-over", "power-loss", "power-loss:reordered"):
             reordered = word.endswith("reordered") and "reordered" in run.about.accepts
@@ -339,25 +339,25 @@ class Nemesis:
 
         self.run.after(int(delay_s * 1_000_000), act)
 
-    def _resume(self, node: Node, life: int) -> None:
+    def _resume(self, node: SimulatedNode, life: int) -> None:
         if node.paused and node.life == life:
             node.paused = False
             self.run.thaw(node)
             self.run.after(0, self.run.next_event, node)
 
-    def _mend(self, node: Node) -> None:
+    def _mend(self, node: SimulatedNode) -> None:
         """Let a disk work as usual."""
         node.disk.range_ms, node.disk.frozen, node.disk.failing = None, False, False
         self.run.thaw(node)
 
-    def _replace(self, node: Node) -> None:
+    def _replace(self, node: SimulatedNode) -> None:
         """Replace a dead disk by one with the synced data, and restart the node."""
         if node.disk.failing:
             self.run.stop(node, power=True)
             self._mend(node)
             self.run.after(0, self.run.boot, node)
 
-    def _damage(self, step: Step, node: Node, rng: random.Random) -> None:
+    def _damage(self, step: Step, node: SimulatedNode, rng: random.Random) -> None:
         """Restart a node after damage to its files, always in the same minority. It may refuse to start."""
         if not node.up or len(self._damaged | {node.number}) * 2 >= len(self.names):
             return
@@ -368,7 +368,7 @@ class Nemesis:
             self._later(step, lambda: self._repair(node))
         self.run.after(0, self.run.boot, node)
 
-    def _repair(self, node: Node) -> None:
+    def _repair(self, node: SimulatedNode) -> None:
         """Repair the files of a node that refused to start."""
         turn_back = self._flipped.pop(node.number, None)
         if turn_back is not None:
@@ -387,7 +387,7 @@ class Nemesis:
             if f == "members":
                 self.lines.members_asked(event[1], value)
 
-    def _join(self, node: Node) -> None:
+    def _join(self, node: SimulatedNode) -> None:
         """Add a node to the cluster."""
         if not self.ended:
             self._joined += 1
@@ -397,7 +397,7 @@ class Nemesis:
             self._removed.discard(node.number)
             self._keep_members(0)
 
-    def _change_members(self, node: Node, *, out: bool) -> None:
+    def _change_members(self, node: SimulatedNode, *, out: bool) -> None:
         """Remove a node from the cluster, or add it again."""
         if out and (len(self._removed) + 1) * 2 >= len(self.names):
             return  # too few would be left

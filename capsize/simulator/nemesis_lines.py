@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from capsize.nemesis.schedule import Step
     from capsize.simulator.network import Disturbance
-    from capsize.simulator.node import Node
+    from capsize.simulator.node import SimulatedNode
     from capsize.simulator.run import Run
 
 
@@ -86,7 +86,7 @@ class NemesisLines:
             self.note("members", {"members": members})
             self._wanted = [] if self._wanted == members else self._wanted
 
-    def end(self, nodes: Iterable[Node]) -> None:
+    def end(self, nodes: Iterable[SimulatedNode]) -> None:
         """Note what each running node reported last."""
         for node in nodes:
             if node.up and node.role is not None:

@@ -22,7 +22,7 @@ class Failpoint:
         """The kinds of writes that were counted."""
 
 
-class Node:
+class SimulatedNode:
     """One node of a run."""
 
     __slots__ = (

@@ -27,9 +27,9 @@ from capsize.simulator.clients import Clients, Load
 from capsize.simulator.core import About, Answer, Event
 from capsize.simulator.disagreement import Leadership, Loss, Reports
 from capsize.simulator.elections import Candidacy
-from capsize.simulator.nemesis import RARE, Nemesis, kind_of
+from capsize.simulator.nemesis import RARE, SimulatedNemesis, kind_of
 from capsize.simulator.network import Disturbance, Network
-from capsize.simulator.node import Node
+from capsize.simulator.node import SimulatedNode
 from capsize.simulator.traffic import LOOK_US, Flood, Traffic
 
 NODES_MOST = 64
@@ -99,7 +99,7 @@ class Run:
         self.settings, self.about, self.seed = settings, about, settings.seed
         self.now = self.asked = 0
         """The time, and the number of events that cores answered."""
-        self.nodes = {number: Node(number, handle, self.seed) for number in range(1, settings.nodes + 1)}
+        self.nodes = {number: SimulatedNode(number, handle, self.seed) for number in range(1, settings.nodes + 1)}
         self.network = Network(
             self.seed, settings.network_ms, echoes=settings.echoes, fixed=settings.disturbed, record=record
         )  # fmt: skip
@@ -123,9 +123,9 @@ class Run:
         """Messages on their way, by the time and the number of their receiver."""
         self._together_us = max(1, int(settings.together_ms * 1000))
         self._facts_together = 1 if record else FACTS_TOGETHER
-        self._asked_node: Node
+        self._asked_node: SimulatedNode
         """The node whose core answers the event that `events` yields."""
-        self.nemesis = Nemesis(self, settings.schedule)
+        self.nemesis = SimulatedNemesis(self, settings.schedule)
 
     def after(self, delay_us: int, action: Callable[[Any], Any], argument: Any = None) -> None:
         """Call `action(argument)` later. It may return an event for a core."""
@@ -219,7 +219,7 @@ class Run:
             self.stuck = f"for {RECOVERY_US // 1_000_000} virtual seconds after {since}, no write succeeded"
 
     # -- events for cores --------------------------------------------------------------------------------------------
-    def offer(self, node: Node, event: tuple[Any, ...]) -> Event | None:
+    def offer(self, node: SimulatedNode, event: tuple[Any, ...]) -> Event | None:
         """Return an event for a core now, or keep it until the node is free."""
         if node.busy or node.paused:
             node.queue.append(event)
@@ -232,7 +232,7 @@ class Run:
         node.for_client = event[0] == "request" or (event[0] == "synced" and event[1] in node.caused)
         return node.id, node.clock(self.now) if node.skewed else self.now, *event
 
-    def next_event(self, node: Node) -> Event | None:
+    def next_event(self, node: SimulatedNode) -> Event | None:
         """Return the event that waits for a node, if it is free."""
         if node.busy or node.paused or not node.up:
             return None
@@ -241,7 +241,7 @@ class Run:
             return self._deliver(node, letters)
         return self.offer(node, node.queue.popleft()) if node.queue else None
 
-    def _deliver(self, node: Node, letters: list[Any]) -> Event:
+    def _deliver(self, node: SimulatedNode, letters: list[Any]) -> Event:
         node.busy, node.ticked, self._asked_node = True, False, node
         if node.candidacy is not None:
             self._note_votes(node.candidacy, letters[::2])
@@ -258,7 +258,7 @@ class Run:
             return None
         return self._deliver(node, letters)
 
-    def _tick(self, what: tuple[Node, int, int]) -> Event | None:
+    def _tick(self, what: tuple[SimulatedNode, int, int]) -> Event | None:
         node, life, its = what
         if node.life != life or not node.up or node.tick_for != its:
             return None
@@ -272,13 +272,13 @@ class Run:
             return None
         return self.offer(node, ("tick",))
 
-    def _queue_tick(self, node: Node) -> None:
+    def _queue_tick(self, node: SimulatedNode) -> None:
         node.ticking, node.tick_for = True, node.wake
         delay_us = max(0, node.when(node.wake, self.now) - self.now) + TICK_LATE_US
         self.after(delay_us, self._tick, (node, node.life, node.wake))
 
     # -- what cores do -----------------------------------------------------------------------------------------------
-    def _answered(self, node: Node, answer: Answer) -> Event | None:
+    def _answered(self, node: SimulatedNode, answer: Answer) -> Event | None:
         """Carry out a core's answer; return the next event for it if one waits."""
         if "facts" in answer:
             self.facts += answer["facts"]
@@ -298,7 +298,7 @@ class Run:
         node.answer, node.reached, node.answered_us = answer, 0, self.now
         return self._play(node, 0) if "do" in answer else self._finish(node)
 
-    def _play(self, node: Node, at: int) -> Event | None:
+    def _play(self, node: SimulatedNode, at: int) -> Event | None:
         """Carry out a node's script from step `at` up to the next sync. If it ends, return the next event."""
         script = node.answer["do"]
         for step in script[at:] if at else script:
@@ -348,7 +348,7 @@ class Run:
                 raise AdapterError(f"the core's answer has the unknown step {step!r:.200}; see docs/simulate.md")
         return self._finish(node)
 
-    def _finish(self, node: Node) -> Event | None:
+    def _finish(self, node: SimulatedNode) -> Event | None:
         """End a node's script; return the event that waits for it."""
         reported = node.answer.get("state")
         if reported is not None:
@@ -365,7 +365,7 @@ class Run:
         node.busy = False
         return self.next_event(node) if node.inbox or node.queue else None
 
-    def _synced(self, what: tuple[Node, int, int, int, int, Any, bool]) -> Event | None:
+    def _synced(self, what: tuple[SimulatedNode, int, int, int, int, Any, bool]) -> Event | None:
         """Complete a sync, unless the node died or its disk hangs or fails."""
         node, life, written, losses, at, token, ordered = what
         if node.life != life or not node.up:
@@ -382,13 +382,13 @@ class Run:
             return None
         return self._play(node, at) if token is None else self.offer(node, ("synced", token))
 
-    def thaw(self, node: Node) -> None:
+    def thaw(self, node: SimulatedNode) -> None:
         """Complete the syncs that waited for the disk, or for the paused node."""
         waiting, node.disk.waiting = node.disk.waiting, []
         for what in waiting:
             self.after(0, self._synced, what)
 
-    def _sync_failed(self, node: Node, token: Any) -> Event | None:
+    def _sync_failed(self, node: SimulatedNode, token: Any) -> Event | None:
         """Lose what was not synced. Tell the core, if it can continue; else stop it until the disk works again."""
         if token is not None and "failed" in self.about.accepts:
             node.disk.lose(reordered=False)
@@ -399,7 +399,7 @@ class Run:
         self.after(REBOOT_US, self.boot, node)
         return None
 
-    def _tell_failed(self, what: tuple[Node, int, Any]) -> Event | None:
+    def _tell_failed(self, what: tuple[SimulatedNode, int, Any]) -> Event | None:
         node, life, token = what
         return self.offer(node, ("failed", token)) if node.up and node.life == life else None
 
@@ -431,7 +431,7 @@ class Run:
             heapq.heappush(self._queue, (at, self._order, self._arrive, slot))
 
     # -- lives of a node ---------------------------------------------------------------------------------------------
-    def boot(self, node: Node) -> Event | None:
+    def boot(self, node: SimulatedNode) -> Event | None:
         """Start a node that is down."""
         if node.up or node.gone:
             return None
@@ -444,7 +444,7 @@ class Run:
             "settings": self.settings.core,
         }))  # fmt: skip
 
-    def stop(self, node: Node, *, power: bool = False, reordered: bool = False) -> None:
+    def stop(self, node: SimulatedNode, *, power: bool = False, reordered: bool = False) -> None:
         """End a node's process. If the power fails, too, a part of what it has not synced is lost."""
         if node.up:
             if power or node.disk.broken:
@@ -459,7 +459,7 @@ class Run:
             self.clients.broken(node)
 
     # -- facts -------------------------------------------------------------------------------------------------------
-    def note(self, node: Node, event: str, state: NodeState, *, e: Sequence[Any] = (), x: Any = NOTHING,
+    def note(self, node: SimulatedNode, event: str, state: NodeState, *, e: Sequence[Any] = (), x: Any = NOTHING,
              msg: Mapping[str, Any] = NOTHING) -> None:  # fmt: skip
         """Note a fact for the judge of Raft's rules, unless the core reports all facts itself."""
         node.facts += 1
@@ -468,7 +468,7 @@ class Run:
         at_ns = self.now * 1000
         self.facts.append(TraceEvent(node.name, node.life, node.facts, event, state, msg, e, None, x, at_ns, at_ns))
 
-    def _note_boot(self, node: Node, answer: Answer) -> None:
+    def _note_boot(self, node: SimulatedNode, answer: Answer) -> None:
         """Note what a node knew when it started: all before the first entry that it applies again."""
         reported = answer.get("state", NOTHING)
         term = reported.get("term", node.state.term)
@@ -478,7 +478,7 @@ class Run:
         state = node.state = NodeState(term, commit=node.commit, applied=applied)
         self.note(node, "recover", state, x={"term": term, "commit": node.commit})
 
-    def _note_role(self, node: Node, reported: Mapping[str, Any]) -> None:
+    def _note_role(self, node: SimulatedNode, reported: Mapping[str, Any]) -> None:
         """Note a node's new term or role."""
         if node.applied:
             self._note_applied(node, commit=None)
@@ -508,13 +508,13 @@ class Run:
             if sender.role not in ("candidate", "leader"):
                 candidacy.voters[sender.name] = sender.life
 
-    def _note_leader(self, node: Node) -> None:
+    def _note_leader(self, node: SimulatedNode) -> None:
         """Note that a node leads a new term, once others can know. Before that it may forget the term in a crash."""
         if any(step[0] == "send" for step in node.answer.get("do", ())):
             node.unheard = False
             self.note(node, "become_leader", node.state)
 
-    def _note_applied(self, node: Node, *, commit: int | None) -> None:
+    def _note_applied(self, node: SimulatedNode, *, commit: int | None) -> None:
         """Note the entries that a node applied since the last time."""
         if node.applied:
             entries, node.applied = node.applied, []
@@ -522,7 +522,7 @@ class Run:
             state = node.state._replace(commit=commit, applied=entries[-1]["i"])
             self.note(node, "apply", state, e=entries, x=SOME)
 
-    def _note_loss(self, node: Node) -> None:
+    def _note_loss(self, node: SimulatedNode) -> None:
         """Note that a node lost writes, and whether it had sent a message that followed them in the same answer."""
         steps = node.answer.get("do", ())
         lately = {id(step[1]) for step in steps if step[0] == "write"} & set(map(id, node.disk.lost))
@@ -549,7 +549,7 @@ class Run:
         self.messages[frm, to, _key(data)] = message
         self.note(node, "send", node.state, msg=message)
 
-    def _note_arrivals(self, node: Node, letters: Sequence[Any]) -> None:
+    def _note_arrivals(self, node: SimulatedNode, letters: Sequence[Any]) -> None:
         assert self.messages is not None
         node.for_client = False
         for frm, data in zip(letters[::2], letters[1::2], strict=True):

@@ -16,8 +16,8 @@ from typing import Any, NamedTuple
 
 from capsize.simulator.clients import Clients, Request
 from capsize.simulator.core import About, Answer, Event
-from capsize.simulator.nemesis import Nemesis
-from capsize.simulator.node import Failpoint, Node
+from capsize.simulator.nemesis import SimulatedNemesis
+from capsize.simulator.node import Failpoint, SimulatedNode
 from capsize.simulator.run import NODES_MOST, Run, Settings
 from capsize.simulator.script import ON, Action, Line, Script
 from capsize.simulator.traffic import Flood
@@ -191,18 +191,18 @@ class Scripted(Run):
                 else:
                     self._ask(node, "write", action.key, None if word == "delete" else self._requests + 1)
 
-    def _ask(self, node: Node, f: str, key: str, value: Any) -> None:
+    def _ask(self, node: SimulatedNode, f: str, key: str, value: Any) -> None:
         self._requests += 1
         request = Request(f"r{self._requests}", f, key, value, node, self.now, self._requests, None)
         self.after(0, lambda _: self.clients.send(request))
 
     # -- elections ---------------------------------------------------------------------------------------------------
-    def _leader(self) -> Node | None:
+    def _leader(self) -> SimulatedNode | None:
         """Return the leader with the highest term that can reach a majority."""
         leading = [node for node in self.nodes.values() if node.up and node.state.role == "L" and self._reaches(node)]
         return max(leading, key=lambda node: node.state.term, default=None)
 
-    def _reaches(self, node: Node) -> bool:
+    def _reaches(self, node: SimulatedNode) -> bool:
         others = (other.number for other in self.nodes.values() if other is not node and other.up)
         reached = sum(not self.network.is_cut(node.number, other) for other in others)
         return 2 * (reached + 1) > (self.settings.voters or len(self.nodes))
@@ -247,7 +247,7 @@ class Scripted(Run):
         self._run_clocks(self.nodes.values())
         yield from self._until(self.now + 6 * HOP_US)
 
-    def _lose_leaders(self, nodes: Sequence[Node]) -> Generator[Event, Answer, None]:
+    def _lose_leaders(self, nodes: Sequence[SimulatedNode]) -> Generator[Event, Answer, None]:
         """Let nobody hear of anybody for twice the time until these nodes campaign: no lease and no promise holds."""
         began, before = self.now, {node: (node.role, node.state.term) for node in nodes}
         self._silent = True
@@ -258,14 +258,14 @@ class Scripted(Run):
         yield from self._until(2 * self.now - began)
         self._silent = False
 
-    def _run_clocks(self, nodes: Collection[Node]) -> None:
+    def _run_clocks(self, nodes: Collection[SimulatedNode]) -> None:
         """Let time pass for these nodes, and stand still for all others."""
         for node in self.nodes.values():
             node.run_at(1.0 if node in nodes else STILL, self.now)
             if node in nodes and node.up:
                 self._queue_tick(node)
 
-    def _note_role(self, node: Node, reported: Mapping[str, Any]) -> None:
+    def _note_role(self, node: SimulatedNode, reported: Mapping[str, Any]) -> None:
         before = node.role
         super()._note_role(node, reported)
         if node.role != before and node.role in ("candidate", "leader"):
@@ -346,12 +346,12 @@ class _Clients(Clients):
         return bool(run.decide("answer", f"the answer to {request.id}", ["is lost"]))
 
 
-class _Crashes(Nemesis):
+class _Crashes(SimulatedNemesis):
     """Ends a node between two steps of what it does, if the run goes wrong there."""
 
     run: Scripted
 
-    def reached(self, node: Node, place: str | None, kind: str = "") -> bool:
+    def reached(self, node: SimulatedNode, place: str | None, kind: str = "") -> bool:
         run, way = self.run, CRASHES.get(place or "")
         if way is None or kind or run.nemesis.ended or not run.decide(str(place), node.name, [way]):
             return False
@@ -362,7 +362,7 @@ class _Crashes(Nemesis):
         return True
 
 
-def _moved(nodes: Iterable[Node], before: Mapping[Node, tuple[str | None, int]]) -> bool:
+def _moved(nodes: Iterable[SimulatedNode], before: Mapping[SimulatedNode, tuple[str | None, int]]) -> bool:
     """Return whether one of these nodes has another role or term."""
     return any((node.role, node.state.term) != before[node] for node in nodes)
 

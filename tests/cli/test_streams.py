@@ -103,12 +103,14 @@ def test_an_adapter_that_leaves_by_itself_is_never_an_exit_code_1(
 
 
 @needs_full
-def test_progress_goes_on_when_stderr_is_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_progress_goes_on_when_stderr_is_gone(monkeypatch: pytest.MonkeyPatch, capsys) -> None:
     with FULL.open("w") as full:
         monkeypatch.setattr("sys.stderr", full)
         with guarded(), Progress() as progress:
             progress.say("warning   twice")
             progress.say("warning   twice")
+            progress.answer("VALID")
+    assert capsys.readouterr().out == "VALID\n"
 
 
 @needs_full

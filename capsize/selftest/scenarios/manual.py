@@ -29,7 +29,7 @@ from capsize.raft.messages import NAMES, Message
 from capsize.raft.weather import Weather
 from capsize.simulator.clients import Clients, Load, Request
 from capsize.simulator.network import Trouble
-from capsize.simulator.node import Node
+from capsize.simulator.node import SimulatedNode
 from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 
@@ -55,7 +55,9 @@ class Asked(Request):
 
     __slots__ = ("meta", "outcome", "result", "return_us")
 
-    def __init__(self, number: int, session: str, f: str, key: Value, value: Value, node: Node, now: int) -> None:
+    def __init__(
+        self, number: int, session: str, f: str, key: Value, value: Value, node: SimulatedNode, now: int
+    ) -> None:
         super().__init__(session, f, key, value, node, now, number, None)  # type: ignore[arg-type]  # any key
         self.outcome: Outcome | None = None
         self.result: Any = None
@@ -82,7 +84,7 @@ class _Requests(Clients):
         del self.open[request.id]
         request.outcome, request.result, request.meta, request.return_us = outcome, result, meta, self.run.now
 
-    def broken(self, node: Node) -> None:
+    def broken(self, node: SimulatedNode) -> None:
         for request in [request for request in self.open.values() if request.node is node]:
             self.answer(request, "info")
 
@@ -97,7 +99,7 @@ class ManualSimulation(Run):
         given = Settings(0, size, core=core, load=Load(0), disk_ms=(0.0, 0.0), together_ms=0.001)
         super().__init__(given, self.raft.about)
         for number in range(size + 1, size + spare + 1):
-            self.nodes[number] = Node(number, 0, self.seed)
+            self.nodes[number] = SimulatedNode(number, 0, self.seed)
         self.names = tuple(node.name for node in self.nodes.values())
         self.clients = _Requests(self, self.settings.load)
         self.holds: Callable[[Message], bool] | None = lambda message: True
@@ -107,7 +109,7 @@ class ManualSimulation(Run):
         self.asked_for: list[Asked] = []
         self.start(*self.names)
 
-    def node(self, name: str) -> Node:
+    def node(self, name: str) -> SimulatedNode:
         """Return a node by its name."""
         return self.nodes[int(name[1:])]
 

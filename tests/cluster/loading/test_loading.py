@@ -189,12 +189,14 @@ def test_a_toml_file_is_told_everything_that_is_wrong_with_it(tmp_path: Path) ->
 def test_what_runs_of_a_campaign_build_together_is_built_by_one_after_the_other(tmp_path: Path) -> None:
     file = tmp_path / "slow.toml"
     file.write_text(
-        'name = "slow"\nbuild = "mkdir busy && sleep 0.2 && rmdir busy"\nports = ["raft"]\n'
+        'name = "slow"\nbuild = "echo begin >>log && sleep 0.2 && echo end >>log"\nports = ["raft"]\n'
         '[node]\ncommand = ["true"]\n[client]\nport = "raft"\n'
     )
     with ThreadPoolExecutor() as runs:
         for built in [runs.submit(make(str(file), {}).prepare) for _ in range(3)]:
             built.result()
+    assert "begin\nbegin" not in (log := (tmp_path / "log").read_text())
+    assert log.endswith("end\n")
 
 
 def test_on_loopback_links_without_a_proxy_are_not_cut(tmp_path: Path) -> None:

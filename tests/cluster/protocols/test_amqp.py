@@ -50,7 +50,10 @@ def connected(server: socket.socket, *answers: bytes) -> AmqpConnection:
 
 
 def test_a_message_is_published_when_it_is_confirmed(server: socket.socket) -> None:
-    connected(server, method(amqp.ACK, struct.pack(">QB", 1, 0))).publish("q", b"7")
+    connection = connected(server, method(amqp.ACK, struct.pack(">QB", 1, 0)))
+    connection.publish("q", b"7")
+    with pytest.raises(TimeoutError):  # one confirmation is for one message
+        connection.publish("q", b"8")
 
 
 def test_a_message_without_a_confirmation_is_not_known_to_be_there(server: socket.socket) -> None:
