@@ -100,8 +100,11 @@ class RecordedFault:
 
     @property
     def start_ns(self) -> int:
-        """When it was injected; else when it was intended, or given up."""
-        return (self.last.get("inject") or self.last.get("intend") or self.lines[0]).time_ns
+        """When the nemesis began to inject it, or gave it up. The line `inject` is written only when that is done."""
+        intent = self.last.get("intend")
+        if intent is None or "armed" in intent.detail:  # at a failpoint it strikes later
+            return (self.last.get("inject") or intent or self.lines[0]).time_ns
+        return intent.time_ns
 
     @property
     def skipped(self) -> str:

@@ -30,6 +30,7 @@ from capsize.simulator.elections import Candidacy
 from capsize.simulator.nemesis import RARE, SimulatedNemesis, kind_of
 from capsize.simulator.network import Disturbance, Network
 from capsize.simulator.node import SimulatedNode
+from capsize.simulator.tracing import in_true_time
 from capsize.simulator.traffic import LOOK_US, Flood, Traffic
 
 NODES_MOST = 64
@@ -281,7 +282,7 @@ class Run:
     def _answered(self, node: SimulatedNode, answer: Answer) -> Event | None:
         """Carry out a core's answer; return the next event for it if one waits."""
         if "facts" in answer:
-            self.facts += answer["facts"]
+            self.facts += in_true_time(answer["facts"], self.now * 1000) if node.skewed else answer["facts"]
         if "died" in answer or "stopped" in answer:
             if "died" in answer and not node.disk.damaged:
                 self.crashes.append(Crash(node.name, self.now, str(answer["died"])))

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
-from capsize.checker.invariants.trace import NOTHING, NodeState, TraceEvent
+from capsize.checker.invariants.trace import NOTHING, OWN_CLOCK, NodeState, TraceEvent
 from capsize.raft.log import Entry
 from capsize.raft.messages import Message, describe
 from capsize.raft.trace import Tracer, seen_of, shown_entry, state_of
@@ -86,3 +87,8 @@ class EventTracer(Tracer):
                 now_ns,
             )
         )
+
+
+def in_true_time(events: Sequence[TraceEvent], now_ns: int) -> Sequence[TraceEvent]:
+    """Return the events of a node whose clock drifts with the simulator's time, so that all traces share one clock."""
+    return [replace(event, mono=now_ns, wall=now_ns, x={**event.x, OWN_CLOCK: event.mono}) for event in events]

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from capsize.checker.active_faults import ActiveFault, moment
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.origin import MOST_PLACED, computed_origin_ns, place_of
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.operation import Value
+from capsize.history.operation import Operation, Value
 
 if TYPE_CHECKING:
-    from capsize.checker.invariants.trace import TraceEvent
+    from capsize.checker.invariants.trace import Entry, TraceEvent
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,13 +84,29 @@ def _indices(history: History, keys: Iterable[Value], *, placed: bool) -> set[in
     return indices
 
 
-def fate_of(place: tuple[int, int], acknowledged_ns: int, until_ns: int | None, context: Context) -> list[str]:
-    """Return up to four sentences about the entry at `place`, from the nodes' traces until `until_ns` or the end."""
-    if context.placed is None:
-        return []
+class Fate(NamedTuple):
+    """What happened to the log entry of an operation, by the nodes' traces."""
+
+    sentences: Sequence[str] = ()
+    gone: bool = False
+    """Whether every node that had stored it has removed it, and another entry was applied in its place."""
+
+
+def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
+    """Return the fate of an acknowledged change until `until_ns` or the end, in up to four sentences."""
+    place, acknowledged_ns = place_of(op), op.return_ns
+    if context.placed is None or place is None or acknowledged_ns is None:
+        return Fate()
     index, term = place
     origin, slack = context.placed
+    digest = _digest(place, str(op.meta.get("served_by") or op.node), origin + acknowledged_ns + slack, context)
+
+    def is_its(entry: Entry) -> bool:
+        """Two leaders of one term can write different entries at one place."""
+        return (entry.index, entry.term) == place and (None in (digest, entry.digest) or entry.digest == digest)
+
     had: dict[str, int] = {}
+    has: set[str] = set()
     unsure = False
     lost: list[str] = []
     led: list[str] = []
@@ -99,9 +115,11 @@ def fate_of(place: tuple[int, int], acknowledged_ns: int, until_ns: int | None, 
         when = event.mono - origin
         if until_ns is not None and when > until_ns + slack:
             break
-        if event.ev == "append" and any((entry.index, entry.term) == place for entry in event.entries()):
+        if event.ev == "append" and any(map(is_its, event.entries())):
             had.setdefault(event.node, when)
-        elif event.node in had and (end := _shortened_to(event)) is not None and end < index:
+            has.add(event.node)
+        elif event.node in has and (end := _shortened_to(event)) is not None and end < index:
+            has.remove(event.node)
             if when <= acknowledged_ns + slack:  # the entry was gone before it was acknowledged
                 del had[event.node]
                 unsure = unsure or when > acknowledged_ns - slack
@@ -117,7 +135,7 @@ def fate_of(place: tuple[int, int], acknowledged_ns: int, until_ns: int | None, 
             )
         elif event.ev == "apply" and not other:
             for entry in event.entries():
-                if entry.index == index and entry.term != term:
+                if entry.index == index and not is_its(entry):
                     at = moment(when).rstrip(",")
                     other.append(f"{event.node} applied a different entry {index}, of term {entry.term}{at}")
     sentences: list[str] = []
@@ -134,7 +152,13 @@ def fate_of(place: tuple[int, int], acknowledged_ns: int, until_ns: int | None, 
         sentences.append("; ".join(lost[:MOST_LOST]) + f": entry {index} was gone there.")
     if other:
         sentences.append(other[0] + ".")
-    return sentences
+    return Fate(sentences, gone=bool(lost and other) and not has)
+
+
+def _digest(place: tuple[int, int], server: str, until_ns: int, context: Context) -> str | None:
+    """Return the hash of the entry that `server` last had at `place`, until this time of the traces' clock."""
+    its = (event for event in reversed(context.events) if event.node == server and event.mono <= until_ns)
+    return next((entry.digest for event in its for entry in event.entries() if entry[:2] == place), None)
 
 
 MOST_LOST = 5

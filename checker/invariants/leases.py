@@ -110,7 +110,7 @@ class LeaseKept(Invariant):
         if (before.term, before.vote) == (state.term, candidate) or self.chosen.get(node) == (candidate, state.term):
             return
         self.checks += 1
-        since_ns = event.mono - heard.mono
+        since_ns = event.own_ns - heard.own_ns
         if since_ns < lease_ns * (1 - DRIFT):
             self.report(
                 f"{node} voted for {candidate} in term {state.term}, {since_ns // MS} ms after it had heard from "
@@ -127,7 +127,7 @@ class LeaseKept(Invariant):
             (max(began, default=0) if node == event.node else answered.get(node, -1) for node in cfg), reverse=True
         )
         begin = began.get(rounds[len(cfg) // 2]) if cfg else None
-        if begin is not None and (event.node not in self.since or begin.mono > self.since[event.node].mono):
+        if begin is not None and (event.node not in self.since or begin.own_ns > self.since[event.node].own_ns):
             self.since[event.node] = begin
 
     def on_read_index(self, event: TraceEvent, replica: Replica) -> None:
@@ -141,11 +141,12 @@ class LeaseKept(Invariant):
         self._extend(event)
         since = self.since.get(event.node)
         self.checks += 1
-        if since is None or event.mono - since.mono > lease_ns:
+        age_ns = 0 if since is None else event.own_ns - since.own_ns
+        if since is None or age_ns > lease_ns:
             why = (
                 "no majority had answered it"
                 if since is None
-                else f"the newest round that a majority answered began {(event.mono - since.mono) // MS} ms earlier"
+                else f"the newest round that a majority answered began {age_ns // MS} ms earlier"
             )
             self.report(
                 f"{event.node} accepted read {event.x.get('rid')} under a lease of {lease_ns // MS} ms although {why}",

@@ -13,7 +13,7 @@ AT_LEAST_ONCE = "at-least-once"
 """The value of `meta.delivery` in the answers of a queue that may deliver an element more than once."""
 
 
-class _Collection(Model[S]):
+class Container(Model[S]):
     """An object whose reads answer with all its elements."""
 
     anonymous: bool = True
@@ -24,7 +24,7 @@ class _Collection(Model[S]):
             refuse_others(history, word, (tuple,), "a list of all elements")
 
 
-class Set(_Collection[frozenset[Hashable]]):
+class Set(Container[frozenset[Hashable]]):
     """`add v`, `remove v`, `contains v`; `read`, whose result lists every element once, in any order.
 
     add and remove may answer True or False: whether they changed the set.
@@ -134,7 +134,7 @@ class Counter(Model[int]):
         return op.f == "read"
 
 
-class Queue(_Collection[tuple[Value, ...]]):
+class Queue(Container[tuple[Value, ...]]):
     """First in, first out: `enqueue v`; `dequeue`, whose result is the oldest element, or None if the queue is empty;
     `read`, whose result lists all elements, the oldest first."""
 
@@ -172,7 +172,7 @@ class Queue(_Collection[tuple[Value, ...]]):
 Deliveries = tuple[frozenset[Hashable], frozenset[Hashable], int]
 
 
-class AtLeastOnceQueue(_Collection[Deliveries]):
+class AtLeastOnceQueue(Container[Deliveries]):
     """A queue that loses and invents no element, but may deliver in any order and more than once.
 
     It has the operations of `Queue`. The state is (all elements ever enqueued, those not known to be dequeued, how many
@@ -225,7 +225,7 @@ def as_delivered(model: Model[Any], operations: Iterable[Operation]) -> Model[An
     return model
 
 
-class AppendOnlyList(_Collection[tuple[Value, ...]]):
+class AppendOnlyList(Container[tuple[Value, ...]]):
     """`append v`; `read` or `get`, whose result is the whole list in order."""
 
     name: str = "list"

@@ -17,10 +17,16 @@ def tried(*phases: tuple[str, dict[str, Any]]) -> Timeline:
 def test_a_fault_may_have_effects_on_the_targets_of_all_tries_but_lands_on_the_last() -> None:
     first, probes = ("intend", {"targets": ["n2"]}), [("probe", {"landed": True}), ("heal-probe", {"landed": False})]
     timeline = tried(first, ("intend", {}), ("inject", {}), probes[0], ("heal", {}), probes[1])
-    assert [(fault.targets, fault.start_ns, fault.end_ns) for fault in timeline.landed()] == [(("n1",), 2, 4)]
+    assert [(fault.targets, fault.start_ns, fault.end_ns) for fault in timeline.landed()] == [(("n1",), 1, 4)]
     assert [(fault.targets, fault.start_ns, fault.end_ns) for fault in timeline.intended()] == [(("n2", "n1"), 0, 5)]
     assert (timeline.faults["1"].landed, timeline.faults["1"].healed) == (True, False)
     assert tried(("skip", {})).intended() == []
+
+
+def test_a_fault_starts_when_its_injection_begins_but_at_a_failpoint_when_that_is_reached() -> None:
+    rest = ("inject", {}), ("probe", {"landed": True})
+    assert tried(("intend", {}), *rest).landed()[0].start_ns == 0
+    assert tried(("intend", {"detail": {"armed": "after_append"}}), *rest).landed()[0].start_ns == 1
 
 
 def test_a_damaged_field_loses_no_other_fault() -> None:

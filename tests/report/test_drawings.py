@@ -105,6 +105,12 @@ def test_of_two_longest_orders_the_one_that_the_log_has_is_shown_first() -> None
     assert found.each[found.longest].refused[0][0] == 2
 
 
+def test_no_contents_of_a_set_are_drawn_that_it_never_had() -> None:
+    """The proof that 3 is missing leaves out the adds of 1 and 2, which the read rightly shows."""
+    proof = [op(1, "add", 3, None, 0, 1), op(2, "read", None, (1, 2), 2, 3)]
+    assert partial_linearizations(proof, MODELS["set"]()) is None
+
+
 @pytest.mark.parametrize("seed", range(60))
 def test_every_order_is_one_that_the_model_and_time_allow(seed: int) -> None:
     rng = random.Random(seed)
@@ -275,6 +281,21 @@ def test_an_arrow_for_what_arrived_and_a_cross_for_what_did_not(tmp_path: Path) 
     assert svg.count("marker-end") == 1
     assert svg.count("no arrival recorded") == 1
     assert "900" not in svg
+
+
+def test_the_arrow_of_a_doubled_message_ends_above_its_effect(tmp_path: Path) -> None:
+    arrival = {"ev": "recv", "msg": append(5, name="a")}
+    files = {
+        "n1": trace(tmp_path, "n1", [{"mono": 110, "ev": "send", "msg": append(5, name="a")}]),
+        "n2": trace(tmp_path, "n2", [
+            {"mono": 120, **arrival}, {"mono": 130, "ev": "append", "e": [{"i": 5, "t": 1}]}, {"mono": 150, **arrival},
+        ]),
+    }  # fmt: skip
+    diagram = around_operations(Traces(files, 0), [Mark(90, "n1", "client", "?"), Mark(200, "n1", "client", "!")], {5})
+    assert [mark.kind for mark in diagram.marks] == ["client", "send", "recv", "append", "recv", "client"]
+    svg = as_svg(diagram, "x")
+    assert int(re.search(r'y2="(\d+)" class="arrow"', svg)[1]) < int(re.search(r'y="(\d+)"[^>]*>appends', svg)[1])
+    assert svg.count(" again<") == 1
 
 
 def test_no_row_of_the_picture_is_empty(tmp_path: Path) -> None:

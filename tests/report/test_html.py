@@ -99,7 +99,7 @@ def test_a_fault_says_what_the_clients_felt(build: Callable[..., Path], tmp_path
     assert kill.answered < kill.called
     assert kill.recovery_us is not None
     assert kill.recovery_us < 500_000
-    assert kill.leader_after_us == 400_000
+    assert kill.leader_after_us == 410_000, "from the line `intend`, 10 ms before `inject`"
 
 
 def test_a_skipped_fault_has_not_landed(build: Callable[..., Path], tmp_path: Path) -> None:
@@ -142,7 +142,7 @@ def test_a_system_that_never_served_again_is_argued_from_the_recording(reports: 
     assert f'href="#op-{last.group(2)}"' in article
     assert re.search(r"After that, clients sent \d+ operations and none succeeded: \d+ × timeout", text)
     assert (
-        "The last fault was pause-disk of n4, from 20.000 s, healed at 24.000 s; all faults were healed by 26" in text
+        "The last fault was pause-disk of n4, from 19.990 s, healed at 24.000 s; all faults were healed by 26" in text
     )
     assert "n5, the last leader of term 3" in text
 

@@ -115,6 +115,25 @@ def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: 
     check(followed(bug, tmp_path))
 
 
+def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: Path) -> None:
+    outcome = simulated.simulated(["quorum.minority"], 1)
+    verdict = keep(outcome, tmp_path)
+    check([(verdict, outcome.history, outcome.recorded)])
+    assert any("applied a different entry" in line for one in verdict["anomalies"] for line in one["because"])
+
+
+def test_a_write_that_was_deleted_from_every_log_is_lost_and_the_read_is_right(tmp_path: Path) -> None:
+    anomalies = keep(simulated.simulated(["reply.before_commit"], 1), tmp_path)["anomalies"]
+    assert [one["name"] for one in anomalies if one["operations"]] == ["lost-write"]
+
+
+def test_messages_arrive_after_they_were_sent_although_clocks_drift() -> None:
+    events = simulated.simulated(["read.follower_local"], 1).recorded
+    sent = {event.msg["id"]: event.mono for event in events if event.ev == "send"}
+    assert any(event.own_ns != event.mono for event in events)
+    assert all(sent[event.msg["id"]] <= event.mono for event in events if event.ev == "recv")
+
+
 def test_a_story_with_the_wrong_node_or_moment_or_a_missing_operation_is_seen_to_be_untrue(tmp_path: Path) -> None:
     verdict, history, recorded = played("read.index_no_noop", tmp_path)[0]
     anomaly = next(one for one in verdict["anomalies"] if one["operations"])

@@ -80,8 +80,8 @@ def _untrue_of_nodes(sentence: str, witness: Sequence[Operation], recorded: Sequ
     wrong = []
     for index, term, nodes in HELD.findall(sentence):
         place = int(index), int(term)
-        told = [op.return_ns for op in witness if (op.meta.get("log_index"), op.meta.get("term")) == place]
-        holders = {frozenset(_holders(place, at, recorded)) for at in told if at is not None}
+        told = [op for op in witness if (op.meta.get("log_index"), op.meta.get("term")) == place]
+        holders = {frozenset(_holders(op, recorded)) for op in told if op.return_ns is not None}
         if frozenset(re.findall(r"n\d+", nodes)) not in holders:
             wrong.append(f"{sentence!r}: it was on {holders}")
     for node, how, at, index in SHORTER.findall(sentence):
@@ -104,18 +104,21 @@ def _end(shortened: TraceEvent) -> int:
     return int(shortened.x["to"] if shortened.ev == "truncate" else shortened.x["last"][0])
 
 
-def _holders(place: tuple[int, int], at_ns: int, recorded: Sequence[TraceEvent]) -> set[str]:
-    """Return who had the entry in its log at that time, by what each node appended and cut off."""
-    logs: dict[str, dict[int, int]] = {}
+def _holders(op: Operation, recorded: Sequence[TraceEvent]) -> set[str]:
+    """Return the nodes with the same entry as the operation's server at its answer, by their appends and cuts."""
+    logs: dict[str, dict[int, Any]] = {}
+    its = None
     for event in recorded:
-        if event.mono > at_ns:
+        if event.mono > op.return_ns:
             continue
         log = logs.setdefault(event.node, {})
         if event.ev == "append":
-            log.update((entry.index, entry.term) for entry in event.entries())
+            log.update((entry.index, entry[:3]) for entry in event.entries())
         elif event.ev in ("truncate", "recover"):
-            logs[event.node] = {index: term for index, term in log.items() if index <= _end(event)}
-    return {node for node, log in logs.items() if log.get(place[0]) == place[1]}
+            logs[event.node] = {index: entry for index, entry in log.items() if index <= _end(event)}
+        for entry in event.entries() if event.node == op.meta["served_by"] else ():
+            its = entry[:3] if entry[:2] == (op.meta["log_index"], op.meta["term"]) else its
+    return {node for node, log in logs.items() if its and log.get(its[0]) == its}
 
 
 def broken_rule(anomaly: dict[str, Any], recorded: Sequence[TraceEvent]) -> list[str]:

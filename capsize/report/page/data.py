@@ -96,7 +96,7 @@ def page_data(
         "faults": [
             {
                 "name": f.name, "targets": f.targets, "state": f.state, "landed": f.landed,
-                "intended": f.intended_us, "start": f.start_us, "end": f.healed_us,
+                "start": f.start_us, "end": f.healed_us,
             }
             for f in faults
         ],

@@ -1,7 +1,7 @@
 """The faults of a run as rows: what was planned, what landed, and how clients were affected.
 
-All effects are measured between the fault's injection and its heal, except recovery: the time from the heal to the
-first ok answer of an operation called after it, for all clients and for the clients of the faulted nodes.
+All effects are measured from the beginning of the fault's injection to its heal, except recovery: the time from the
+heal to the first ok answer of an operation called after it, for all clients and for the clients of the faulted nodes.
 """
 
 from __future__ import annotations
@@ -29,7 +29,6 @@ class FaultRow:
     targets: list[str]
     state: str
     landed: bool
-    intended_us: int
     start_us: int
     healed_us: int | None
     plan: Mapping[str, Any]
@@ -57,7 +56,7 @@ def _row(fault: RecordedFault) -> FaultRow:
     details = [(visible(str(value["phase"])), value["detail"]) for _, _, value in fault.lines if value.get("detail")]
     return FaultRow(
         visible(fault.name), [visible(target) for target in fault.targets], _state(fault),
-        fault.landed or fault.recorded, fault.lines[0].time_ns // 1000, fault.start_ns // 1000, healed_us, fault.plan,
+        fault.landed or fault.recorded, fault.start_ns // 1000, healed_us, fault.plan,
         details,
     )  # fmt: skip
 

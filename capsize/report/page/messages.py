@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.page.sequence import ELECTIONS, TURNS, Diagram, Event, Mark, mark_of, sent_entries
+from capsize.report.page.sequence import ELECTIONS, TURNS, Diagram, Event, Mark, first_arrivals, mark_of, sent_entries
 from capsize.report.page.traces import events_between
 
 MOST_ROWS = 60
@@ -111,9 +111,10 @@ def _diagram(nodes: Sequence[str], marks: list[Mark], *, keep_last: bool = False
     if not any(mark.kind != "client" for mark in marks):
         return None
     marks.sort(key=lambda mark: mark.at_ns)
-    arrived = {mark.message: mark for mark in marks if mark.kind == "recv" and mark.message}
+    arrived = first_arrivals(marks)
     sent = {mark.message for mark in marks if mark.kind == "send" and mark.message}
-    shown = [mark for mark in marks if mark.kind != "recv" or mark.message not in sent]  # one mark for each arrow
+    # An arrow counts as one mark, that of its sending.
+    shown = [mark for mark in marks if mark.message not in sent or mark is not arrived.get(mark.message)]
     shown = _join_lost(shown, arrived)
     cost = [2 if mark.kind == "send" and mark.message in arrived else 1 for mark in shown]
     order = (

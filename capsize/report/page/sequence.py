@@ -93,6 +93,11 @@ class Diagram:
     leader: str = ""
 
 
+def first_arrivals(marks: Sequence[Mark]) -> dict[str, Mark]:
+    """Return where each message arrived first, by its id: a network may double it. `marks` are in order of time."""
+    return {mark.message: mark for mark in reversed(marks) if mark.kind == "recv" and mark.message}
+
+
 # -- words -------------------------------------------------------------------------------------------------------------
 
 
@@ -208,7 +213,7 @@ class LanePlaces:
         self.narrowest = LANE * self._gaps
         self._number = {node: number for number, node in enumerate(diagram.nodes)}
         self.sent = {mark.message for mark in diagram.marks if mark.kind == "send" and mark.message}
-        self.arrived = {mark.message: mark for mark in diagram.marks if mark.kind == "recv" and mark.message}
+        self.arrived = first_arrivals(diagram.marks)
 
     def __contains__(self, node: str) -> bool:
         return node in self._number
@@ -240,7 +245,8 @@ def _arrow(mark: Mark, lanes: LanePlaces, place: Mapping[int, int]) -> list[str]
         if got is mark and mark.message in lanes.sent and not mark.accused:  # the arrow ends here
             return []
         dot = f'<circle cx="{x}" cy="{y}" r="4" class="dot{accused}"/>'
-        return [dot, f'<text x="{x}" dx="10" y="{y + 4}" class="event-text">receives {text}</text>']
+        again = " again" if got is not None and got is not mark else ""
+        return [dot, f'<text x="{x}" dx="10" y="{y + 4}" class="event-text">receives {text}{again}</text>']
     if got is not None and got.node in lanes and id(got) in place:
         right = lanes.to_the_right(got.node, of=mark.node)
         return [
@@ -256,5 +262,5 @@ def _arrow(mark: Mark, lanes: LanePlaces, place: Mapping[int, int]) -> list[str]
         f'<line x1="{x}" y1="{y}" x2="{end}" y2="{y + 9}" class="arrow lost"/>',
         f'<text x="{end}" y="{y + 13}" class="event-text" text-anchor="middle">✗</text>'
         f'<text x="{x}" dx="8" y="{y + (4 if left else -3)}" class="event-text small">'
-        f"{text} (to {to}: no arrival recorded)</text>",
+        f"{text} (to {to}: no arrival recorded in this period)</text>",
     ]

@@ -20,7 +20,6 @@ from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.smallest import Item
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import Model
-from capsize.checker.origin import place_of
 from capsize.history.operation import Operation, Value
 
 MOST_STEPS = 40
@@ -144,8 +143,11 @@ class Case:
 
     def fate(self, op: Operation, until_ns: int | None) -> list[str]:
         """Return what the nodes' traces say about the log entry of a change, from its answer on."""
-        place = place_of(op)
-        return [] if place is None or op.return_ns is None else fate_of(place, op.return_ns, until_ns, self.context)
+        return list(fate_of(op, until_ns, self.context).sentences)
+
+    def is_gone(self, op: Operation, read: Operation) -> bool:
+        """Return whether the traces show that no node had the log entry of a change any more when `read` returned."""
+        return fate_of(op, read.return_ns, self.context).gone
 
     def several(self, operations: Sequence[Operation], most: int = 4) -> str:
         """Return "#1, #2 and #3"; of many the first few, and how many more."""

@@ -105,7 +105,7 @@ def _lost_write(case: Case, overtaken: Overtaken, proof: Proof) -> Match | None:
     if (
         after.outcome != "ok"
         or any(returned(op) > since for op in saw_new)
-        or not _is_lost(case, after, saw_old, since)
+        or not (_is_lost(case, after, saw_old, since) or (saw_old and case.is_gone(after, read)))
     ):
         return None
     saw, state = ("found it deleted", "still there") if after.f == "delete" else ("saw it", "missing")

@@ -111,9 +111,15 @@ def _explain_came_back(
     elif same(key.initial, value):
         remarks.insert(0, f"{old} was there only at the start.")
     shown = [Transition(writes=((register, "to", left),)), Transition(((register, "is", value),))]
+    anomaly, wrong = "stale-read", read if certain else None
+    if changed:
+        remarks += case.fate(proof, read.return_ns)
+        if case.is_gone(proof, read):
+            anomaly, wrong = "lost-write", proof
+            summary = f"{case.opening(proof)}, but no node kept that: {name(read)} {verb} {old}{of} afterwards."
     return case.match(
-        "stale-read", summary, proof_by_transitions([proof, read], shown, known=False), *remarks,
-        beside=last if changed else [*last, *newer[-1:]], wrong=read if certain else None,
+        anomaly, summary, proof_by_transitions([proof, read], shown, known=False), *remarks,
+        beside=last if changed else [*last, *newer[-1:]], wrong=wrong,
     )  # fmt: skip
 
 
