@@ -116,7 +116,8 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
             because.append("A power loss takes away what a server had not synced, and nothing else (docs/disks.md).")
     around = [fault for fault in faults_between(faults, when, when) if fault not in restarted.values()]
     if around:
-        because.append(f"Active faults, none of which ends a process: {'; '.join(map(str, around))}.")
+        active = "; ".join(dict.fromkeys(map(str, around)))
+        because.append(f"Active faults, none of which ends a process: {active}.")
     shown = [{"node": name, "ev": f"ended by itself at {time}"} for name, time in ends]
     lines = str(crash.get("last_lines") or last)
     details = {

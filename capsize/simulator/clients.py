@@ -6,6 +6,7 @@ requests without changing the others (`Load.only`).
 
 from __future__ import annotations
 
+import itertools
 import random
 import zlib
 from collections.abc import Collection, Mapping
@@ -23,8 +24,6 @@ BEGIN_US = 200_000
 """Before this time there is no leader yet."""
 A_BLOCK = 160
 """Requests to the same few keys. Keys with more would take long to judge."""
-READERS = 1_000_000
-"""Process numbers of final reads begin here."""
 NEVER = 1 << 60
 FEW: tuple[Any, ...] = (0, 1, False, "", [], "a", None)
 """Values that careless code confuses with each other, or with a missing key."""
@@ -99,6 +98,8 @@ class Clients:
         """Whether a write succeeded that was sent after this time."""
         self.load_ends_us = int(run.settings.time_limit_s * 1_000_000)
         self._probes = self._elections = 0
+        self.processes = itertools.count(self.load.clients)
+        """The numbers of further processes."""
 
     def begin(self) -> None:
         """Let all clients send requests."""
@@ -201,8 +202,7 @@ class Clients:
             if reader is node:
                 share **= 3  # it may err until it has committed an entry
             if self.load.only is None or id in self.load.only:
-                process = 3 * READERS + 100 * self._elections + place
-                request = Request(id, "read", "", None, reader, 0, process, None)
+                request = Request(id, "read", "", None, reader, 0, next(self.processes), None)
                 self.run.after(int(share * A_WHILE_US), self._read_written, request)
         return old
 
@@ -221,7 +221,7 @@ class Clients:
         self._probes += 1
         node = self.nodes[self._probes % len(self.nodes)]
         self.run.after(PROBE_US, self._probe)
-        id, process = f"probe.{self._probes}", 2 * READERS + self._probes
+        id, process = f"probe.{self._probes}", next(self.processes)
         return self.send(Request(id, "write", "probe", self._probes, node, self.run.now, process, None))
 
     def read_all(self, every_us: int) -> int:
@@ -230,7 +230,7 @@ class Clients:
         keys = dict.fromkeys(str(operation.key) for operation in self.history) if up else {}
         for place, key in enumerate(keys):
             node = up[place % len(up)]
-            request = Request(f"last.{key}", "read", key, None, node, 0, READERS + place, None)
+            request = Request(f"last.{key}", "read", key, None, node, 0, next(self.processes), None)
             self.run.after(place * every_us, self._read, request)
         return len(keys)
 
@@ -259,7 +259,7 @@ class SimulatedClient:
         clients, draw = self._all, self._random
         now, only = clients.run.now, clients.load.only
         if new:
-            self.process += clients.load.clients
+            self.process = next(clients.processes)
         due = False
         while not due:
             self._count += 1

@@ -193,7 +193,7 @@ class Scripted(Run):
 
     def _ask(self, node: SimulatedNode, f: str, key: str, value: Any) -> None:
         self._requests += 1
-        request = Request(f"r{self._requests}", f, key, value, node, self.now, self._requests, None)
+        request = Request(f"r{self._requests}", f, key, value, node, self.now, next(self.clients.processes), None)
         self.after(0, lambda _: self.clients.send(request))
 
     # -- elections ---------------------------------------------------------------------------------------------------

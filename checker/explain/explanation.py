@@ -160,10 +160,14 @@ def _until(anomaly: Anomaly, everything: Sequence[Operation], numbers: Any) -> i
     return max(ends, default=max((op.ret for op in everything if op.ret is not None), default=0))
 
 
+MOST_FAULTS = 4
+
+
 def _faults(case: Case, witness: Sequence[Operation]) -> list[str]:
     start = min(op.call_ns for op in witness)
     end = max(op.return_ns if op.return_ns is not None else op.call_ns for op in witness)
-    active = faults_between(case.context.faults, start, end)
+    active = list(dict.fromkeys(map(str, faults_between(case.context.faults, start, end))))
     if active:
-        return [f"Active faults: {'; '.join(map(str, active[:4]))}."]
+        more = f"; and {len(active) - MOST_FAULTS} more" if len(active) > MOST_FAULTS else ""
+        return [f"Active faults: {'; '.join(active[:MOST_FAULTS])}{more}."]
     return ["No fault was active between the first and the last of these operations."] if case.context.faults else []

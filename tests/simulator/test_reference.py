@@ -13,7 +13,7 @@ import pytest
 from capsize.errors import UsageError
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
-from capsize.simulator.clients import READERS, Load
+from capsize.simulator.clients import Clients, Load
 from capsize.simulator.judge import judge
 from capsize.simulator.many import SideBySide
 from capsize.simulator.reference import ReferenceRaft
@@ -154,10 +154,13 @@ def test_a_wrong_setting_is_refused() -> None:
         carry_out([], "vote.twic")
 
 
-def test_both_leaders_are_read_after_an_election() -> None:
+def test_both_leaders_are_read_after_an_election(monkeypatch: pytest.MonkeyPatch) -> None:
     steps = [{"at_s": 0.7, "duration_s": 1.0, "fault": LEADER_CUT}]
+    ended, end = [], Clients.end
+    monkeypatch.setattr(Clients, "end", lambda *given, **named: ended.append(given[1]) or end(*given, **named))
     run, verdict = carry_out(steps, load=Load(10, 200.0, reads_after_election=16))
     assert verdict.valid is True, verdict.axes
-    reads = [operation for operation in run.clients.history if 3 * READERS < operation.process < 4 * READERS]
+    assert max(operation.process for operation in run.clients.history) < 1000, "reports name these numbers"
+    reads = [request for request in ended if request.id.startswith("after.")]
     leaders = {fact.node for fact in run.facts if fact.ev == "become_leader"}
-    assert {read.node for read in reads} == leaders
+    assert {read.node.name for read in reads} == leaders

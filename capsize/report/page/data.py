@@ -15,6 +15,7 @@ import numpy.typing as npt
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import INFO, OK, History
 from capsize.history.interning import NONE
+from capsize.report.page.bands import bands
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane, natural
@@ -93,13 +94,7 @@ def page_data(
             {"name": n.name, "spans": n.spans, "commits": n.commits, "marks": n.marks, "source": n.source}
             for n in nodes
         ],
-        "faults": [
-            {
-                "name": f.name, "targets": f.targets, "state": f.state, "landed": f.landed,
-                "start": f.start_us, "end": f.healed_us,
-            }
-            for f in faults
-        ],
+        "bands": bands(faults, history.last_ns // 1000),
         "phases": [
             [line.time_ns // 1000, visible(str(line.value.get("phase")), 40)]
             for line in Timeline.of(history).lines("phase")

@@ -206,8 +206,9 @@ def _active_faults(anomaly: ShownAnomaly, faults: list[FaultRow]) -> list[str]:
     if not times or not faults:
         return []
     start_us, end_us = min(times) - 1_000, max(times) + 1_000
-    return [
+    active = (
         f"{fault.name} of {', '.join(fault.targets) or 'the cluster'}"
         for fault in faults
         if fault.landed and fault.start_us <= end_us and (fault.healed_us is None or fault.healed_us >= start_us)
-    ] or ["none"]
+    )
+    return list(dict.fromkeys(active)) or ["none"]

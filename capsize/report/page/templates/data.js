@@ -128,4 +128,4 @@ function commitAt(node, t) {
   return low ? node.commits[low - 1][1] : null;
 }
 
-const faultsAt = (from, to) => raw.faults.filter((f) => f.landed && f.start <= to && (f.end === null || f.end >= from));
+const faultsAt = (from, to) => raw.bands.filter((band) => band.landed && band.start <= to && band.end >= from);

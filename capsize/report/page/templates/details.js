@@ -80,7 +80,7 @@ function fillDetails(row) {
   add('log index', ops.log_index[row] < 0 ? '' : ops.log_index[row]);
   add('other', word(ops.extra[row]));
   const until = took < 0 ? call : call + took;
-  add('active faults', faultsAt(call, until).map((f) => `${f.name} ${f.targets.join(' ')}`).join(', ') || 'none');
+  add('active faults', faultsAt(call, until).map((band) => band.text).join('; ') || 'none');
   panel.append(list);
   panel.append(clusterAt(until), neighbours(row));
   said.textContent = `Operation ${ops.index[row]}, ${describe(row, true)}, ${outcome}, client ${ops.process[row]}, at ${time(call)}`;

@@ -24,11 +24,10 @@ function paintOverview() {
   if (!density || density.width !== room) density = countDensity(room);
   pen.fillStyle = ink.muted;
   pen.fillText('all', 4, height / 2);
-  for (const { fault, end } of bands) {
-    if (!fault.landed) continue;
+  for (const [start, end] of shadedPeriods()) {
     pen.globalAlpha = 0.22;
     pen.fillStyle = ink.fault;
-    pen.fillRect(x(fault.start), 0, Math.max(1, x(end) - x(fault.start)), height);
+    pen.fillRect(x(start), 0, Math.max(1, x(end) - x(start)), height);
     pen.globalAlpha = 1;
   }
   const base = height - 2;

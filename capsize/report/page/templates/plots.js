@@ -12,18 +12,16 @@ const logTook = new Float32Array(N);                     // the logarithm of eve
 for (let i = 0; i < N; i++) logTook[i] = Math.log10(Math.max(ops.took_us[i], quickest));
 
 function shadeFaults(pen, width, height) {
+  const place = (start, end) => [Math.max(gutter(), xOf(start, width)), Math.min(width, xOf(end, width))];
+  pen.globalAlpha = 0.14;
+  pen.fillStyle = ink.fault;
+  for (const [x0, x1] of shadedPeriods().map((period) => place(...period))) if (x1 > x0) pen.fillRect(x0, 0, x1 - x0, height);
+  pen.globalAlpha = 1;
+  pen.fillStyle = ink.muted;
   let free = 0;                                          // where the last name ended
-  for (const { fault, end } of bands) {
-    if (!fault.landed) continue;
-    const x0 = Math.max(gutter(), xOf(fault.start, width));
-    const x1 = Math.min(width, xOf(end, width));
-    if (x1 <= x0) continue;
-    pen.globalAlpha = 0.14;
-    pen.fillStyle = ink.fault;
-    pen.fillRect(x0, 0, x1 - x0, height);
-    pen.globalAlpha = 1;
-    pen.fillStyle = ink.muted;
-    const text = fits(pen, fault.name, x1 - x0 - 6);
+  for (const { name, start, end, shades } of bands) {
+    const [x0, x1] = place(start, end);
+    const text = shades && x1 > x0 ? fits(pen, name, x1 - x0 - 6) : '';
     if (!text || x0 < free) continue;
     pen.fillText(text, x0 + 4, 8);
     free = x0 + 4 + pen.measureText(text).width;

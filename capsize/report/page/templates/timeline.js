@@ -8,8 +8,19 @@ const AXIS = raw.phases.length ? 34 : 22;
 const BAND = 17;
 const rows = [];                                        // {kind: 'node' | 'lane', node, lane, y, h}
 let rowsHeight = 0;
-let bands = [];
+const bands = raw.bands;
 const bandLanes = [];
+
+function shadedPeriods(node) {                          // [from, to] without overlaps, so that shades never add up
+  const periods = [];
+  for (const { shades, targets, start, end } of bands) {
+    if (!shades || (node !== undefined && targets.length && !targets.includes(node))) continue;
+    const last = periods[periods.length - 1];
+    if (last && start <= last[1]) last[1] = Math.max(last[1], end);
+    else periods.push([start, end]);
+  }
+  return periods;
+}
 
 function layOut() {
   const names = raw.nodes.map((node) => node.name);
@@ -27,14 +38,13 @@ function layOut() {
     y += 7;
   }
   rowsHeight = y + 4;
-  bands = raw.faults.map((fault) => {
-    const end = fault.end === null ? (fault.landed ? END : fault.start) : fault.end;
-    let lane = bandLanes.findIndex((busy) => busy <= fault.start);
-    if (lane < 0) lane = bandLanes.length < 5 ? bandLanes.push(0) - 1 : 4;
-    bandLanes[lane] = Math.max(bandLanes[lane], end + END * 0.02);
-    return { fault, end, lane };
-  });
-  for (const band of bands) band.next = Math.min(...bands.filter((other) => other.lane === band.lane && other.fault.start > band.fault.start).map((other) => other.fault.start), END * 1.05);
+  for (const band of bands) {
+    band.lane = bandLanes.findIndex((busy) => busy <= band.start);
+    if (band.lane < 0) band.lane = bandLanes.length < 5 ? bandLanes.push(0) - 1 : 4;
+    bandLanes[band.lane] = Math.max(bandLanes[band.lane], band.end + END * 0.02);
+  }
+  bands.forEach((band, k) => { band.next = bands.find((other, j) => j > k && other.lane === band.lane)?.start ?? END * 1.05; });
+  for (const row of rows) row.shaded = shadedPeriods(row.name);
 }
 
 const headHeight = () => AXIS + bandLanes.length * BAND + 3;
@@ -103,42 +113,38 @@ function paintHead(pen, width, head) {
     pen.fillRect(x, 2, 1.5, 14);
     if (x > left - 2) pen.fillText(fits(pen, name, room), x + 5, 9);
   });
-  for (const { fault, end, lane, next } of bands) {
-    const x0 = xOf(fault.start, width);
+  for (const { text: label, start, end, landed, shades, lane, next } of bands) {
+    const x0 = xOf(start, width);
     const x1 = Math.max(xOf(end, width), x0 + 4);
     if (x1 < left || x0 > width) continue;
     const y = AXIS + lane * BAND + 1;
-    pen.globalAlpha = fault.landed ? 0.28 : 0;
+    pen.globalAlpha = shades ? 0.28 : landed ? 0.08 : 0;
     pen.fillStyle = ink.fault;
     pen.fillRect(x0, y, x1 - x0, BAND - 3);
     pen.globalAlpha = 1;
     pen.strokeStyle = ink.fault;
-    pen.setLineDash(fault.landed ? [] : [3, 3]);
+    pen.setLineDash(landed ? [] : [3, 3]);
     pen.strokeRect(x0 + 0.5, y + 0.5, x1 - x0 - 1, BAND - 4);
     pen.setLineDash([]);
     pen.fillStyle = ink.ink;
-    const sign = fault.landed ? '' : fault.state === 'skipped' ? '– skipped: ' : `✗ ${fault.state}: `;
     const from = Math.max(x0, left) + 4;                 // as far as the next one of its row
-    const text = fits(pen, `${sign}${fault.name} ${fault.targets.join(' ')}`, Math.min(xOf(next, width), width) - from - 2);
+    const text = fits(pen, label, Math.min(xOf(next, width), width) - from - 2);
     if (text) pen.fillText(text, from, y + BAND / 2 - 1);
   }
   pen.restore();
 }
 
 function paintFaultShades(pen, width, shift) {
-  for (const { fault, end } of bands) {
-    if (!fault.landed) continue;
-    const x0 = Math.max(gutter(), xOf(fault.start, width));
-    const x1 = Math.min(width, xOf(end, width));
-    if (x1 <= x0) continue;
-    const everyone = !fault.targets.length;
-    for (const row of rows) {
-      if (!everyone && !fault.targets.includes(row.name)) continue;
+  for (const row of rows) {
+    for (const [start, end] of row.shaded) {
+      const x0 = Math.max(gutter(), xOf(start, width));
+      const x1 = Math.min(width, xOf(end, width));
+      if (x1 <= x0) continue;
       pen.globalAlpha = 0.13;
       pen.fillStyle = ink.fault;
-      pen.fillRect(x0, row.y + shift - 2, x1 - x0, row.h + 2);
+      pen.fillRect(x0, row.y + shift - 2, x1 - x0, row.h);
       pen.globalAlpha = 1;
-      if (row.kind === 'node') { pen.fillStyle = ink.faultHatch; pen.fillRect(x0, row.y + shift - 2, x1 - x0, row.h + 2); }
+      if (row.kind === 'node') { pen.fillStyle = ink.faultHatch; pen.fillRect(x0, row.y + shift - 2, x1 - x0, row.h); }
     }
   }
 }
