@@ -72,7 +72,7 @@ class Table:
             raise KeyboardInterrupt
         self.carried_out[trial.name] += 1
         kinds = {step.kind for step in trial.schedule.steps}
-        broken = {"kill", "halves"} <= kinds and not (self.flaky and stream(number, "luck").random() < 0.5)
+        broken = {"kill", "halves"} <= kinds and not (self.flaky and number % 3 == 0)
         alarms = ("lost-write", "stale-read") if broken and "pause-process" in kinds else ("lost-write",) * broken
         evidence = ""
         if self.root is not None:

@@ -221,7 +221,7 @@ def test_the_command_of_a_stored_campaign_names_its_seed(
         kept[:] = [*argv, str(configs[0].seed)]
         return []
 
-    monkeypatch.setattr("capsize.campaign.carry_out", carry_out)
+    monkeypatch.setattr("capsize.cli.campaign.carry_out", carry_out)
     words = ["campaign", "--backend", "local", "--store", str(tmp_path), *given]
     monkeypatch.setattr("sys.argv", ["capsize", *words])
     invoke(words)
