@@ -18,6 +18,7 @@ from capsize.checker.invariants.trace import TraceEvent
 from capsize.history.columns import History
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.raft.mutants import catalogue
 
 PLAYED = {
     "read.leader_local": "two_halves_and_a_bridge",
@@ -113,6 +114,16 @@ def test_what_is_told_of_a_random_run_is_small_proven_and_true(bug: str, tmp_pat
 @pytest.mark.parametrize("bug", FOLLOWED)
 def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: str, tmp_path: Path) -> None:
     check(followed(bug, tmp_path))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", [mutant.name for mutant in catalogue()])
+def test_what_is_stated_about_any_mutant_is_true(bug: str, tmp_path: Path) -> None:
+    for seed in (1, 2):
+        outcome = simulated.simulated([bug], seed)
+        anomalies = keep(outcome, tmp_path)["anomalies"] if outcome.verdict.anomalies else []
+        for anomaly in (one for one in anomalies if one["operations"] and one["details"].get("proven_by")):
+            assert problems(anomaly, outcome.history, outcome.recorded) == [], (seed, anomaly["because"])
 
 
 def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: Path) -> None:

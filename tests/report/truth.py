@@ -26,6 +26,8 @@ SHORTER = re.compile(
 ELECTED = re.compile(
     r"(n\d+) became leader of term (\d+) at (\d+\.\d{3}) s; its last log entry was (\d+) of term (\d+)"
 )
+OTHER = re.compile(r"(n\d+) applied a different entry (\d+), of term (\d+) at (\d+\.\d{3}) s")
+ROLE = re.compile(r"(n\d+) answered #(\d+) as (?:a )?(leader|follower|candidate) of term (\d+)")
 """What is told of the nodes: who held an entry, who lost entries, who was elected with which log, and when."""
 
 
@@ -53,6 +55,9 @@ def problems(anomaly: dict[str, Any], history: History, recorded: Sequence[Trace
     if recorded:
         for sentence in anomaly["because"]:
             found += _untrue_of_nodes(sentence, witness, recorded)
+            for node, number, role, term in ROLE.findall(sentence):
+                if (role[0].upper(), int(term)) not in _roles(node, numbered[int(number)], recorded):
+                    found.append(f"{sentence!r}: {node} was {_roles(node, numbered[int(number)], recorded)}")
     return found
 
 
@@ -89,11 +94,22 @@ def _untrue_of_nodes(sentence: str, witness: Sequence[Operation], recorded: Sequ
         cuts = [_end(event) for event in _of(node, at, recorded) if event.ev == kind]
         if int(index) not in cuts:
             wrong.append(f"{sentence!r}: {node} kept {cuts} by {kind}")
+    for node, index, term, at in OTHER.findall(sentence):
+        applied = [entry[:2] for event in _of(node, at, recorded) if event.ev == "apply" for entry in event.entries()]
+        if (int(index), int(term)) not in applied:
+            wrong.append(f"{sentence!r}: {node} applied {applied}")
     for node, term, at, *last in ELECTED.findall(sentence):
         elected = [event.state for event in _of(node, at, recorded) if event.ev == "become_leader"]
         if (int(term), tuple(map(int, last))) not in [(state.term, tuple(state.last or ())) for state in elected]:
             wrong.append(f"{sentence!r}: {elected}")
     return wrong
+
+
+def _roles(node: str, op: Operation, recorded: Sequence[TraceEvent]) -> set[tuple[str, int]]:
+    """Return the roles and terms that the node had when it answered: before and after that turn of its loop."""
+    its = [event for event in recorded if event.node == node and event.mono <= op.return_ns]
+    turn = [*[event for event in its if event.mono < op.return_ns][-1:], *(e for e in its if e.mono == op.return_ns)]
+    return {(str(event.state.role).replace("P", "C"), event.state.term) for event in turn}
 
 
 def _of(node: str, at: str, recorded: Sequence[TraceEvent]) -> list[TraceEvent]:
@@ -107,7 +123,7 @@ def _end(shortened: TraceEvent) -> int:
 def _holders(op: Operation, recorded: Sequence[TraceEvent]) -> set[str]:
     """Return the nodes with the same entry as the operation's server at its answer, by their appends and cuts."""
     logs: dict[str, dict[int, Any]] = {}
-    its = None
+    its = place = op.meta["log_index"], op.meta["term"]  # a server that forwarded the request may not have the entry
     for event in recorded:
         if event.mono > op.return_ns:
             continue
@@ -117,8 +133,8 @@ def _holders(op: Operation, recorded: Sequence[TraceEvent]) -> set[str]:
         elif event.ev in ("truncate", "recover"):
             logs[event.node] = {index: entry for index, entry in log.items() if index <= _end(event)}
         for entry in event.entries() if event.node == op.meta["served_by"] else ():
-            its = entry[:3] if entry[:2] == (op.meta["log_index"], op.meta["term"]) else its
-    return {node for node, log in logs.items() if its and log.get(its[0]) == its}
+            its = entry[:3] if entry[:2] == place else its
+    return {node for node, log in logs.items() if log.get(its[0], ())[: len(its)] == its}
 
 
 def broken_rule(anomaly: dict[str, Any], recorded: Sequence[TraceEvent]) -> list[str]:
