@@ -371,7 +371,7 @@ class Hunt:
 
     def _found(self, result: TrialResult) -> None:
         """Add a result with alarms to its finding, or make a new finding."""
-        ignored = next((name for name in self.ignore if name in {*result.alarms, *result.names}), None)
+        ignored = result.first_of(self.ignore)
         if ignored is not None:
             self._data["ignored"][ignored] = self._data["ignored"].get(ignored, 0) + 1
             return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -104,6 +104,10 @@ class TrialResult:
     def names(self) -> tuple[str, ...]:
         """The names of the anomalies, each once, also where an alarm is the number of a rule."""
         return tuple(dict.fromkeys(map(anomaly_name, self.alarms)))
+
+    def first_of(self, names: Iterable[str]) -> str | None:
+        """Return the first of these names of anomalies, or numbers of rules, that the run showed."""
+        return next((name for name in names if name in {*self.alarms, *self.names}), None)
 
     @property
     def summary(self) -> dict[str, Any]:

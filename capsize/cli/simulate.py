@@ -7,7 +7,8 @@ import multiprocessing
 import shlex
 import signal
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import nullcontext
 from dataclasses import replace
@@ -19,16 +20,17 @@ import click
 from capsize.campaign.earlier_trials import is_earlier, translated
 from capsize.campaign.simulated_core import SimulatedCore, messages_shown, simulated_core
 from capsize.campaign.trial import Trial, TrialResult, read_trial
-from capsize.cli import options
+from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
 from capsize.cluster.loading.find import load
 from capsize.config import parse_options
 from capsize.errors import UsageError
 from capsize.history.store import explained
-from capsize.history.verdict import word_of
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.report.page.meaning import anomaly_name
 from capsize.report.plain import count
+from capsize.report.result import Result
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
 
@@ -94,11 +96,15 @@ REPORT = Path("report.html")
     help="Write an HTML report of the first invalid run, or else of the first run, to this .html file.",
 )
 @click.option("--jobs", "-j", type=options.Number(int, 1), default=1, help="Number of processes.")
+@click.option("--ignore", multiple=True, metavar="FINDING", help="Name of a finding to ignore; repeatable.")
+@options.junit
+@options.summary
 @options.as_json
 def simulate(
     runs: int | None, seed: int | None, nodes: int | None, operations: int | None, core: str, system: str | None,
     opt: Sequence[str], faults: str | None, twice: bool, mutant: Sequence[str], schedule: Path | None,
-    trial: Path | None, scripts: str | None, save_schedule: Path | None, report: Path | None, jobs: int, as_json: bool,
+    trial: Path | None, scripts: str | None, save_schedule: Path | None, report: Path | None, jobs: int,
+    ignore: Sequence[str], junit: Path | None, summary: Path | None, as_json: bool,
 ) -> int:  # fmt: skip
     """Run a Raft library in virtual time.
 
@@ -121,6 +127,7 @@ def simulate(
     figures = {"operations": 0, "faults": 0, "events": 0}
     suspects: list[TrialResult] = []
     known: set[str] = set()
+    ignored = Counter[str]()
     with Progress(status_every_s=STATUS_EVERY_S) as progress:
         progress.status("checking that the core is deterministic")
         given: dict[str, Any] = {"nodes": nodes, "operations": operations}
@@ -145,8 +152,11 @@ def simulate(
         try:
             with interruptible(), messages_shown(testbed.core) if planned == 1 else nullcontext():
                 for done, result in enumerate(_carry_out(testbed, trials, jobs), 1):
-                    for name in figures:
-                        figures[name] += result.figures[name]
+                    for figure in figures:
+                        figures[figure] += result.figures[figure]
+                    if name := result.first_of(ignore):
+                        ignored[name] += 1
+                        continue
                     if result.valid is not True:
                         suspects.append(result)
                     if result.alarms and result.alarms[0] not in known and planned > 1:
@@ -161,33 +171,60 @@ def simulate(
             trials, ended_by = trials[:done], signalled.by
         shown = [*_invalid(suspects), *suspects, None][0]
         which = shown.trial if shown is not None else trials[0]
-        again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": which.seed}
-        if scripts:
-            again["--scripts"] = scripts if Path(scripts).is_file() else which.options["script"]
-        again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
-        words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
-        words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
-        words += [word for flag, values in (("--opt", opt), ("--mutant", mutant)) for one in values
-                  for word in (flag, one)]  # fmt: skip
-        repeat = shlex.join(["capsize", "simulate", *words])
+
+        def repeating(one: Trial) -> str:
+            again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": one.seed}
+            if scripts:
+                again["--scripts"] = scripts if Path(scripts).is_file() else one.options["script"]
+            again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
+            words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
+            words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
+            words += [word for flag, values in (("--opt", opt), ("--mutant", mutant)) for value in values
+                      for word in (flag, value)]  # fmt: skip
+            return shlex.join(["capsize", "simulate", *words])
+
+        repeat = repeating(which)
         if report is not None:
             progress.status("writing the report")
             testbed.write_report(which, report, repeat)
+    code = 1 if _invalid(suspects) else 0 if _proved(trials, suspects) and not ended_by else 2
+    notes = [f"ignored {name} in {count(number, 'run')}" for name, number in ignored.items()]
+    notes += [f"interrupted by {ended_by} after {done:,} of {count(planned, 'run')}"] if ended_by else []
+    cases = _test_cases(testbed.about, len(trials), suspects, code, notes, repeating)
+    outputs.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note="; ".join(notes))
     if as_json:
         head = {"version": 1, "command": "simulate", "core": testbed.about, "first_seed": trials[0].seed}
         found = [result.summary for result in suspects]
-        last = {"found": found, "report": None if report is None else str(report)}
+        last = {"found": found, "ignored": ignored, "report": None if report is None else str(report)}
         print(json.dumps({**head, "runs": len(trials), **figures, **last}))
     else:
         complete = bool(scripts) and (seed, runs, ended_by) == (None, None, "")
-        print("\n".join(as_text(testbed.about, trials, suspects, figures, complete=complete)))
-        if ended_by:
-            print(f"  note    interrupted by {ended_by} after {done:,} of {count(planned, 'run')}")
+        print("\n".join(as_text(testbed.about, trials, suspects, figures, complete=complete, ignored=ignored.total())))
+        for note in notes:
+            print(f"  note    {note}")
         if report is not None:
             print(f"  report  {report}")
         if suspects:
             print(f"  repeat  {repeat}{'' if report else f' --report {REPORT}'}")
-    return 1 if _invalid(suspects) else 0 if _proved(trials, suspects) and not ended_by else 2
+    return code
+
+
+def _test_cases(
+    about: str, runs: int, suspects: Sequence[TrialResult], code: int, notes: Sequence[str],
+    repeating: Callable[[Trial], str],
+) -> list[Result]:  # fmt: skip
+    """Return a result for each kind of finding; without one, a result for all runs together."""
+    cases: list[Result] = []
+    for name, alike in _by_kind(_invalid(suspects)).items():
+        word, first = anomaly_name(name), alike[0]
+        because = tuple(reason.removeprefix(word).lstrip(": ") for reason in first.because)
+        verdict = Verdict("simulate", {Axis.SAFETY: Finding(False)}, (Anomaly(word, because or (word,)),))
+        facts = [("runs", f"{len(alike):,} of {runs:,}")]
+        cases.append(Result("simulate", f"{about}: {word}", verdict, repeat=repeating(first.trial), facts=facts))
+    missing = (*notes, *(result.missing for result in suspects[:1]))
+    finding = Finding(True) if code == 0 else Finding("unknown", missing)
+    together = Verdict("simulate", {Axis.COVERAGE: finding})
+    return cases or [Result("simulate", about, together, facts=[("runs", f"{runs:,}")])]
 
 
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
@@ -265,24 +302,24 @@ def _proved(trials: Sequence[Trial], suspects: Sequence[TrialResult]) -> bool:
 
 def as_text(
     about: str, trials: Sequence[Trial], suspects: Sequence[TrialResult], figures: Mapping[str, int], *,
-    complete: bool = False,
+    complete: bool = False, ignored: int = 0,
 ) -> list[str]:  # fmt: skip
     """Return the lines for stdout: the findings, the sums, and a note on runs that proved too little.
 
     `complete`: these are all runs of some scripts.
     """
     invalid, weak = _invalid(suspects), [result for result in suspects if result.valid is not False]
-    proved = _proved(trials, suspects)
-    numbers = {"invalid": len(invalid), "valid": len(trials) - len(suspects), "unknown": len(weak)}
+    proved, valid = _proved(trials, suspects), len(trials) - len(suspects) - ignored
+    numbers = {"invalid": len(invalid), "valid": valid, "unknown": len(weak), "ignored": ignored}
     parts = [f"{number:,} {word}" for word, number in numbers.items() if number]
-    summary = ", ".join(parts) if suspects else "all valid"
+    summary = ", ".join(parts) if suspects or ignored else "all valid"
     sums = ", ".join(f"{number:,} {name}" for name, number in figures.items())
     scripts = list(dict.fromkeys(trial.options["script"] for trial in trials if "script" in trial.options))
     first, last = trials[0].seed, trials[-1].seed
     which = f"seed {first}" if first == last else ", ".join(scripts) or f"seeds {first} to {last}"
     lines = as_lines(invalid if proved else [*invalid, *weak])
     lines.append(f"{count(len(trials), 'simulated run')} of {about}, {summary} ({which}): {sums}")
-    if complete and not invalid:
+    if complete and not invalid and not ignored:
         lines.append(f"No single fault at any place of {count(len(scripts), 'script')} breaks {about}.")
     if weak and proved:
         why = f"the first one: seed {weak[0].trial.seed}, {weak[0].missing}"
@@ -291,15 +328,18 @@ def as_text(
 
 
 def as_lines(results: Sequence[TrialResult]) -> list[str]:
-    """Return a line for each kind of finding, and one for all runs that proved too little.
+    """Return a line for each kind of finding, and one for all runs that proved too little."""
+    kinds = _by_kind(results)
+    return [line for name, alike in kinds.items() for line in (_as_line(name, alike), *_broken_rule(alike[0]))]
 
-    As in a hunt, a finding has the name of the first anomaly in its first run, and all runs with that anomaly.
-    """
+
+def _by_kind(results: Sequence[TrialResult]) -> dict[str, list[TrialResult]]:
+    """As in a hunt, a finding has the name of the first anomaly in its first run, and all runs with that anomaly."""
     kinds: dict[str, list[TrialResult]] = {}
     for result in results:
         name = next((name for name in kinds if name in result.alarms), (*result.alarms, "")[0])
         kinds.setdefault(name, []).append(result)
-    return [line for name, alike in kinds.items() for line in (_as_line(name, alike), *_broken_rule(alike[0]))]
+    return kinds
 
 
 def _broken_rule(result: TrialResult) -> list[str]:

@@ -152,3 +152,14 @@ def test_a_trial_of_the_earlier_simulator_is_carried_out_without_the_faults_that
     told = capsys.readouterr()
     assert "written by an earlier simulator; carried out as well as possible, without crash-loop" in told.err
     assert "I19" in told.out
+
+
+def test_a_finding_is_a_failed_test_case_unless_it_is_ignored(tmp_path: Path, capsys) -> None:
+    junit, summary = tmp_path / "results.xml", tmp_path / "results.md"
+    words = ["simulate", "--seed", "1", "--mutant", "read.follower_local", "--junit", str(junit)]
+    assert invoke([*words, "--summary", str(summary)]) == 1
+    assert '<failure type="stale-read"' in junit.read_text()
+    assert "capsize simulate --seed 1 --mutant read.follower_local" in summary.read_text()
+    assert invoke([*words, "--ignore", "stale-read"]) == 0
+    assert 'tests="1" failures="0" errors="0"' in junit.read_text()
+    assert "1 ignored" in capsys.readouterr().out
