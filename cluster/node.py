@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from capsize.cluster import transfer
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.agent.results import ProcessState
+from capsize.cluster.former_methods import former_method
 from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
@@ -118,6 +119,9 @@ class Node:
         self._number = number
         self._why_no_disks = why_no_disks
         self._boot = ""
+
+    if not TYPE_CHECKING:  # type checkers must still find misspelled names
+        __getattr__ = former_method
 
     def __repr__(self) -> str:
         return f"<node {self.name} at {self.address}>"

@@ -15,6 +15,7 @@ from sshd import Hosts, sshd_hosts
 from capsize.cli import invoke
 from capsize.cluster.backends.ssh import SshBackend
 from capsize.cluster.node import Command
+from capsize.nemesis.faults.disk import PauseDisk
 
 pytestmark = [pytest.mark.docker, pytest.mark.slow]
 LABEL = f"test-sshrun-{os.getpid()}"
@@ -75,21 +76,15 @@ def test_hosts_without_loop_devices_have_our_own_disk(tmp_path: Path, capsys: py
 def test_a_connection_lost_during_a_run_makes_it_unknown_and_says_why(
     hosts: Hosts, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    create = SshBackend.create
+    create, inject, backends = SshBackend.create, PauseDisk.inject, []
 
-    def losing(self: SshBackend, count: int, first: int = 1) -> object:
-        made = create(self, count, first)
-        node = made[1]
-        freeze = node.freeze_disk
+    def freeze_and_lose(*given: object) -> object:
+        errors = inject(*given)
+        backends[0]._clients["n2"].close()
+        return errors
 
-        def freeze_and_lose() -> None:
-            freeze()
-            self._clients["n2"].close()
-
-        node.freeze_disk = freeze_and_lose  # type: ignore[method-assign]
-        return made
-
-    monkeypatch.setattr(SshBackend, "create", losing)
+    monkeypatch.setattr(SshBackend, "create", lambda self, *given: backends.append(self) or create(self, *given))
+    monkeypatch.setattr(PauseDisk, "inject", freeze_and_lose)
     schedule = tmp_path / "schedule.json"
     step = {"at_s": 1.0, "duration_s": 2.0, "fault": {"fault": "pause-disk", "target": ["n2"]}}
     schedule.write_text(json.dumps({"seed": 1, "steps": [step]}))
