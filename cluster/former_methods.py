@@ -1,4 +1,5 @@
 """The methods that `Node` had in earlier releases, for faults and adapters that call them. They show a warning."""
+# pyright: reportUnknownLambdaType=false
 
 from __future__ import annotations
 
