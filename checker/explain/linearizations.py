@@ -15,7 +15,6 @@ from typing import Any
 
 from capsize.checker.explain.effects import PLAIN_WRITES, as_write
 from capsize.checker.models import Model
-from capsize.checker.models.containers import Container, Counter
 from capsize.checker.models.model import Inconsistent
 from capsize.history.operation import Operation
 
@@ -58,8 +57,6 @@ class PartialLinearizations:
 def partial_linearizations(operations: Sequence[Operation], model: Model[Any]) -> PartialLinearizations | None:
     """Return how far `operations` can be ordered; None if completely, or if they are too many or accumulate."""
     if not 0 < len(operations) <= MOST_OPERATIONS or any(op.f in ACCUMULATE for op in operations):
-        return None
-    if isinstance(model, Container | Counter):  # without all other operations, its states never existed
         return None
     judged, as_writes = list(operations), list[int]()
     for place, op in enumerate(operations):  # the witness may lack the write of the compared value

@@ -120,7 +120,7 @@ def test_the_faults_of_a_jepsen_history_are_bands_of_its_page(
     page = tmp_path / "page.html"
     assert check(tmp_path / "history.edn", "--report", page) == 1
     html = page_data(page)
-    (band,) = json.loads(html.partition('id="data">')[2].partition("</script>")[0])["faults"]
+    (band,) = json.loads(html.partition('id="data">')[2].partition("</script>")[0])["bands"]
     assert {name: band[name] for name in ("name", "targets", "start", "end", "landed")} == {
         "name": "kill", "targets": ["n2"], "start": 1000, "end": 6000, "landed": True
     }  # fmt: skip

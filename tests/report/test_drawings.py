@@ -108,7 +108,7 @@ def test_of_two_longest_orders_the_one_that_the_log_has_is_shown_first() -> None
 def test_no_contents_of_a_set_are_drawn_that_it_never_had() -> None:
     """The proof that 3 is missing leaves out the adds of 1 and 2, which the read rightly shows."""
     proof = [op(1, "add", 3, None, 0, 1), op(2, "read", None, (1, 2), 2, 3)]
-    assert partial_linearizations(proof, MODELS["set"]()) is None
+    assert not orders(proof, "set").lines
 
 
 @pytest.mark.parametrize("seed", range(60))

@@ -17,6 +17,7 @@ from capsize.checker.explain.linearizations import (
     partial_linearizations,
 )
 from capsize.checker.models import MODELS, infer_model
+from capsize.checker.models.containers import Container, Counter
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
@@ -109,7 +110,9 @@ def tried(make: Callable[[], T], notes: list[str], problem: str) -> T | None:
 def _draw_orders(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], model: str) -> None:
     operations = [bar.op for bar in bars]
     name = model if model in MODELS else infer_model(History.of(operations))
-    orders = None if name is None else partial_linearizations(operations, MODELS[name]())
+    if name is None or issubclass(MODELS[name], Container | Counter):
+        return  # the operations of the proof alone would give it contents that it never had
+    orders = partial_linearizations(operations, MODELS[name]())
     if orders is not None:
         made.start, made.as_writes, made.complete = visible(orders.start, 60), orders.as_writes, orders.complete
         made.lines = [_line(order, bars) for order in orders.each]
