@@ -91,4 +91,4 @@ class EventTracer(Tracer):
 
 def in_true_time(events: Sequence[TraceEvent], now_ns: int) -> Sequence[TraceEvent]:
     """Return the events of a node whose clock drifts with the simulator's time, so that all traces share one clock."""
-    return [replace(event, mono=now_ns, wall=now_ns, x={**event.x, OWN_CLOCK: event.mono}) for event in events]
+    return [replace(event, mono=now_ns, wall=now_ns, x={**event.x, OWN_CLOCK: event.mono - now_ns}) for event in events]

@@ -21,8 +21,8 @@ Position = tuple[int, int]
 """(index, term) of a log entry."""
 
 NOTHING: Mapping[str, Any] = {}
-OWN_CLOCK = "own_clock_ns"
-"""The key in `x` for what a node's drifting clock showed, if `mono` is the simulator's time."""
+OWN_CLOCK = "clock_ahead_ns"
+"""The key in `x` for how far a drifting clock was ahead of `mono`, if that is the simulator's time."""
 COMMON = frozenset({"v", "node", "inc", "lc", "mono", "wall", "evs"})
 """The fields that all events of a line share."""
 
@@ -81,8 +81,8 @@ class TraceEvent:
     @property
     def own_ns(self) -> int:
         """The time on the node's own clock, by which it measures leases."""
-        own_ns = self.x.get(OWN_CLOCK)
-        return own_ns if isinstance(own_ns, int) else self.mono
+        ahead_ns = self.x.get(OWN_CLOCK)
+        return self.mono + ahead_ns if isinstance(ahead_ns, int) else self.mono
 
     def entries(self) -> list[Entry]:
         """Return the log entries of the event."""
