@@ -41,6 +41,7 @@ from capsize.report.text import axes_of, not_tested, suspect_client
 TEMPLATES = Path(__file__).parent / "templates"
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
+STYLES = ("report.css", "messages.css", "timeline.css")
 SCRIPTS = (
     "data.js", "view.js", "paint.js", "timeline.js", "overview.js", "plots.js",
     "details.js", "orders.js", "filters.js", "pointer.js", "keys.js", "main.js",
@@ -108,7 +109,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown_chapters.append(ShownChapter("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
-    style = _source("report.css")
+    style = "".join(_source(name) for name in STYLES)
     script = "(() => {\n'use strict';\n" + "\n".join(_source(name) for name in SCRIPTS) + "\n})();"
     return template().render(
         style=Markup(style),
