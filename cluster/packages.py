@@ -124,7 +124,7 @@ def _cached(target: Path, fill: Callable[[Path], None]) -> Path:
 DOING: Mapping[str, str] = {
     "debian": "fetching {} from Debian", "go": "building {} from its Go module",
     "maven": "fetching {} from Maven", "npm": "fetching {} from npm", "path": "unpacking {}",
-    "pypi": "fetching {} from PyPI", "url": "fetching {}",
+    "pypi": "fetching {} from PyPI", "url": "fetching {}", "wasm": "compiling {}",
 }  # fmt: skip
 """Folder of the cache -> what is done to fill a folder in it."""
 

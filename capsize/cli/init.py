@@ -59,7 +59,8 @@ NO_SERVER = "my-server"
     help="Language of the client, or of the core.",
 )
 @click.option("--core", is_flag=True, help="Write a core for `capsize simulate --core` instead.")
-def init(folder: Path | None, lang: str | None, core: bool) -> int:
+@click.option("--goroutines", is_flag=True, help="With --core: for a Go library that has goroutines and timers.")
+def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool) -> int:
     """Write the files that you need to test the system in this folder.
 
     FOLDER (capsize-tests) gets a description of the system, a client that speaks HTTP, and a pytest test;
@@ -71,6 +72,10 @@ def init(folder: Path | None, lang: str | None, core: bool) -> int:
     """
     here = Path.cwd()
     language = lang or next((known for name, known in MARKS.items() if (here / name).exists()), "python")
+    if goroutines and lang not in (None, "go"):
+        raise UsageError(f"--goroutines: only Go has them, not {lang}")
+    if goroutines:
+        return init_core(folder or Path("capsize-core"), "go", goroutines=True)
     if core:
         return init_core(folder or Path("capsize-core"), language)
     if language not in CLIENTS:

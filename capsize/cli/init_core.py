@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 from capsize.errors import UsageError
+from capsize.simulator.wasm.compiled import BUILD
 
 TEMPLATES = Path(__file__).parent / "templates" / "cores"
 CORES = {
@@ -17,11 +19,11 @@ CORES = {
 """Language -> the file to change, the command that builds the driver, and the command that starts it."""
 
 
-def init_core(folder: Path, language: str) -> int:
+def init_core(folder: Path, language: str, *, goroutines: bool = False) -> int:
     """Write the shared protocol file of a language and a first core; existing files are kept."""
     if language not in CORES:
         raise UsageError(f"--lang: there is no core in {language}, only in {', '.join(CORES)}")
-    source = TEMPLATES / language
+    source = TEMPLATES / ("goroutines" if goroutines else language)
     for template in sorted(path for path in source.rglob("*") if path.is_file() and "__pycache__" not in path.parts):
         target = folder / template.relative_to(source)
         if target.exists():
@@ -30,8 +32,8 @@ def init_core(folder: Path, language: str) -> int:
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_bytes(template.read_bytes())
         print(f"wrote  {target}")
-    file, build, run = CORES[language]
-    steps = [f"cd {folder}", build, f"capsize simulate --core '{run}' --runs 20"]
+    file, build, run = ("main.go", BUILD, "driver.wasm") if goroutines else CORES[language]
+    steps = [f"cd {folder}", build, f"capsize simulate --core {shlex.quote(run)} --runs 20"]
     print(f"\nnow    {' && '.join(step for step in steps if step)}")
     print(f"then   {WHAT.get(language, NEXT).format(file=folder / file)}")
     return 0

@@ -2,6 +2,7 @@
 
     core       the interface to a core: events in, effects out; `Driver` speaks it with a program
     reference  the reference Raft as a core in this process
+    wasm       the host of a core with goroutines, compiled to WebAssembly
     run        one run: the loop that carries out events and effects in virtual time
     node       what the simulator knows about a node: its clock, and what waits for it
     disk       keeps what nodes write, and loses what they did not sync

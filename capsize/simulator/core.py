@@ -17,6 +17,7 @@ import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol
 
@@ -88,7 +89,7 @@ class Driver:
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (closed by `close`)
         try:
             self._process = subprocess.Popen(
-                shlex.split(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr, bufsize=0
+                _words(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr, bufsize=0
             )
         except (OSError, ValueError, IndexError) as error:
             self._stderr.close()
@@ -183,6 +184,16 @@ class Driver:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:  # fmt: skip
         self.close()
+
+
+def _words(command: str) -> list[str]:
+    """Return the words of the command that starts a driver; for a module in WebAssembly, those of its host."""
+    words = shlex.split(command)
+    if len(words) == 1 and words[0].lower().endswith(".wasm"):
+        from capsize.simulator.wasm.compiled import host_command
+
+        return host_command(Path(words[0]))
+    return words
 
 
 def about_from(data: Any) -> About:

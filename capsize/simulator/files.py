@@ -98,6 +98,19 @@ class SimulatedFiles(Files):
             raise FileNotFoundError(errno.ENOENT, "no such file", str(path))
         return names[path.name]
 
+    def find(self, path: Path) -> int | None:
+        """Return the number of a file or folder; None if there is none."""
+        number = ROOT
+        for name in path.parts[1:]:
+            if name not in self.entries(number):
+                return None
+            number = self._names[number][name]
+        return number
+
+    def entries(self, folder: int) -> Mapping[str, int]:
+        """Return the numbers of what a folder holds, by name."""
+        return self._names.get(folder, {})
+
     def make_folder(self, path: Path) -> None:
         number = ROOT
         for name in path.parts[1:]:
@@ -117,17 +130,26 @@ class SimulatedFiles(Files):
         return self._last_file
 
     def rename(self, path: Path, new: Path) -> None:
-        self._name(self._folder(path.parent), {path.name: None, new.name: self._number(path)})
+        number = self._number(path)
+        self._name(self._folder(path.parent), {path.name: None})
+        self._name(self._folder(new.parent), {new.name: number})
+        self._steps[-1][1] = self._steps[-2][1] | self._steps[-1][1]  # both or none
+        del self._steps[-2]
 
     def remove(self, path: Path) -> None:
         self._name(self._folder(path.parent), {path.name: None})
 
     def sync_folder(self, path: Path) -> None:
-        self._steps.append(["order", f"names {self._folder(path)} "])
+        self.sync(self._folder(path))
 
     # -- contents ----------------------------------------------------------------------------------------------------
     def open(self, path: Path) -> int:
         number = self._number(path)
+        self.contents(number)
+        return number
+
+    def contents(self, number: int) -> bytearray:
+        """Return the bytes of a file; the caller must not change them."""
         if number not in self._contents:
             blocks = self._blocks.get(number, {})
             last = max(blocks, default=0)
@@ -135,13 +157,13 @@ class SimulatedFiles(Files):
             for place, block in blocks.items():
                 contents[place * BLOCK : place * BLOCK + len(block)] = block
             self._contents[number] = contents
-        return number
+        return self._contents[number]
 
     def read(self, path: Path) -> bytes:
-        return bytes(self._contents[self.open(path)])
+        return bytes(self.contents(self._number(path)))
 
     def write(self, descriptor: int, data: bytes, offset: int) -> int:
-        contents, end = self._contents[descriptor], offset + len(data)
+        contents, end = self.contents(descriptor), offset + len(data)
         if len(contents) < offset:
             contents.extend(bytes(offset - len(contents)))
         contents[offset:end] = data
@@ -154,7 +176,7 @@ class SimulatedFiles(Files):
         return len(data)
 
     def truncate(self, descriptor: int, size: int) -> None:
-        contents = self._contents[descriptor]
+        contents = self.contents(descriptor)
         gone = range(-(-size // BLOCK), -(-len(contents) // BLOCK))
         del contents[size:]
         blocks: dict[str, Any] = {f"file {descriptor} {block}": None for block in gone} | {f"sure {descriptor}": None}
@@ -164,8 +186,9 @@ class SimulatedFiles(Files):
         self._steps.append(["write", blocks])
 
     def sync(self, descriptor: int) -> None:
-        self._synced[descriptor] = len(self._contents[descriptor])
-        self._steps.append(["order", f"file {descriptor} "])
+        if descriptor > ROOT:
+            self._synced[descriptor] = len(self.contents(descriptor))
+        self._steps.append(["order", f"{'file' if descriptor > ROOT else 'names'} {descriptor} "])
 
     def close(self, descriptor: int) -> None:
         """Contents stay in memory: there are few."""

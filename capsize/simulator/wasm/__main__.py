@@ -1,0 +1,73 @@
+"""The driver around a compiled module: `python -m capsize.simulator.wasm MODULE` speaks the protocol of a core."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from capsize.simulator.wasm.life import Ended, Life, Program, Spinning
+
+SPIN_S = 3.0
+"""CPU time after which one event counts as a loop without an end. A usual event takes 0.1 ms."""
+
+
+class Host:
+    """Keeps the running nodes, and answers their events."""
+
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self._lives: dict[int, Life] = {}
+        self._events = 0
+
+    def answer(self, event: list[Any]) -> bytes:
+        """Return the answer to one event, as JSON. Raises Spinning."""
+        node, word = event[0], event[2]
+        self._events += 1
+        if word in ("boot", "hello", "end") and node in self._lives:
+            self._lives.pop(node).close()
+        if word == "end":
+            return b"{}"
+        try:
+            if word in ("boot", "hello"):
+                life = self._lives[node] = Life(self._program, event[1], event[3])
+                event[3]["disk"] = life.keys
+                life.start()
+            return self._lives[node].step(event)
+        except Ended as ended:
+            self._lives.pop(node).close()
+            if word == "hello":
+                sys.exit(1)  # stderr has the reason
+            return orjson.dumps({ended.word: str(ended)})
+
+    def watch(self) -> None:
+        """Interrupt an event that computes for too long. Runs in a thread until then."""
+        events, since_s = -1, 0.0
+        while events != self._events or time.process_time() - since_s < SPIN_S:
+            if events != self._events:
+                events, since_s = self._events, time.process_time()
+            time.sleep(0.25)
+        self._program.engine.increment_epoch()
+
+
+def main() -> None:
+    """Answer lines of events until stdin ends."""
+    host = Host(Program(Path(sys.argv[1])))
+    threading.Thread(target=host.watch, daemon=True).start()
+    try:
+        for line in sys.stdin.buffer:
+            answers = b",".join([host.answer(event) for event in orjson.loads(line)])
+            sys.stdout.buffer.write(b"[" + answers + b"]\n")
+            sys.stdout.buffer.flush()
+    except Spinning as spinning:  # the node would spin again after each restart, so the whole driver ends
+        sys.exit(str(spinning))
+    except (KeyboardInterrupt, BrokenPipeError):
+        pass  # capsize has ended
+
+
+if __name__ == "__main__":
+    main()
