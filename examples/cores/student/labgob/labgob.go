@@ -1,0 +1,17 @@
+// Package labgob stands in for the course's package of this name: encoding/gob under the course's names.
+package labgob
+
+import (
+	"encoding/gob"
+	"io"
+)
+
+type (
+	LabEncoder = gob.Encoder
+	LabDecoder = gob.Decoder
+)
+
+func NewEncoder(to io.Writer) *LabEncoder   { return gob.NewEncoder(to) }
+func NewDecoder(from io.Reader) *LabDecoder { return gob.NewDecoder(from) }
+func Register(value any)                    { gob.Register(value) }
+func RegisterName(name string, value any)   { gob.RegisterName(name, value) }
