@@ -77,7 +77,7 @@ class Life:
         self._words = self._line = b""
         """What it wrote to stdout and stderr lately, and the unfinished line of that."""
         self._failed = False
-        """Whether one of its syncs has failed. Then it may end itself."""
+        """Whether this event says that a sync failed. Then it may end itself."""
         self._store = store = Store(program.engine)
         store.set_epoch_deadline(1)
         door = Instance(store, program.door, []).exports(store)
@@ -112,7 +112,7 @@ class Life:
     def step(self, event: Sequence[Any]) -> bytes:
         """Carry out an event; return the answer. Raises Ended or Spinning."""
         line = orjson.dumps(event)
-        self._now_us, self._failed = event[1], self._failed or event[2] == "failed"
+        self._now_us, self._failed = event[1], event[2] == "failed"
         if len(line) > self._room:
             self._room = max(ROOM, 2 * len(line))
             self._lines = (ctypes.c_uint32 * 5).from_address(

@@ -1,0 +1,94 @@
+package main
+
+// The replicated map. Values are JSON.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"driver/live"
+
+	"github.com/hashicorp/raft"
+)
+
+type machine struct {
+	Values      map[string]string
+	Index, Term uint64 // of its last entry, as a snapshot has to say what it holds
+	out         *live.Out
+	facts       [3]uint64 // and below the text for them: most events change nothing
+	role, text  string
+}
+
+func newMachine(out *live.Out) *machine { return &machine{out: out, Values: map[string]string{}} }
+
+func (m *machine) read(key string) string {
+	if value, found := m.Values[key]; found {
+		return value
+	}
+	return "null"
+}
+
+func (m *machine) report(role string, term, commit uint64) string {
+	if facts := [3]uint64{term, commit, m.Index}; facts != m.facts || role != m.role {
+		m.facts, m.role = facts, role
+		m.text = fmt.Sprintf(`{"role":"%s","term":%d,"commit":%d,"applied":%d}`, role, term, commit, m.Index)
+	}
+	return m.text
+}
+
+// Apply carries out one committed entry: three lines with function, key and value.
+func (m *machine) Apply(entry *raft.Log) any {
+	m.Index, m.Term = entry.Index, entry.Term
+	m.out.Applied(entry.Index, entry.Term, entry.Data)
+	lines := strings.SplitN(string(entry.Data), "\n", 3)
+	switch f, key, value := lines[0], lines[1], lines[2]; f {
+	case "cas":
+		pair := decode[[]json.RawMessage]([]byte(value))
+		if string(pair[0]) != m.read(key) {
+			return "false"
+		}
+		m.Values[key] = string(pair[1])
+		return "true"
+	case "incr":
+		number, _ := strconv.Atoi(m.read(key)) // 0 for null
+		m.Values[key] = strconv.Itoa(number + must(strconv.Atoi(value)))
+		return m.read(key)
+	default:
+		m.Values[key] = value
+		return "null"
+	}
+}
+
+// Snapshot copies the map, so that it can be written while entries go on being applied.
+func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
+	content, err := json.Marshal(m)
+	return picture(content), err
+}
+
+// Restore replaces the map by a snapshot.
+func (m *machine) Restore(snapshot io.ReadCloser) error {
+	m.Values = nil
+	if err := json.NewDecoder(snapshot).Decode(m); err != nil {
+		return err
+	}
+	m.out.Restored(m.Index, m.Term)
+	return nil
+}
+
+type picture []byte
+
+func (p picture) Persist(sink raft.SnapshotSink) error {
+	_, err := sink.Write(p)
+	return errors.Join(err, sink.Close())
+}
+
+func (p picture) Release() {}
+
+func decode[T any](data []byte) (value T) {
+	check(json.Unmarshal(data, &value))
+	return value
+}

@@ -1,0 +1,74 @@
+package main
+
+// A pipeline of AppendEntries, with two calls on their way at most: the default of the library's own transport.
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+type pipeline struct {
+	transport *transport
+	to        raft.ServerAddress
+	last      uint64
+	sent      chan *call
+	done      chan raft.AppendFuture
+	closed    chan struct{}
+}
+
+func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
+	if !t.pipelines {
+		return nil, raft.ErrPipelineReplicationNotSupported
+	}
+	p := &pipeline{transport: t, to: to, sent: make(chan *call), done: make(chan raft.AppendFuture), closed: make(chan struct{})}
+	go p.receive()
+	return p, nil
+}
+
+// receive passes on the answers in order. After an error the connection is broken, and all later calls fail.
+func (p *pipeline) receive() {
+	var broken error
+	for {
+		select {
+		case c := <-p.sent:
+			if broken == nil {
+				broken = p.transport.finish(c)
+			}
+			delete(p.transport.waiting, c.number)
+			if c.err = broken; broken != nil {
+				*c.Response() = raft.AppendEntriesResponse{}
+			}
+			select {
+			case p.done <- c:
+			case <-p.closed:
+				return
+			}
+		case <-p.closed:
+			return
+		}
+	}
+}
+
+func (p *pipeline) AppendEntries(ask *raft.AppendEntriesRequest, got *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	c := p.transport.begin(p.to, head{kind: kindOf(ask), after: p.last}, ask, got, nil)
+	p.last = c.number
+	select {
+	case p.sent <- c:
+		return c, nil
+	case <-p.closed:
+		return nil, raft.ErrPipelineShutdown
+	}
+}
+
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
+
+func (p *pipeline) Close() error {
+	close(p.closed)
+	return nil
+}
+
+func (c *call) Error() error                          { return c.err }
+func (c *call) Start() time.Time                      { return c.start }
+func (c *call) Request() *raft.AppendEntriesRequest   { return c.ask.(*raft.AppendEntriesRequest) }
+func (c *call) Response() *raft.AppendEntriesResponse { return c.got.(*raft.AppendEntriesResponse) }
