@@ -9,6 +9,8 @@
     network    loses, delays, doubles and reorders messages; cuts links
     clients    send requests and record a history
     nemesis    carries out a schedule
+    orders     the operator: changes of members, snapshots, transfers
+    successes  counts which kinds of requests succeeded
     drawing    draws a run from its seed
     judge      the verdict on a finished run
     many       carries out many runs side by side in one driver

@@ -115,6 +115,7 @@ class Clients:
             return None
         self.open[request.id] = request
         self.sent[request.id] = request.key
+        run.successes.asked(request.f)
         run.after(int(self.load.patience_ms * 1000), self._give_up, (request, request.tries))
         return run.offer(node, ("request", request.id, request.f, request.key, request.value))
 
@@ -223,6 +224,13 @@ class Clients:
         self.run.after(PROBE_US, self._probe)
         id, process = f"probe.{self._probes}", next(self.processes)
         return self.send(Request(id, "write", "probe", self._probes, node, self.run.now, process, None))
+
+    def try_again(self, f: str, nth: int) -> None:
+        """Send a request of this kind, for a key of its own, to each node in turn."""
+        value = {"write": nth, "cas": [None, nth], "incr": 1}.get(f)
+        node, process = self.nodes[nth % len(self.nodes)], next(self.processes)
+        request = Request(f"again.{f}.{nth}", f, f"again-{f}", value, node, self.run.now, process, None)
+        self.run.after(0, self.send, request)
 
     def read_all(self, every_us: int) -> int:
         """Read every key once more, each on another node; return how many reads that takes."""

@@ -55,6 +55,8 @@ class About:
     """Places in its code that it reports, so that faults can strike there."""
     traces: bool = False
     """Whether its answers have `facts`, the complete trace of the node. Only a core in this process can do that."""
+    fresh_numbers: bool = False
+    """Whether a removed member must never return under its old number."""
 
 
 class CoreDied(Exception):
@@ -206,7 +208,11 @@ def about_from(data: Any) -> About:
         raise AdapterError(f"drift must be a share from 0 to 1; got {_short(drift)}")
     kinds = tuple(str(kind) for kind in data.get("kinds", ()))
     places = tuple(str(place) for place in data.get("places", ()))
-    return About(str(data.get("name") or "core"), tuple(requests), settings, tuple(accepts), kinds, drift, places)
+    fresh = data.get("fresh_numbers", False)
+    if not isinstance(fresh, bool):
+        raise AdapterError(f"fresh_numbers must be true or false; got {_short(fresh)}")
+    name = str(data.get("name") or "core")
+    return About(name, tuple(requests), settings, tuple(accepts), kinds, drift, places, fresh_numbers=fresh)
 
 
 def _short(data: object) -> str:

@@ -68,6 +68,7 @@ def draw(
     options: dict[str, Any] = {
         "nodes": size,
         "voters": rng.choice((0, 0, 0, 1, 3)) % size if "remove-member" in words else 0,
+        **({"fresh_numbers": True} if about.fresh_numbers and "members" in about.requests else {}),
         "time_limit_s": limit_s,
         "options": core | dict(fixed or {}),
         "network_ms": rng.choice(([0.5, 5.0], [0.5, 5.0], [0.5, 2.0], [5.0, 30.0])),

@@ -24,6 +24,7 @@ BUDGET = Budget(steps=30_000)
 """Enough for nearly every key. The few others would take longer than many runs."""
 FACTS: set[EventKind] = {("recover", None), ("become_leader", None), SOME_APPLIED, ("snapshot_installed", None)}
 """What the judge of Raft's rules can expect of a core. Rules that need more are not checked."""
+NEVER = "never-succeeded"
 
 
 def judge(run: Run) -> Verdict:
@@ -85,8 +86,13 @@ def _health(run: Run) -> Verdict:
     if run.stuck:
         anomalies.append(Anomaly("did-not-recover", (run.stuck,)))
     succeeded = sum(operation.outcome == "ok" for operation in run.clients.history)
-    missing = f"only {succeeded} of {len(run.clients.history)} operations succeeded"
-    axes[Axis.COVERAGE] = Finding(True) if succeeded >= run.enough else Finding("unknown", (missing,))
+    fruitless = {f: run.successes.sentence(f) for f in run.successes.fruitless}
+    missing = [f"only {succeeded} of {len(run.clients.history)} operations succeeded"] if succeeded < run.enough else []
+    missing += fruitless.values()
+    axes[Axis.COVERAGE] = Finding("unknown", tuple(missing)) if missing else Finding(True)
+    if why := fruitless.get(run.settings.must_succeed):
+        axes[Axis.COVERAGE] = Finding(False, (why,))
+        anomalies.append(Anomaly(NEVER, (why,), details={"signature": run.settings.must_succeed}))
     figures = {
         "succeeded": succeeded, "operations": len(run.clients.history), "landed": run.nemesis.landed,
         "virtual_s": round(run.now / 1e6, 3), "events": run.asked,

@@ -30,6 +30,7 @@ from capsize.simulator import node as nodes
 from capsize.simulator.files import flip, tear
 from capsize.simulator.nemesis_lines import NemesisLines
 from capsize.simulator.network import Trouble
+from capsize.simulator.orders import Operator
 
 if TYPE_CHECKING:
     from capsize.simulator.node import SimulatedNode
@@ -54,8 +55,6 @@ CARRIED_OUT = {
     "hand-over": {"target", "behind_s"},
 }
 """Fields of faults that the simulator supports; for all other faults only the target."""
-ORDER_US = 200_000
-"""How often an order to a leader is repeated."""
 JOIN = "add-member"
 JOIN_S = (0.4, 3.0)
 """When nodes join that are no members at the beginning."""
@@ -121,7 +120,7 @@ class Waiting:
 
 
 class SimulatedNemesis:
-    """Strikes and heals; `landed` counts the steps that had a target."""
+    """Strikes and heals; `landed` counts the faults that happened."""
 
     def __init__(self, run: Run, schedule: Schedule) -> None:
         self.run, self.steps = run, schedule.steps
@@ -130,15 +129,19 @@ class SimulatedNemesis:
         self.situations: dict[str, None] = {}
         """The situations that faults struck in, as sentences."""
         self.ended = False
-        self.names = tuple(node.name for node in run.nodes.values())
+        self.operator = Operator(run)
         self.admin = self
         self._done = StepsDone(self._active, threading.Event())
         self._waiting: list[Waiting] = []
-        self._removed: set[int] = set()
         self._damaged: set[int] = set()
         self._flipped: dict[int, Callable[[], None]] = {}
         """What repairs the files of a node."""
-        self._orders = self._joined = 0
+        self._joined = 0
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The nodes that faults can hit: new ones may join during the run."""
+        return tuple(node.name for node in self.run.nodes.values())
 
     @property
     def _active(self) -> Any:
@@ -163,7 +166,6 @@ class SimulatedNemesis:
         first = self.run.settings.voters or len(self.names)
         self.lines.note("members", {"members": list(self.names[:first])})
         joining = [node for node in self.run.nodes.values() if node.number > first]
-        self._removed.update(node.number for node in joining)
         for node in joining:
             self._after(stream(self.run.seed, "join", node.number).uniform(*JOIN_S), partial(self._join, node))
         for number, step in enumerate(self.steps):
@@ -246,6 +248,9 @@ class SimulatedNemesis:
             targets = cluster.resolve(fault.target, rng)
             if not targets:
                 return
+            if fault.word == "remove-member":
+                self._remove(number, step, targets)
+                return
             if isinstance(fault, Shaping):
                 everywhere = len(targets) == len(self.names)
                 hit = None if everywhere else frozenset(int(name[1:]) for name in targets)
@@ -268,9 +273,23 @@ class SimulatedNemesis:
                 self._hit(step, self._node(name), rng)
             self._has_landed(number, step, targets)
 
+    def _remove(self, number: int, step: Step, targets: Sequence[str]) -> None:
+        """Order members out, and back later. The operator notes whether that lands."""
+        leaving: list[str] = []
+        for node in map(self._node, targets):
+            removed = self.operator.remove(node, number)
+            leaving += [node.name] if removed else []
+            self._later(step, partial(self.operator.bring_back, node, removed=removed))
+        if leaving:
+            self.lines.injected(number, step.kind, step.fault.to_json(), leaving, step.fault.does)
+        self._has_struck(number, step, targets)
+
     def _has_landed(self, number: int, step: Step, targets: Sequence[str]) -> None:
         self.landed += 1
         self.lines.landed(number, step.kind, step.fault.to_json(), targets, step.fault.does)
+        self._has_struck(number, step, targets)
+
+    def _has_struck(self, number: int, step: Step, targets: Sequence[str]) -> None:
         self._later(step, lambda: self.lines.healed(number))
         self.situations[self._situation(step, targets)] = None
         if step.name:
@@ -317,9 +336,6 @@ class SimulatedNemesis:
             rate = step.fault.rate if drift is None else min(1 + drift / 3, max(1 - drift / 3, step.fault.rate))
             node.run_at(rate, run.now)
             self._later(step, lambda: node.run_at(1.0, run.now))
-        elif word == "remove-member":
-            self._change_members(node, out=True)
-            self._later(step, lambda: self._change_members(node, out=False))
         else:
             assert word == "transfer-leader", word
             self.order("transfer", node.number)
@@ -359,7 +375,7 @@ class SimulatedNemesis:
 
     def _damage(self, step: Step, node: SimulatedNode, rng: random.Random) -> None:
         """Restart a node after damage to its files, always in the same minority. It may refuse to start."""
-        if not node.up or len(self._damaged | {node.number}) * 2 >= len(self.names):
+        if not node.up or len(self._damaged | {node.number}) * 2 >= self.run.settings.nodes:
             return
         self.run.stop(node)
         if (turn_back := flip(node.disk.data, rng)) is not None:
@@ -379,30 +395,16 @@ class SimulatedNemesis:
     # -- orders of an operator ---------------------------------------------------------------------------------------
     def order(self, f: str, value: Any, name: str | None = None) -> None:
         """Send an order to a node, or to the leader, if the core knows such orders."""
-        name = name or self.leader()[0]
-        if name is not None and f in self.run.about.requests:
-            self._orders += 1
-            node, event = self._node(name), ("request", f"order.{self._orders}", f, "", value)
-            self.run.after(0, lambda _: self.run.offer(node, event) if node.up else None)
-            if f == "members":
-                self.lines.members_asked(event[1], value)
+        self.operator.order(f, value, name)
 
     def _join(self, node: SimulatedNode) -> None:
         """Add a node to the cluster."""
         if not self.ended:
             self._joined += 1
             number = len(self.steps) + self._joined
-            self.lines.landed(number, JOIN, {"fault": JOIN, "target": node.name}, [node.name])
+            self.lines.injected(number, JOIN, {"fault": JOIN, "target": node.name}, [node.name])
             self.lines.healed(number)
-            self._removed.discard(node.number)
-            self._keep_members(0)
-
-    def _change_members(self, node: SimulatedNode, *, out: bool) -> None:
-        """Remove a node from the cluster, or add it again."""
-        if out and (len(self._removed) + 1) * 2 >= len(self.names):
-            return  # too few would be left
-        (self._removed.add if out else self._removed.discard)(node.number)
-        self.order("members", [number for number in self.run.nodes if number not in self._removed])
+            self.operator.add(node, number)
 
     # -- the end -----------------------------------------------------------------------------------------------------
     def heal_everything(self) -> None:
@@ -418,15 +420,7 @@ class SimulatedNemesis:
             self._repair(node)
             self._resume(node, node.life)
             run.after(0, run.boot, node)
-        if self._removed:
-            self._removed.clear()
-            self._keep_members(0)
-
-    def _keep_members(self, tries: int) -> None:
-        """Ask leaders for the members that should be: the first order may be lost."""
-        self.order("members", [number for number in self.run.nodes if number not in self._removed])
-        if tries < 5:
-            self.run.after(ORDER_US, self._keep_members, tries + 1)
+        self.operator.complete()
 
     def lose_leader(self) -> str:
         """Lose the leader for good, if the others can serve without it; return its name or ""."""

@@ -21,7 +21,9 @@ class NemesisLines:
         self._active: dict[int, dict[str, Any]] = {}
         """By number, the faults that have landed and are not healed."""
         self._known: set[int] = set()
-        """The numbers of all faults that landed."""
+        """The numbers of all faults that were injected."""
+        self._unproven: dict[int, dict[str, Any]] = {}
+        """By number, the faults of which it is not known yet whether they landed."""
         self._asked: dict[str, list[str]] = {}
         """By the id of the request, the changes of members that are not complete."""
         self._wanted: list[str] = []
@@ -38,12 +40,28 @@ class NemesisLines:
         does: Iterable[str] | None = None, at_us: int | None = None,
     ) -> None:  # fmt: skip
         """Note that a fault strikes. The simulator carries it out itself, so it lands."""
+        self.injected(number, kind, fault, targets, does, at_us)
+        self.probed(number, landed=True, at_us=at_us)
+
+    def injected(
+        self, number: int, kind: str, fault: Mapping[str, Any], targets: Sequence[str],
+        does: Iterable[str] | None = None, at_us: int | None = None,
+    ) -> None:  # fmt: skip
+        """Note a fault that a core has to carry out, such as a change of members."""
         line = {"id": number, "kind": kind, "fault": fault, "targets": list(targets)}
         line |= {} if does is None else {"does": sorted(does)}
         self._known.add(number)
-        self._active[number] = line
-        for phase, more in (("intend", {}), ("inject", {}), ("probe", {"landed": True})):
-            self.note(kind, {**line, "phase": phase, **more}, at_us)
+        self._active[number] = self._unproven[number] = line
+        for phase in ("intend", "inject"):
+            self.note(kind, {**line, "phase": phase}, at_us)
+
+    def probed(self, number: int, *, landed: bool, why: str = "", at_us: int | None = None) -> bool:
+        """Note whether an injected fault landed; return False if that was noted before."""
+        line = self._unproven.pop(number, None)
+        if line is not None:
+            detail = {"detail": {"reason": why}} if why else {}
+            self.note(line["kind"], {**line, "phase": "probe", "landed": landed, **detail}, at_us)
+        return line is not None
 
     def healed(self, number: int, at_us: int | None = None) -> None:
         """Note that a fault ends, if it is active."""

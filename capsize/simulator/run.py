@@ -30,6 +30,8 @@ from capsize.simulator.elections import Candidacy
 from capsize.simulator.nemesis import RARE, SimulatedNemesis, kind_of
 from capsize.simulator.network import Disturbance, Network
 from capsize.simulator.node import SimulatedNode
+from capsize.simulator.orders import ORDERS
+from capsize.simulator.successes import AGAIN, AGAIN_US, Successes
 from capsize.simulator.tracing import in_true_time
 from capsize.simulator.traffic import LOOK_US, Flood, Traffic
 
@@ -70,6 +72,10 @@ class Settings:
     """Messages that reach a node within this time arrive together."""
     voters: int = 0
     """So many nodes are members from the beginning, and the others join later; 0: all."""
+    fresh_numbers: bool = False
+    """Whether a new node takes the place of a removed member. Otherwise the member returns."""
+    must_succeed: str = ""
+    """A kind of request that makes the run invalid if it never succeeds. A hunt sets it to ask why."""
     spare: bool = False
     """Whether the leader is lost for good in the end, and the others must serve alone."""
     echoes: float = 0.0
@@ -104,6 +110,8 @@ class Run:
         self.network = Network(
             self.seed, settings.network_ms, echoes=settings.echoes, fixed=settings.disturbed, record=record
         )  # fmt: skip
+        self._handle = handle
+        self.successes = Successes()
         self.clients = Clients(self, settings.load)
         self.traffic = Traffic(settings.load.rate)
         self.facts: list[TraceEvent] = []
@@ -163,6 +171,7 @@ class Run:
             self._note_applied(node, commit=None)
         if self.settings.disturbed is not None:
             self.nemesis.lines.messages(self.network.recorded or (), 2 * NODES_MOST + len(self.nemesis.steps))
+        self.nemesis.operator.end()
         self.nemesis.lines.end(self.nodes.values())
         for node in self.nodes.values():
             yield node.id, self.now, "end"
@@ -186,6 +195,22 @@ class Run:
         if not self.stuck:
             yield from self._until(self.now + 500 * self.clients.read_all(every_us=500))
             yield from self._until(self.now + 2_000_000, lambda: not self.clients.open)
+            yield from self._asks_again()
+
+    def _asks_again(self) -> Generator[Event, Answer, None]:
+        """Ask the healed cluster for each kind of request that has not succeeded yet."""
+        load, successes = self.settings.load, self.successes
+        whole = load.clients and load.only is None and load.most is None  # otherwise the requests were chosen
+        operator = self.nemesis.operator
+        for f in sorted(self.about.requests):  # members before transfer, which needs a second voter
+            wanted = successes.tries[f] or (f == "members" and operator.members != operator.confirmed)
+            if f in successes.succeeded or not (f == self.settings.must_succeed or (whole and wanted)):
+                continue
+            successes.calm[f] = successes.tries[f]
+            for nth in range(AGAIN):
+                if f not in successes.succeeded:
+                    (operator if f in ORDERS else self.clients).try_again(f, nth)
+                    yield from self._until(self.now + AGAIN_US)
 
     def _look_at_traffic(self, _: Any) -> None:
         self.after(LOOK_US, self._look_at_traffic)
@@ -334,8 +359,9 @@ class Run:
             elif word == "reply":
                 request = self.clients.open.get(step[1])
                 if request is None:
-                    self.nemesis.lines.answered(step[1], step[2])
+                    self.nemesis.operator.answered(*step[1:4])
                 elif request.node is node:
+                    self.successes.answered(request.f, *step[2:4])
                     self.clients.answer(request, *step[2 : 5 if self.about.traces else 4])
             elif word == "applied":
                 node.applied.append({"i": step[1], "t": step[2], "h": str(step[3])})
@@ -444,6 +470,21 @@ class Run:
             "name": node.number, "members": members, "seed": seed, "disk": dict(node.disk.data),
             "settings": self.settings.core,
         }))  # fmt: skip
+
+    def new_node(self) -> SimulatedNode:
+        """Start a node with a number that the run has not used, and an empty disk."""
+        number = len(self.nodes) + 1
+        node = self.nodes[number] = SimulatedNode(number, self._handle, self.seed)
+        self.clients.nodes.append(node)
+        self.after(0, self.boot, node)
+        return node
+
+    def retire(self, node: SimulatedNode) -> None:
+        """Shut a removed node down for good."""
+        if not node.gone:
+            node.gone = True
+            self.clients.nodes.remove(node)
+            self.stop(node)
 
     def stop(self, node: SimulatedNode, *, power: bool = False, reordered: bool = False) -> None:
         """End a node's process. If the power fails, too, a part of what it has not synced is lost."""

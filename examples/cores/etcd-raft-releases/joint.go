@@ -21,8 +21,14 @@ func (n *node) change(id string, members []uint64) error {
 		return raft.ErrProposalDropped
 	}
 	if !slices.Contains(members, n.name) && n.settings["leader_leaves"] != true { // it hands over first: see README.md
-		n.raw.TransferLeader(members[0])
-		return raft.ErrProposalDropped
+		for _, member := range members {
+			if slices.Contains(n.conf.Voters, member) {
+				n.raw.TransferLeader(member)
+				return raft.ErrProposalDropped
+			}
+		}
+		members = append(slices.Clone(members), n.name) // its successor has to join before
+		id = ""                                         // no answer: this is only the first step
 	}
 	var changes []pb.ConfChangeSingle
 	for _, member := range members {
@@ -34,6 +40,9 @@ func (n *node) change(id string, members []uint64) error {
 		if !slices.Contains(members, member) {
 			changes = append(changes, pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode, NodeID: member})
 		}
+	}
+	if len(changes) == 0 { // an empty change would mean to leave a joint configuration
+		changes = append(changes, pb.ConfChangeSingle{Type: pb.ConfChangeUpdateNode, NodeID: n.name})
 	}
 	return n.raw.ProposeConfChange(pb.ConfChangeV2{Changes: changes, Context: []byte(id)})
 }

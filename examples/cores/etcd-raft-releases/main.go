@@ -153,5 +153,7 @@ func main() {
 	for name, values := range more {
 		settings[name] = values
 	}
-	Serve(map[string]any{"protocol": 1, "name": "etcd-raft " + release, "requests": requests, "settings": settings}, boot)
+	Serve(map[string]any{
+		"protocol": 1, "name": "etcd-raft " + release, "requests": requests, "settings": settings, "fresh_numbers": true,
+	}, boot)
 }

@@ -22,6 +22,8 @@ var hello = map[string]any{
 	"protocol": 1,
 	"name":     "etcd-raft " + release,
 	"requests": []string{"read", "write", "cas", "incr", "members", "transfer"},
+	// The library demands that an id is used only once.
+	"fresh_numbers": true,
 	"settings": map[string][]any{
 		"pre_vote": {false, true}, "check_quorum": {false, true}, "async_writes": {false, true},
 		"retry_reads": {false, true}, "learners": {false, true}, "snapshot_every": {0, 20, 100},
@@ -44,6 +46,7 @@ type node struct {
 	unsynced []unsynced // with async_writes
 	tokens   uint64
 	conf     *pb.ConfState
+	wanted   map[string][]uint64 // the voters that each request asks for
 	state    machine
 	applied  uint64
 	clients
@@ -53,6 +56,7 @@ type node struct {
 func boot(b Boot, now int64, out *Out) Core {
 	n := &node{out: out, name: b.Name, settings: b.Settings, ticked: now / tickUs}
 	n.open, n.random = map[string]bool{}, mathrand.New(mathrand.NewSource(b.Seed))
+	n.wanted = map[string][]uint64{}
 	rand.Reader = n.random // the library draws its election timeouts from crypto/rand
 	n.load(b)
 	bytes := uint64(1 << 16)

@@ -14,9 +14,15 @@ func (n *node) change(id string, members []uint64) error {
 	if n.raw.BasicStatus().RaftState != raft.StateLeader {
 		return raft.ErrProposalDropped
 	}
+	n.wanted[id] = members
 	if !slices.Contains(members, n.name) && n.settings["leader_leaves"] != true { // it hands over first: see README.md
-		n.raw.TransferLeader(members[0])
-		return raft.ErrProposalDropped
+		for _, member := range members {
+			if slices.Contains(n.conf.Voters, member) {
+				n.raw.TransferLeader(member)
+				return raft.ErrProposalDropped
+			}
+		}
+		members = append(slices.Clone(members), n.name) // its successor has to join before
 	}
 	// With learners, new members begin as such, and the next change makes them voters.
 	unknown := func(member uint64) bool {
@@ -40,6 +46,9 @@ func (n *node) change(id string, members []uint64) error {
 			changes = append(changes, &pb.ConfChangeSingle{Type: leave.Enum(), NodeId: new(member)})
 		}
 	}
+	if len(changes) == 0 { // an empty change would mean to leave a joint configuration
+		changes = append(changes, &pb.ConfChangeSingle{Type: pb.ConfChangeUpdateNode.Enum(), NodeId: new(n.name)})
+	}
 	return n.raw.ProposeConfChange(&pb.ConfChangeV2{Changes: changes, Context: []byte(id)})
 }
 
@@ -50,7 +59,11 @@ func (n *node) changed(id string) {
 	}
 	if len(n.conf.VotersOutgoing) == 0 {
 		for _, id := range n.changing {
-			n.finished(id, "null")
+			if slices.Equal(slices.Sorted(slices.Values(n.conf.Voters)), n.wanted[id]) {
+				n.finished(id, "null")
+			} else { // it was a first step; the next request takes the second one
+				n.out.Reply(id, "info", "null")
+			}
 		}
 		n.changing = nil
 	}

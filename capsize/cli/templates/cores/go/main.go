@@ -42,5 +42,7 @@ func (n *node) Finish() {
 }
 
 func main() {
-	Serve(map[string]any{"protocol": 1, "name": "my-raft", "requests": []string{"read", "write"}}, boot)
+	// fresh_numbers: if you add the request "members", a removed member never returns under its old number.
+	hello := map[string]any{"protocol": 1, "name": "my-raft", "requests": []string{"read", "write"}, "fresh_numbers": true}
+	Serve(hello, boot)
 }

@@ -35,6 +35,9 @@ public final class Driver implements Protocol.Core {
     }
 
     public static void main(String[] arguments) throws Exception {
-        Protocol.serve(Map.of("protocol", 1, "name", "my-raft", "requests", List.of("read", "write")), Driver::new);
+        // fresh_numbers: if you add the request "members", a removed member never returns under its old number.
+        Protocol.serve(
+                Map.of("protocol", 1, "name", "my-raft", "requests", List.of("read", "write"), "fresh_numbers", true),
+                Driver::new);
     }
 }

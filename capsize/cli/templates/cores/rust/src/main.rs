@@ -48,5 +48,6 @@ impl Core for Node {
 }
 
 fn main() {
-    serve(&json!({"protocol": 1, "name": "my-raft", "requests": ["read", "write"]}), boot);
+    // fresh_numbers: if you add the request "members", a removed member never returns under its old number.
+    serve(&json!({"protocol": 1, "name": "my-raft", "requests": ["read", "write"], "fresh_numbers": true}), boot);
 }
