@@ -6,6 +6,9 @@
 #include "message.h"
 
 #define TICK_US 25000
+#ifndef RELEASE
+#define RELEASE "0.15.0"
+#endif
 
 /* A callback of the library that must wait: for a sync, or only until the present one has returned. */
 struct later {
@@ -30,6 +33,11 @@ struct core {
     raft_index first, next; /* of the entries on the disk */
     bytes snapshot;         /* as on the disk */
     bytes *loaded;          /* entries that survived a crash, by index */
+    char order[64];         /* the request for other members that is open; "" if there is none */
+    uint64_t wanted;        /* its voters, as bits */
+    struct raft_change change;
+    bool standbys; /* whether voters that leave stay as standbys, which get the log but have no vote */
+    bool changing; /* whether the library works on a step of it */
 };
 
 #define MOST 100000 /* entries */
@@ -284,6 +292,10 @@ struct core *core_boot(struct boot *b, long long now) {
         raft_configuration_close(&members);
     }
     assert(raft_start(&n->raft) == 0);
+    n->standbys = strstr(b->settings, "\"standbys\":true") != NULL;
+    if (n->raft.state == RAFT_LEADER && strstr(b->settings, "\"new_term_alone\":true")) { /* see README.md */
+        n->raft.current_term = ++n->term, n->raft.voted_for = n->vote = b->name, keep_vote(n);
+    }
     for (int i = 0; i < MOST; i++) free(n->loaded[i].base);
     return free(n->loaded), n;
 }
@@ -319,7 +331,56 @@ static void caught_up(struct raft_barrier *barrier, int status) {
 }
 static void transferred(struct raft_transfer *transfer) { free(transfer); }
 
+/* Takes the next step towards the wanted voters. The library changes one server at a time: add, promote, remove. */
+static void changed(struct raft_change *change, int status) {
+    struct core *n = change->data;
+    n->changing = false;
+    if (status != 0 && *n->order) reply(n->order, "info", "null"), *n->order = 0;
+}
+static void confirmed(struct raft_barrier *barrier, int status) {
+    struct request *r = (struct request *)barrier;
+    r->node->changing = false, answer(r, status, "null");
+}
+static void change_members(struct core *n) {
+    const struct raft_configuration *c = &n->raft.configuration;
+    uint64_t known = 0, voters = 0;
+    for (unsigned i = 0; i < c->n; i++) {
+        known |= 1ull << c->servers[i].id, voters |= (uint64_t)(c->servers[i].role == RAFT_VOTER) << c->servers[i].id;
+    }
+    uint64_t missing = n->wanted & ~voters, extra = (n->standbys ? voters : known) & ~n->wanted;
+    uint64_t others = extra & ~(1ull << n->raft.id);
+    int refused;
+    n->change.data = n;
+    if (missing) {
+        int id = __builtin_ctzll(missing);
+        char address[24];
+        sprintf(address, "%d", id);
+        refused = known >> id & 1 ? raft_assign(&n->raft, &n->change, id, RAFT_VOTER, changed)
+                                  : raft_add(&n->raft, &n->change, id, address, changed);
+    } else if (others) {
+        refused = n->standbys ? raft_assign(&n->raft, &n->change, __builtin_ctzll(others), RAFT_STANDBY, changed)
+                              : raft_remove(&n->raft, &n->change, __builtin_ctzll(others), changed);
+    } else if (extra) { /* the leader hands over first, as dqlite's does */
+        struct raft_transfer *transfer = calloc(1, sizeof *transfer);
+        if (raft_transfer(&n->raft, transfer, __builtin_ctzll(n->wanted), transferred)) free(transfer);
+        refused = 1;
+    } else { /* an entry of an earlier leader may have these voters, and not be committed yet */
+        struct request *r = calloc(1, sizeof *r);
+        strcpy(r->id, n->order), r->node = n;
+        if ((refused = raft_barrier(&n->raft, &r->barrier, confirmed))) free(r);
+        else *n->order = 0;
+    }
+    n->changing = !refused;
+    if (refused) reply(n->order, "info", "null"), *n->order = 0;
+}
+
 void core_request(struct core *n, const char *id, const char *f, const char *key, const char *value) {
+    if (!strcmp(f, "members")) {
+        if (n->raft.state != RAFT_LEADER || n->changing || *n->order) return reply(id, "fail", "null");
+        snprintf(n->order, sizeof n->order, "%s", id), n->wanted = 0;
+        for (char *rest = (char *)value; *rest != ']';) n->wanted |= 1ull << strtoul(rest + 1, &rest, 10);
+        return;
+    }
     struct request *r = calloc(1, sizeof *r);
     snprintf(r->id, sizeof r->id, "%s", id), snprintf(r->key, sizeof r->key, "%s", key), r->node = n;
     if (!strcmp(f, "transfer")) {
@@ -345,6 +406,7 @@ void core_synced(struct core *n, long long token, bool ok) { (void)ok, call_due(
 struct state core_finish(struct core *n) {
     static const char *roles[] = {"follower", "follower", "candidate", "leader"};
     call_due(n, 0);
+    if (*n->order && !n->changing) change_members(n), call_due(n, 0);
     const struct raft *r = &n->raft;
     return (struct state){roles[r->state], r->current_term, r->commit_index, r->last_applied, n->now + TICK_US};
 }
@@ -360,10 +422,13 @@ static void heap_free(void *data, void *old) { (void)data, free(old); }
 static void heap_free_aligned(void *data, size_t to, void *old) { (void)data, (void)to, free(old); }
 static struct raft_heap heap = {NULL, heap_malloc, heap_free, heap_calloc, heap_realloc, heap_aligned, heap_free_aligned};
 
-int main(void) {
+#define HELLO(requests, settings)                                                                   \
+    "{\"protocol\": 1, \"name\": \"canonical raft " RELEASE "\", \"fresh_numbers\": true,"          \
+    " \"requests\": [\"read\", \"write\", \"cas\", \"incr\", \"transfer\"" requests "],"            \
+    " \"settings\": {\"pre_vote\": [false, true], \"snapshot_every\": [20, 100, 1024]" settings "}}"
+
+int main(int count, char *words[]) {
     raft_heap_set(&heap);
-    return serve(
-        "{\"protocol\": 1, \"name\": \"canonical raft 0.15.0\","
-        " \"requests\": [\"read\", \"write\", \"cas\", \"incr\", \"transfer\"],"
-        " \"settings\": {\"pre_vote\": [false, true], \"snapshot_every\": [20, 100, 1024]}}");
+    if (count < 2 || strcmp(words[1], "members")) return serve(HELLO("", ""));
+    return serve(HELLO(", \"members\"", ", \"standbys\": [false, true], \"new_term_alone\": [true]"));
 }
