@@ -64,6 +64,7 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "member-refused": (
         "stuck membership", "The system had a leader, but did not take back a member that had been removed."
     ),
+    "never-succeeded": ("unavailable", "One kind of request never succeeded, not even after all faults were healed."),
     "unavailable": ("unavailable", "The system did not answer again after all faults had been healed."),
     "did-not-recover": ("unavailable", "The system did not answer again after all faults had been healed."),
     "node-stopped-itself": ("unavailable", "A node stopped by itself."),
@@ -127,7 +128,8 @@ def meaning_of_finding(name: str) -> str:
     >>> meaning_of_finding("crashed-panic-index-out-of-range")
     'A server exited with an error, although no fault had killed it.'
     """
-    return meaning_of("crashed" if name.startswith("crashed-") else anomaly_name(name), {}).sentence
+    kind = next((kind for kind in ("crashed", "never-succeeded") if name.startswith(f"{kind}-")), anomaly_name(name))
+    return meaning_of(kind, {}).sentence
 
 
 def meaning_of(name: str, details: Mapping[str, Any]) -> Meaning:
