@@ -76,7 +76,7 @@ def build(library: Recipe, mistake: Recipe | None, work: Path, source: str | Non
 def _run(command: str, folder: Path) -> str:
     done = subprocess.run(command, shell=True, cwd=folder, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise ValueError(f"`{command}` failed in {folder}:\n{done.stderr.strip()}")
+        raise ValueError(f"`{command}` failed in {folder}:\n{done.stderr.strip() or done.stdout.strip()}")
     return done.stdout
 
 
@@ -150,6 +150,7 @@ def main() -> int:
             if chosen.build:
                 print(f"{name}: {core}, unchanged: {control}", flush=True)
                 continue
+            _run(shlex.join([*CAPSIZE, "simulate", "--core", control, "--faults", "none", "--seed", "1"]), ROOT)
             store = chosen.work / f"hunt-{name}"
             row = hunt(core, control, library.get("known", []), store, seed=chosen.seed, limit_s=chosen.limit)
         except ValueError as error:

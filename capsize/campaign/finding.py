@@ -62,6 +62,10 @@ class HuntFinding:
     """Whether there are more tries to make."""
     sentence: str = ""
     """What went wrong."""
+    found_with: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The stamp of a simulated testbed."""
+    gone: str = ""
+    """Why its trial no longer shows it, if it does not."""
 
     @property
     def name(self) -> str:
@@ -85,11 +89,13 @@ class HuntFinding:
     @property
     def accuses(self) -> bool:
         """Whether it counts against the system. An anomaly that a busy machine can cause must come back first."""
-        return self.exact or self.name not in BY_TIME or self.confirmed.came_back > 0
+        return not self.gone and (self.exact or self.name not in BY_TIME or self.confirmed.came_back > 0)
 
     @property
     def status(self) -> str:
         """How often it came back, in a few words."""
+        if self.gone:
+            return self.gone
         if not self.confirmed.tries:
             return "not tried again yet"
         if self.exact:
@@ -147,10 +153,11 @@ class HuntFinding:
     def write(self) -> None:
         """Write finding.json, and the smallest schedule beside it."""
         store.write_text(self.folder / store.SCHEDULE, self.best.trial.schedule.to_text())
-        store.write_json(self.folder / TRIAL, {"version": store.VERSION, **self.best.trial.to_json()})
+        stamp = {"finding": self.name, "found_with": dict(self.found_with)} if self.found_with else {}
+        store.write_json(self.folder / TRIAL, {"version": store.VERSION, **self.best.trial.to_json(), **stamp})
         store.write_json(self.folder / FILE, {
             "version": 1, "name": self.name, "sentence": self.sentence, "status": self.status, "runs": self.runs,
-            "beside": dict(self.beside), "open": self.open,
+            "beside": dict(self.beside), "open": self.open, "found_with": dict(self.found_with), "gone": self.gone,
             "confirmed": [self.confirmed.came_back, self.confirmed.tries],
             "tally": [self.tally.came_back, self.tally.tries], "first": self.first.to_json(),
             "smallest": self.smallest and self.smallest.to_json(),
@@ -163,7 +170,8 @@ class HuntFinding:
         return cls(
             folder, TrialResult.from_json(data["first"]), data["runs"], Counter(data["beside"]),
             data["smallest"] and TrialResult.from_json(data["smallest"]), Tally(*data["confirmed"]),
-            Tally(*data["tally"]), data["open"], data.get("sentence", ""),
+            Tally(*data["tally"]), data["open"], data.get("sentence", ""), data.get("found_with", {}),
+            data.get("gone", ""),
         )  # fmt: skip
 
 

@@ -6,16 +6,19 @@ crew.submit(testbed, trial)         waits a moment for others, then all go to a 
 
 from __future__ import annotations
 
+import multiprocessing
 import queue
+import signal
 import threading
-from collections.abc import Sequence
-from concurrent.futures import Future
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Future, ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import Task, Workers
+from capsize.run import interrupts
 
 RESULT = TypeVar("RESULT", covariant=True)
 MOST = 16
@@ -46,6 +49,7 @@ class Groups:
     def __init__(self, workers: Workers, *, most: int = MOST) -> None:
         self._workers, self._most = workers, most
         self._waiting: queue.SimpleQueue[tuple[Task[Any, Any], Any, Future[Any]] | None] = queue.SimpleQueue()
+        self._interruption = interrupts.Interruption()
         self._thread = threading.Thread(target=self._send, daemon=True)
         self._thread.start()
 
@@ -62,6 +66,7 @@ class Groups:
 
     def end(self, by: str) -> None:
         """End running tasks early because of the signal `by`."""
+        self._interruption.end(by)
         self._workers.end(by)
 
     def close(self) -> None:
@@ -70,6 +75,13 @@ class Groups:
         self._thread.join()
 
     def _send(self) -> None:
+        interrupts.innermost[threading.get_ident()] = self._interruption  # signals do not reach this thread
+        try:
+            self._send_all()
+        finally:
+            del interrupts.innermost[threading.get_ident()]
+
+    def _send_all(self) -> None:
         while (first := self._waiting.get()) is not None:
             group = [first]
             last = False
@@ -111,3 +123,29 @@ def _hand_out(homes: Sequence[Future[Any]], done: Future[Any]) -> None:
             home.set_exception(error)
         else:
             home.set_result(done.result()[place])
+
+
+def in_groups(testbed: ManyAtOnce, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
+    """Yield the results in order, from groups of runs that share a driver; `jobs`: in so many processes."""
+    groups = [trials[begin : begin + MOST] for begin in range(0, len(trials), MOST)]
+    if jobs == 1 or len(groups) == 1:
+        for group in groups:
+            yield from testbed.carry_out_all(group)
+        return
+    pool = ProcessPoolExecutor(min(jobs, len(groups)), initializer=_leave_signals_to_parent)
+    try:
+        for results in pool.map(testbed.carry_out_all, groups):
+            yield from results
+    except BaseException:  # do not wait for runs that are under way
+        pool.shutdown(wait=False, cancel_futures=True)
+        for process in multiprocessing.active_children():
+            process.kill()
+            process.join()
+        raise
+    pool.shutdown()
+
+
+def _leave_signals_to_parent() -> None:
+    """Let Ctrl-C reach only the parent, which ends this process."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)

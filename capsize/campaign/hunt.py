@@ -28,8 +28,10 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.finding import FILE, HuntFinding
+from capsize.campaign.fruitless import Fruitless
 from capsize.campaign.issue import issue, what_was_seen
-from capsize.campaign.search import Combines, Search, Shrinks, Smallest, Testbed
+from capsize.campaign.search import Combines, Search, Shrinks, Smallest, Stamped, Testbed
+from capsize.campaign.stamp import GONE, why_gone
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
 from capsize.cluster.backends.run_manifest import ProcessIdentity
@@ -126,7 +128,7 @@ class Hunt:
             "argv": list(argv),
             "started_at": datetime.now(UTC).isoformat(timespec="seconds"), "owner": str(ProcessIdentity.this()),
             "runs": 0, "learned_runs": 0, "tries": 0, "failed": 0, "seconds": 0.0, "verdicts": {}, "ignored": {},
-            "curve": [],
+            "curve": [], "fruitless": {},
         }  # fmt: skip
         kept = store.read_json(folder / HUNT) if (folder / HUNT).exists() else {}
         self.went_on = "seed" in kept
@@ -134,6 +136,7 @@ class Hunt:
         if self.went_on:
             self._data = self._data | kept | {"argv": list(argv), "owner": self._data["owner"]}
         self.search = Search(int(self._data["seed"]), testbed)
+        self._fruitless = Fruitless(self._data["fruitless"])
         self._done: dict[str, TrialResult] = {}
         """Results of the current generation, by the names of their trials."""
         self._generation: Generation | None = None
@@ -207,19 +210,36 @@ class Hunt:
         with interruptible() as interruption:
             interruption.gentle = True
             try:
+                with contextlib.suppress(EndedEarly):
+                    self._repeat_earlier_findings()
                 return self._hunt(limits, workers, interruption)
             finally:
                 with contextlib.suppress(StoreError):
                     self._write()
 
+    def _repeat_earlier_findings(self) -> None:
+        """Note which simulated findings of earlier sessions are gone, as after a correction of the driver, or back."""
+        for finding in self.findings:
+            testbed = self._part(finding.first.trial)
+            if isinstance(testbed, Stamped):
+                result = testbed.carry_out(finding.best.trial)
+                finding.gone = why_gone(finding.name, result, finding.found_with, testbed.stamp())
+                self._publish(finding)
+                if finding.gone:
+                    self._say(f"gone      {finding.name} is {finding.gone}")
+
     def _hunt(self, limits: Limits, workers: Workers, interruption: Interruption) -> str:
         began_s = time.monotonic() - self.seconds
-        announced = False
+        announced = ended = False
         while True:
             self._data["seconds"] = time.monotonic() - began_s
             over = interruption.by or self._over(limits)
+            if interruption.by and not ended:
+                ended = True
+                workers.end(interruption.by)
             if not over and self._generation is None:
-                self._generation = Generation(self.search.generation(self.search.learned), self._done)
+                with contextlib.suppress(EndedEarly):  # the first generations play scripts
+                    self._generation = Generation(self.search.generation(self.search.learned), self._done)
             if not announced and (finishing := self._finishing(over, limits)):
                 announced = True
                 self._say(f"ending    {finishing}")
@@ -231,7 +251,7 @@ class Hunt:
                     break
             if over and not self._trials and not self._tries:
                 return over
-            self._take_in(interrupted=bool(interruption.by))
+            self._take_in(interruption)
             self._thin_out(limits.disk_bytes)
             self._show(" · ".join([self.status(), *self._repeating()]))
             if time.monotonic() - self._written_s > WRITE_S:
@@ -251,10 +271,10 @@ class Hunt:
         It ends the runs that have begun, and repeats each new finding once.
         """
         begun = len(self._trials) + len(self._tries)
-        new = sum(finding.open and not finding.confirmed.tries for finding in self.findings)
+        new = sum(finding.open and not finding.confirmed.tries and not finding.gone for finding in self.findings)
         if over:
             parts = [count(begun, "run")] if begun else []
-            parts += [f"one repetition of {count(new, 'new finding')}"] if new else []
+            parts += [f"one repetition of {count(new, 'new finding')}"] if new and self._over(limits) == over else []
             return f"{over}; finishing {' and '.join(parts)}" if parts else ""
         usual_s = self.seconds / self.runs if self.runs else 0.0
         if self.seconds + usual_s <= limits.seconds:
@@ -281,7 +301,7 @@ class Hunt:
         if not waits or self._turn % 2:
             busy = [id(finding) for finding in self._tries.values()]
             for finding in self.findings:
-                if id(finding) in busy or not finding.open or (finding.confirmed.tries and not fresh):
+                if id(finding) in busy or not finding.open or finding.gone or (finding.confirmed.tries and not fresh):
                     continue
                 testbed = self._part(finding.first.trial)
                 if isinstance(testbed, Shrinks):
@@ -302,23 +322,29 @@ class Hunt:
             self._trials[workers.submit(self._part(trial), trial)] = place
         return waits
 
-    def _take_in(self, *, interrupted: bool) -> None:
-        """Process the trials that finished, after waiting up to `LOOK_S` for one."""
+    def _take_in(self, interruption: Interruption) -> None:
+        """Process the trials that finished, after waiting up to `LOOK_S` for one.
+
+        After a signal, no more reports are drawn: the next session repeats the simulated trials that need one.
+        """
         for future in wait([*self._trials, *self._tries], timeout=LOOK_S, return_when=FIRST_COMPLETED).done:
             result = self._result(future)
             if future in self._tries:
                 finding = self._tries.pop(future)
-                if isinstance(self._part(finding.first.trial), Shrinks):
-                    self._shrunk(finding, result)
-                else:
+                if not isinstance(self._part(finding.first.trial), Shrinks):
                     self._tried(finding, result)
+                elif not interruption.by:
+                    self._shrunk(finding, result)
                 continue
             place = self._trials.pop(future)
-            if self._generation is not None and (result is not None or not interrupted):
+            if self._generation is not None and (result is not None or not interruption.by):
                 self._generation.put(place, result)
         if self._generation is None:
             return
         for result in self._generation.take():
+            if interruption.by and result.valid is not True and not result.evidence:
+                self._generation = None
+                return
             if result.answers not in self._done:
                 self._take(result)
         if self._generation.complete:
@@ -366,8 +392,11 @@ class Hunt:
         word = str(result.valid).lower()
         self._data["verdicts"][word] = self._data["verdicts"].get(word, 0) + 1
         self._data["missing"] = result.missing or self._data.get("missing", "")
+        self._fruitless.add(result)
         if result.alarms:
             self._found(result)
+        elif accused := self._fruitless.accused(result):
+            self._found(accused)
 
     def _found(self, result: TrialResult) -> None:
         """Add a result with alarms to its finding, or make a new finding."""
@@ -376,12 +405,15 @@ class Hunt:
             self._data["ignored"][ignored] = self._data["ignored"].get(ignored, 0) + 1
             return
         finding = self._finding_of(result)
+        if finding is not None and finding.gone:  # the correction was not complete: this run is the evidence now
+            self.findings.remove(finding)
+            finding = None
         if finding is None:
             name = f"library-{result.names[0]}" if result.drawn else result.names[0]
             folder = self.folder / FINDINGS / name
             with store.explained(folder, "make the folder"):
                 folder.mkdir(parents=True, exist_ok=True)
-            finding = HuntFinding(folder, result)
+            finding = HuntFinding(folder, result, found_with=self._stamp(result.trial))
             self.findings.append(finding)
             self._say(f"found     {finding.name}, in run {self.runs:,}: {folder}")
             self._keep(finding)
@@ -389,6 +421,11 @@ class Hunt:
         finding.beside.update(name for name in result.names if name != finding.name)
         if finding not in self._unsaved:
             self._unsaved.append(finding)
+
+    def _stamp(self, trial: Trial) -> Mapping[str, str]:
+        """Return what the testbed of a trial simulates now; {} for real nodes."""
+        testbed = self._part(trial)
+        return testbed.stamp() if isinstance(testbed, Stamped) else {}
 
     def _finding_of(self, result: TrialResult) -> HuntFinding | None:
         """Return the finding with an anomaly of this result; those of real and of simulated runs are separate."""
@@ -413,6 +450,8 @@ class Hunt:
         """Take the smallest trial that the testbed found."""
         self._data["tries"] += 1
         finding.take_smallest(result)
+        if result is None and self._stamp(finding.first.trial).get("driver") != finding.found_with.get("driver"):
+            finding.gone = GONE
         if result is not None:
             self._say(f"smaller   {finding.name}: {result.trial.size}")
         self._keep(finding)

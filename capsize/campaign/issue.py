@@ -48,6 +48,8 @@ def _how_often(finding: HuntFinding) -> str:
     """Return in how many runs and repetitions the finding was seen."""
     tally, confirmed = finding.tally, finding.confirmed
     seen = f"Seen in {count(finding.runs, 'run')} of a hunt."
+    if finding.gone:
+        return f"{seen} **It is {finding.gone}.**"
     if not confirmed.tries:
         return f"{seen} It has not been repeated yet."
     if finding.exact:

@@ -25,6 +25,7 @@ from capsize.run.runner import run
 from capsize.run.settings import draw_settings
 from capsize.run.strikes import with_strikes
 from capsize.seed import stream
+from capsize.simulator.judge import NEVER
 
 DRAWN: Mapping[str, tuple[Any, ...]] = {
     "workload": (),
@@ -147,7 +148,8 @@ def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
     """
     checks = [_name(anomaly) for anomaly in verdict.anomalies]
     liveness = verdict.axes.get(Axis.LIVENESS)
-    if liveness is not None and liveness.valid is False:
+    recovered = any(anomaly.name == NEVER for anomaly in verdict.anomalies)  # but not one kind of request
+    if liveness is not None and liveness.valid is False and not recovered:
         checks.append("did-not-recover")
     return tuple(dict.fromkeys(checks))
 

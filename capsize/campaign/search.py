@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -64,6 +64,13 @@ class Shrinks(Protocol):
     def smallest(self, trial: Trial, name: str) -> TrialResult | None:
         """Return the smallest trial that still shows the anomaly `name`; None if the trial itself does not."""
         ...
+
+
+@runtime_checkable
+class Stamped(Protocol):
+    """A testbed whose trials repeat exactly until its stamp changes."""
+
+    def stamp(self) -> Mapping[str, str]: ...
 
 
 @runtime_checkable

@@ -11,6 +11,7 @@ import json
 import os
 import shlex
 import shutil
+import threading
 import time
 from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -24,6 +25,7 @@ from capsize.campaign.earlier_trials import is_earlier, translated
 from capsize.campaign.real_nodes import anomaly_names
 from capsize.campaign.shrink import Candidate
 from capsize.campaign.simulated_shrink import Failing, SimulatedShrinker
+from capsize.campaign.stamp import Stamp, stamp_of
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE, explained
 from capsize.checker.models import MODELS
@@ -32,6 +34,7 @@ from capsize.history.garbage import uncollected
 from capsize.history.store import REPORT
 from capsize.history.store import explained as stored
 from capsize.history.verdict import Verdict
+from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
 from capsize.simulator.core import About, Core, Driver
 from capsize.simulator.drawing import draw, settings_from, words_for
@@ -58,12 +61,19 @@ def open_core(command: str) -> Core:
     return ReferenceRaft() if command == WORD else Driver(command)
 
 
+def give_up_if_ended() -> None:
+    """Raise EndedEarly if a signal has ended what this thread works for. A simulated run has nothing to clean up."""
+    interruption = innermost.get(threading.get_ident())
+    if interruption is not None and interruption.by:
+        raise EndedEarly(f"interrupted by {interruption.by}")
+
+
 def driver(command: str) -> SideBySide:
     """Return the running driver of this process, or start it."""
     here = os.getpid(), command
     if here not in _drivers:
         width = 1 if command == WORD else WIDTH  # without a pipe, one after the other is faster
-        _drivers[here] = SideBySide(partial(open_core, command), width=width)
+        _drivers[here] = SideBySide(partial(open_core, command), width=width, meanwhile=give_up_if_ended)
         atexit.register(close, command)
     return _drivers[here]
 
@@ -118,6 +128,10 @@ class SimulatedCore:
     def faults(self) -> tuple[str, ...]:
         """The faults that trials are drawn from."""
         return self.words
+
+    def stamp(self) -> Stamp:
+        """Return what tells this driver and this capsize from others."""
+        return stamp_of("" if self.core == WORD else self.core)
 
     def draw(self, seed: int) -> Trial:
         """Return a new trial with everything drawn from the seed, except what the user fixed."""
@@ -306,7 +320,7 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
     return TrialResult(
         trial, verdict.valid, anomaly_names(verdict), tuple(run.nemesis.situations), seconds,
         missing=doubts[0] if doubts and verdict.valid == "unknown" else "", because=tuple(because[:5]),
-        script=run.played,
+        script=run.played, succeeded=tuple(sorted(run.successes.succeeded)), fruitless=tuple(run.successes.fruitless),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.landed, "events": run.asked},
     )  # fmt: skip
 

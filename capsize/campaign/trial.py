@@ -94,6 +94,9 @@ class TrialResult:
     """Numbers of operations, faults and events; not written to files either."""
     script: str = ""
     """The script that was played, and the fault in it."""
+    succeeded: tuple[str, ...] = ()
+    fruitless: tuple[str, ...] = ()
+    """The kinds of requests that succeeded, and those that not even the healed cluster carried out; not written."""
 
     @property
     def answers(self) -> str:

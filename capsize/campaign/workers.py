@@ -257,7 +257,8 @@ def carry_out_on_worker(expected: str, crew: str, task: Any, given: Any) -> Work
         return WorkerResult(name, error=interrupts.EndedEarly(f"interrupted by {ended[crew]}"))
     if not hasattr(task, "root"):
         try:
-            return WorkerResult(name, task.carry_out(given))
+            with interrupts.interruptible():
+                return WorkerResult(name, task.carry_out(given))
         except CapsizeError as error:
             return WorkerResult(name, error=error)
     with temporary_folder("worker") as folder:

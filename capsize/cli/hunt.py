@@ -205,7 +205,9 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
         lines.append(f"      issue   {finding.folder / 'issue.md'}")
         lines.append(f"      repeat  {hunt.command(finding)}")
     for finding in hunt.findings:
-        if not finding.accuses:
+        if finding.gone:
+            lines.append(f"  note    {finding.name} is {finding.gone}")
+        elif not finding.accuses:
             lines.append(f"  note    {finding.name} {finding.status}; not counted: a busy machine can cause it")
     lines += [f"  note    {hunt.proved_nothing}"] if hunt.proved_nothing else []
     return "\n".join([*lines, f"  {'repeat' if over else 'continue'}  {repeat}"])
@@ -223,4 +225,5 @@ def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
             }
             for finding in hunt.confirmed
         ],
+        "gone": [finding.name for finding in hunt.findings if finding.gone],
     }  # fmt: skip

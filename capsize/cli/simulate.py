@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import json
-import multiprocessing
 import shlex
-import signal
 import sys
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ProcessPoolExecutor
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -18,28 +14,25 @@ from typing import Any
 import click
 
 from capsize.campaign.earlier_trials import is_earlier, translated
+from capsize.campaign.groups import in_groups
 from capsize.campaign.simulated_core import SimulatedCore, messages_shown, simulated_core
+from capsize.campaign.stamp import why_gone
 from capsize.campaign.trial import Trial, TrialResult, read_trial
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
+from capsize.cli.simulate_results import Results
 from capsize.cluster.loading.find import load
 from capsize.config import parse_options
 from capsize.errors import UsageError
-from capsize.history.store import explained
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
+from capsize.history.store import explained, read_json
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.report.page.meaning import anomaly_name
 from capsize.report.plain import count
-from capsize.report.result import Result
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
 
 REFERENCE = "raft"
 """The core that stands for the reference Raft."""
-TOGETHER = 16
-"""Runs that share a driver."""
-SEEDS_SHOWN = 5
-"""Of each kind of finding."""
 STATUS_EVERY_S = 10.0
 REPORT = Path("report.html")
 """The report that the last line proposes."""
@@ -111,7 +104,7 @@ def simulate(
     Draws sizes, settings, load and faults from each seed, as a hunt does. The same seed repeats a run exactly. Each is
     judged like a real run.
 
-    Exit code 1: a run is invalid; 2: half of the runs or more proved too little.
+    Exit code 1: a run is invalid; 2: half of the runs proved too little, or a kind of request never succeeded.
     """
     if scripts and any(value is not None for value in (nodes, operations, faults, schedule, trial)):
         raise UsageError("--scripts: cannot be combined with --nodes, --operations, --faults, --schedule or --trial")
@@ -124,10 +117,6 @@ def simulate(
     except UnknownMutant as error:
         raise UsageError(f"--mutant: {error}") from None
     pairs = parse_options([*opt, f"mutant={','.join(mutant)}"] if mutant else opt)
-    figures = {"operations": 0, "faults": 0, "events": 0}
-    suspects: list[TrialResult] = []
-    known: set[str] = set()
-    ignored = Counter[str]()
     with Progress(status_every_s=STATUS_EVERY_S) as progress:
         progress.status("checking that the core is deterministic")
         given: dict[str, Any] = {"nodes": nodes, "operations": operations}
@@ -148,29 +137,8 @@ def simulate(
         if save_schedule is not None:
             with explained(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
-        planned, done, ended_by = len(trials), 0, ""
-        try:
-            with interruptible(), messages_shown(testbed.core) if planned == 1 else nullcontext():
-                for done, result in enumerate(_carry_out(testbed, trials, jobs), 1):
-                    for figure in figures:
-                        figures[figure] += result.figures[figure]
-                    if name := result.first_of(ignore):
-                        ignored[name] += 1
-                        continue
-                    if result.valid is not True:
-                        suspects.append(result)
-                    if result.alarms and result.alarms[0] not in known and planned > 1:
-                        known.update(result.alarms)
-                        where = f"script {result.script}" if scripts else f"seed {result.trial.seed}"
-                        progress.say(f"found     {anomaly_name(result.alarms[0])}, {where}")
-                    sums = f"{figures['operations']:,} operations · {len(_invalid(suspects))} invalid"
-                    progress.status(f"{done:,} of {count(planned, 'run')} · {sums}")
-        except Interrupted as signalled:
-            if not done:
-                raise EndedEarly(f"interrupted by {signalled.by} before the first run ended") from None
-            trials, ended_by = trials[:done], signalled.by
-        shown = [*_invalid(suspects), *suspects, None][0]
-        which = shown.trial if shown is not None else trials[0]
+        results = Results(testbed.about, ignore)
+        _take_in(results, testbed, trials, jobs, progress, trial)
 
         def repeating(one: Trial) -> str:
             again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": one.seed}
@@ -183,48 +151,54 @@ def simulate(
                       for word in (flag, value)]  # fmt: skip
             return shlex.join(["capsize", "simulate", *words])
 
-        repeat = repeating(which)
+        repeat = repeating(results.shown)
         if report is not None:
             progress.status("writing the report")
-            testbed.write_report(which, report, repeat)
-    code = 1 if _invalid(suspects) else 0 if _proved(trials, suspects) and not ended_by else 2
-    notes = [f"ignored {name} in {count(number, 'run')}" for name, number in ignored.items()]
-    notes += [f"interrupted by {ended_by} after {done:,} of {count(planned, 'run')}"] if ended_by else []
-    cases = _test_cases(testbed.about, len(trials), suspects, code, notes, repeating)
-    outputs.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note="; ".join(notes))
+            testbed.write_report(results.shown, report, repeat)
+    cases, note = results.as_cases(repeating), "; ".join(results.notes)
+    outputs.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note=note)
     if as_json:
-        head = {"version": 1, "command": "simulate", "core": testbed.about, "first_seed": trials[0].seed}
-        found = [result.summary for result in suspects]
-        last = {"found": found, "ignored": ignored, "report": None if report is None else str(report)}
-        print(json.dumps({**head, "runs": len(trials), **figures, **last}))
+        written = None if report is None else str(report)
+        print(json.dumps({"version": 1, "command": "simulate", **results.as_data(), "report": written}))
     else:
-        complete = bool(scripts) and (seed, runs, ended_by) == (None, None, "")
-        print("\n".join(as_text(testbed.about, trials, suspects, figures, complete=complete, ignored=ignored.total())))
-        for note in notes:
-            print(f"  note    {note}")
+        complete = bool(scripts) and (seed, runs, results.interrupted) == (None, None, "")
+        print("\n".join(results.as_text(complete=complete)))
         if report is not None:
             print(f"  report  {report}")
-        if suspects:
+        if results.invalid or results.weak:
             print(f"  repeat  {repeat}{'' if report else f' --report {REPORT}'}")
-    return code
+    return results.exit_code
 
 
-def _test_cases(
-    about: str, runs: int, suspects: Sequence[TrialResult], code: int, notes: Sequence[str],
-    repeating: Callable[[Trial], str],
-) -> list[Result]:  # fmt: skip
-    """Return a result for each kind of finding; without one, a result for all runs together."""
-    cases: list[Result] = []
-    for name, alike in _by_kind(_invalid(suspects)).items():
-        word, first = anomaly_name(name), alike[0]
-        because = tuple(reason.removeprefix(word).lstrip(": ") for reason in first.because)
-        verdict = Verdict("simulate", {Axis.SAFETY: Finding(False)}, (Anomaly(word, because or (word,)),))
-        facts = [("runs", f"{len(alike):,} of {runs:,}")]
-        cases.append(Result("simulate", f"{about}: {word}", verdict, repeat=repeating(first.trial), facts=facts))
-    missing = (*notes, *(result.missing for result in suspects[:1]))
-    finding = Finding(True) if code == 0 else Finding("unknown", missing)
-    together = Verdict("simulate", {Axis.COVERAGE: finding})
-    return cases or [Result("simulate", about, together, facts=[("runs", f"{runs:,}")])]
+def _take_in(
+    results: Results, testbed: SimulatedCore, trials: Sequence[Trial], jobs: int, progress: Progress,
+    finding: Path | None,
+) -> None:  # fmt: skip
+    """Carry out the trials until a signal comes. `finding`: the file that the only trial is from."""
+    planned = count(len(trials), "run")
+    try:
+        with interruptible(), messages_shown(testbed.core) if len(trials) == 1 else nullcontext():
+            for result in in_groups(testbed, trials, jobs):
+                if results.add(result) and len(trials) > 1:
+                    where = f"script {result.script}" if result.script else f"seed {result.trial.seed}"
+                    progress.say(f"found     {anomaly_name(result.alarms[0])}, {where}")
+                sums = f"{results.figures['operations']:,} operations · {len(results.invalid)} invalid"
+                progress.status(f"{len(results.trials):,} of {planned} · {sums}")
+                results.gone = "" if finding is None else _gone(finding, result, testbed)
+    except Interrupted as signalled:
+        if not results.trials:
+            raise EndedEarly(f"interrupted by {signalled.by} before the first run ended") from None
+        results.interrupted = f"interrupted by {signalled.by} after {len(results.trials):,} of {planned}"
+
+
+def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str:
+    """Return a sentence if the trial of a hunt's finding no longer shows it."""
+    data = read_json(path)
+    name, then = data.get("finding"), data.get("found_with")
+    if not isinstance(name, str) or not isinstance(then, dict) or result.trial != read_trial(path):
+        return ""
+    why = why_gone(name, result, then, testbed.stamp())
+    return why and f"{name} is {why}"
 
 
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
@@ -263,100 +237,3 @@ def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int 
 def _following(path: Path, testbed: SimulatedCore, trial: Trial) -> Trial:
     names = [f"n{number}" for number in range(1, trial.options["nodes"] + 1)]
     return replace(trial, schedule=load_schedule(path, names, testbed.says.places))
-
-
-def _carry_out(testbed: SimulatedCore, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
-    """Yield the results in order, from groups of runs that share a driver."""
-    groups = [trials[begin : begin + TOGETHER] for begin in range(0, len(trials), TOGETHER)]
-    if jobs == 1 or len(groups) == 1:
-        for group in groups:
-            yield from testbed.carry_out_all(group)
-        return
-    pool = ProcessPoolExecutor(min(jobs, len(groups)), initializer=_leave_signals_to_parent)
-    try:
-        for results in pool.map(testbed.carry_out_all, groups):
-            yield from results
-    except BaseException:  # do not wait for runs that are under way
-        pool.shutdown(wait=False, cancel_futures=True)
-        for process in multiprocessing.active_children():
-            process.kill()
-            process.join()
-        raise
-    pool.shutdown()
-
-
-def _leave_signals_to_parent() -> None:
-    """Let Ctrl-C reach only the parent, which ends this process."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-
-
-def _invalid(results: Sequence[TrialResult]) -> list[TrialResult]:
-    return [result for result in results if result.valid is False]
-
-
-def _proved(trials: Sequence[Trial], suspects: Sequence[TrialResult]) -> bool:
-    """Return whether most runs proved something. The others are a note, as in a hunt."""
-    return 2 * (len(suspects) - len(_invalid(suspects))) < len(trials)
-
-
-def as_text(
-    about: str, trials: Sequence[Trial], suspects: Sequence[TrialResult], figures: Mapping[str, int], *,
-    complete: bool = False, ignored: int = 0,
-) -> list[str]:  # fmt: skip
-    """Return the lines for stdout: the findings, the sums, and a note on runs that proved too little.
-
-    `complete`: these are all runs of some scripts.
-    """
-    invalid, weak = _invalid(suspects), [result for result in suspects if result.valid is not False]
-    proved, valid = _proved(trials, suspects), len(trials) - len(suspects) - ignored
-    numbers = {"invalid": len(invalid), "valid": valid, "unknown": len(weak), "ignored": ignored}
-    parts = [f"{number:,} {word}" for word, number in numbers.items() if number]
-    summary = ", ".join(parts) if suspects or ignored else "all valid"
-    sums = ", ".join(f"{number:,} {name}" for name, number in figures.items())
-    scripts = list(dict.fromkeys(trial.options["script"] for trial in trials if "script" in trial.options))
-    first, last = trials[0].seed, trials[-1].seed
-    which = f"seed {first}" if first == last else ", ".join(scripts) or f"seeds {first} to {last}"
-    lines = as_lines(invalid if proved else [*invalid, *weak])
-    lines.append(f"{count(len(trials), 'simulated run')} of {about}, {summary} ({which}): {sums}")
-    if complete and not invalid and not ignored:
-        lines.append(f"No single fault at any place of {count(len(scripts), 'script')} breaks {about}.")
-    if weak and proved:
-        why = f"the first one: seed {weak[0].trial.seed}, {weak[0].missing}"
-        lines.append(f"  note    {len(weak):,} of {count(len(trials), 'run')} proved too little; {why}")
-    return lines
-
-
-def as_lines(results: Sequence[TrialResult]) -> list[str]:
-    """Return a line for each kind of finding, and one for all runs that proved too little."""
-    kinds = _by_kind(results)
-    return [line for name, alike in kinds.items() for line in (_as_line(name, alike), *_broken_rule(alike[0]))]
-
-
-def _by_kind(results: Sequence[TrialResult]) -> dict[str, list[TrialResult]]:
-    """As in a hunt, a finding has the name of the first anomaly in its first run, and all runs with that anomaly."""
-    kinds: dict[str, list[TrialResult]] = {}
-    for result in results:
-        name = next((name for name in kinds if name in result.alarms), (*result.alarms, "")[0])
-        kinds.setdefault(name, []).append(result)
-    return kinds
-
-
-def _broken_rule(result: TrialResult) -> list[str]:
-    """Return a line with the first rule of Raft that the run broke, unless its finding names that rule."""
-    broken = [place for place, reason in enumerate(result.because) if "(breaks I" in reason]
-    return [f"  rule    {result.because[broken[0]]}"] if broken and broken[0] > 0 else []
-
-
-def _as_line(name: str, results: Sequence[TrialResult]) -> str:
-    data = [result.summary for result in results]
-    seeds = ", ".join(str(one["seed"]) for one in data[:SEEDS_SHOWN])
-    which = f"seed {seeds}" if len(data) == 1 else f"{len(data):,} runs, seeds {seeds}"
-    which += ", …" if len(data) > SEEDS_SHOWN else ""
-    if "script" in data[0]:
-        which = f"script {data[0]['script']}" + (f" (and {len(data) - 1:,} more)" if len(data) > 1 else "")
-    because = data[0]["because"][0]
-    others = [other for other in dict.fromkeys(word for one in data for word in one["alarms"]) if other != name]
-    beside = f" (also {', '.join(map(anomaly_name, others))})" if others else ""
-    what = because if because.startswith(name) else f"{anomaly_name(name)}: {because}"
-    return f"{word_of(data[0]['valid']).upper():8} {which}: {what}{beside}"

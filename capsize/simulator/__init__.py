@@ -14,6 +14,7 @@
     successes  counts which kinds of requests succeeded
     drawing    draws a run from its seed
     judge      the verdict on a finished run
+    last_words names a crash
     many       carries out many runs side by side in one driver
 
 A seed repeats exactly: no code here reads a clock, and every draw comes from a named stream of the seed.

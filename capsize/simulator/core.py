@@ -9,13 +9,14 @@ A core in this process implements `exchange` without a program.
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import select
 import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
@@ -24,6 +25,7 @@ from typing import Any, Protocol
 import orjson
 
 from capsize.errors import AdapterError, UsageError
+from capsize.simulator.last_words import NOTHING
 
 PROTOCOL = 1
 Event = Sequence[Any]
@@ -35,7 +37,9 @@ START_S = 300.0
 """How long a driver may take until its first answer: `go run .` compiles it before."""
 ANSWER_S = 20.0
 """How long it may compute each later line."""
-LAST_WORDS = 4_000
+LOOK_S = 0.5
+LAST_WORDS = 16_000
+"""Bytes: enough for a report of AddressSanitizer."""
 READ_BYTES = 1 << 20
 
 
@@ -87,6 +91,8 @@ class Driver:
         self.command = command
         self.shows_messages = False
         """Whether capsize's stderr also gets what the program writes to its own."""
+        self.meanwhile: Callable[[], None] = lambda: None
+        """Called now and then while the program computes; it may raise an exception to give up."""
         self._shown_bytes = 0
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (closed by `close`)
         try:
@@ -122,7 +128,7 @@ class Driver:
             while sent < len(line):
                 sent += os.write(self._in, line[sent:])
             while True:
-                part = os.read(self._out, READ_BYTES) if self._ready.poll(self._patience_s * 1000) else None
+                part = os.read(self._out, READ_BYTES) if self._answers() else None
                 if part is None:
                     raise CoreDied(f"it did not answer within {self._patience_s:g} s. {self._last_words()}")
                 if not part:
@@ -141,6 +147,14 @@ class Driver:
             raise AdapterError(f"expected an array of {len(events)} answers, one for each event; got {_short(answer)}")
         return answers
 
+    def _answers(self) -> bool:
+        """Wait until the program writes; return False if it takes too long."""
+        for _ in range(math.ceil(self._patience_s / LOOK_S)):
+            if self._ready.poll(1000 * min(LOOK_S, self._patience_s)):
+                return True
+            self.meanwhile()
+        return False
+
     def _last_words(self) -> str:
         """Return how the process ended, and the end of its stderr."""
         with contextlib.suppress(subprocess.TimeoutExpired):
@@ -153,7 +167,7 @@ class Driver:
         ended = "" if code is None else f"The process ended with exit code {code}. " if code >= 0 else (
             f"The process was ended by signal {-code}. "
         )  # fmt: skip
-        return f"{ended}{words or 'It wrote nothing to stderr.'}"
+        return f"{ended}{words or NOTHING}"
 
     def show_messages(self) -> None:
         """Copy new messages of the program to capsize's stderr, if it `shows_messages`."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from dataclasses import replace
 
@@ -18,6 +17,7 @@ from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge
 from capsize.simulator.disagreement import why_entries_differ
 from capsize.simulator.elections import why_both_led
+from capsize.simulator.last_words import shortened, signature
 from capsize.simulator.run import Run
 
 BUDGET = Budget(steps=30_000)
@@ -77,9 +77,9 @@ def _health(run: Run) -> Verdict:
     """Judge recovery, crashes, and whether the run proved anything."""
     anomalies: list[Anomaly] = []
     for crash in run.crashes:
-        signature = re.sub(r"\d+|0x[0-9a-f]+", "", crash.words.strip().partition("\n")[0])
-        because = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {crash.words[:1500]}"
-        anomalies.append(Anomaly("crashed", (because,), details={"node": crash.node, "signature": signature}))
+        because = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {shortened(crash.words)}"
+        details = {"node": crash.node, "signature": signature(crash.words)}
+        anomalies.append(Anomaly("crashed", (because,), details=details))
     axes = {Axis.LIVENESS: Finding(False, (run.stuck,)) if run.stuck else Finding(True)}
     if anomalies:
         axes[Axis.SAFETY] = Finding(False, tuple(anomaly.because[0] for anomaly in anomalies))
@@ -87,11 +87,12 @@ def _health(run: Run) -> Verdict:
         anomalies.append(Anomaly("did-not-recover", (run.stuck,)))
     succeeded = sum(operation.outcome == "ok" for operation in run.clients.history)
     fruitless = {f: run.successes.sentence(f) for f in run.successes.fruitless}
-    missing = [f"only {succeeded} of {len(run.clients.history)} operations succeeded"] if succeeded < run.enough else []
+    enough = run.enough if run.settings.load.only is None else 1  # a shrunk trial has few requests
+    missing = [f"only {succeeded} of {len(run.clients.history)} operations succeeded"] if succeeded < enough else []
     missing += fruitless.values()
     axes[Axis.COVERAGE] = Finding("unknown", tuple(missing)) if missing else Finding(True)
     if why := fruitless.get(run.settings.must_succeed):
-        axes[Axis.COVERAGE] = Finding(False, (why,))
+        axes[Axis.LIVENESS] = Finding(False, (why,))
         anomalies.append(Anomaly(NEVER, (why,), details={"signature": run.settings.must_succeed}))
     figures = {
         "succeeded": succeeded, "operations": len(run.clients.history), "landed": run.nemesis.landed,

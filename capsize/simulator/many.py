@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
-from capsize.simulator.core import Answer, Core, CoreDied, Event
+from capsize.simulator.core import Answer, Core, CoreDied, Driver, Event
 from capsize.simulator.run import NODES_MOST, Crash, Run
 
 WIDTH = 16
@@ -17,16 +17,31 @@ Start = Callable[[int], Run]
 
 
 class SideBySide:
-    """Carries out runs in a driver, which it starts anew after a crash."""
+    """Carries out runs in a driver, which it starts anew after a crash.
 
-    def __init__(self, open_core: Callable[[], Core], *, width: int = WIDTH) -> None:
-        self._open, self.width = open_core, width
-        self.core = open_core()
+    It calls `meanwhile` between any two events, and while the driver computes. That may raise an exception to give up.
+    """
+
+    def __init__(
+        self, open_core: Callable[[], Core], *, width: int = WIDTH, meanwhile: Callable[[], None] = lambda: None
+    ) -> None:  # fmt: skip
+        self._open, self.width, self._meanwhile = open_core, width, meanwhile
+        self._start()
+
+    def _start(self) -> None:
+        self.core = self._open()
+        if isinstance(self.core, Driver):
+            self.core.meanwhile = self._meanwhile
         self._handle = 0
+        self._asking = False
+        """Whether the core owes answers: after an exception, they would be taken for those to later events."""
 
     def carry_out(self, starts: Iterable[Start], width: int = 0) -> Iterator[Run]:
         """Yield the finished runs, in the order in which they end."""
         left, width = iter(starts), width or self.width
+        self._meanwhile()
+        if self._asking:
+            self.reopen()
         going: list[tuple[Start, Run]] = []
         events: list[Event] = []
         """The next event of each run, and below the function that takes the answer."""
@@ -43,7 +58,11 @@ class SideBySide:
             ended: list[int] = []
             try:
                 while not ended:
-                    for place, answer in enumerate(self.core.exchange(events)):
+                    self._meanwhile()
+                    self._asking = True
+                    answers = self.core.exchange(events)
+                    self._asking = False
+                    for place, answer in enumerate(answers):
                         try:
                             events[place] = answered[place](answer)
                         except StopIteration:
@@ -69,8 +88,7 @@ class SideBySide:
     def reopen(self) -> None:
         """Start the core anew."""
         self.core.close()
-        self.core = self._open()
-        self._handle = 0
+        self._start()
 
 
 def _ended(run: Run, event: Event, words: str) -> Run:

@@ -381,7 +381,7 @@ class Run:
         if reported is not None:
             node.commit = reported.get("commit")
             node.last_applied = reported.get("applied", node.last_applied)
-            if reported.get("role") != node.role or reported.get("term") != node.state.term:
+            if reported.get("role") != node.role or reported.get("term", node.state.term) != node.state.term:
                 self._note_role(node, reported)
         elif node.applied:
             node.commit = None  # it may have changed
@@ -536,7 +536,7 @@ class Run:
         node.candidacy = Candidacy(node.name, node.life) if node.role == "candidate" else None
         if node.role == "leader":
             self.reports.led.append(Leadership(self.now, node.name, node.life, term))
-            if not node.unheard:
+            if not node.unheard and term:  # a core may report no terms
                 self.note(node, "become_leader", node.state)
             if (old := self.clients.new_leader(node)) and self.network.echoes:
                 for frm, data, delay in self.network.echo_replaced(old.number, self.now):

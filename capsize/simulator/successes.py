@@ -48,5 +48,5 @@ class Successes:
         reason = f" (the last with {self._reasons[f][:200]!r})" if f in self._reasons else ""
         parts = [f"{refused} were refused{reason}"] if refused else []
         parts += [f"{tries - refused} got no answer that confirms them"] if tries > refused else []
-        calm = f"{tries - self.calm[f]} of them in the healed cluster"
+        calm = f"{tries - self.calm[f] if self.calm[f] else 'all'} of them in the healed cluster"
         return f"none of {tries} {f} requests succeeded, {calm}: {', '.join(parts)}"

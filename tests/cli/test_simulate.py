@@ -12,10 +12,11 @@ from typing import cast
 
 import pytest
 
+from capsize.campaign.groups import MOST, in_groups
 from capsize.campaign.simulated_core import SimulatedCore
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
-from capsize.cli.simulate import TOGETHER, _carry_out, as_text
+from capsize.cli.simulate_results import Results
 from capsize.history.verdict import Validity
 from capsize.nemesis.schedule import Schedule, parse
 
@@ -60,11 +61,13 @@ def result(seed: int, *alarms: str, valid: Validity = False) -> TrialResult:
 def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
     suspects = [result(seed, "stale-read") for seed in range(8)]
     suspects += [result(8, "lost-write", "stale-read"), result(9, "crashed"), result(10, valid="unknown")]
-    trials = [one.trial for one in suspects]
-    first, second, sums, note = as_text("my-raft", trials, suspects, {"operations": 1000})
+    results = Results("my-raft")
+    for one in suspects:
+        results.add(replace(one, figures={"operations": 100}))
+    first, second, sums, note = results.as_text()
     assert first == "INVALID  9 runs, seeds 0, 1, 2, 3, 4, …: stale-read on key k0 (also lost-write)"
     assert second == "INVALID  seed 9: crashed on key k9"
-    assert sums == "11 simulated runs of my-raft, 10 invalid, 1 unknown (seeds 0 to 10): 1,000 operations"
+    assert sums == "11 simulated runs of my-raft, 10 invalid, 1 unknown (seeds 0 to 10): 1,100 operations"
     assert note == "  note    1 of 11 runs proved too little; the first one: seed 10, only 9 of 176"
 
 
@@ -78,7 +81,7 @@ def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
             valid: Validity = "unknown" if number < weak else True
             yield replace(result(trial.seed, valid=valid), figures=sums)
 
-    monkeypatch.setattr("capsize.cli.simulate._carry_out", carried_out)
+    monkeypatch.setattr("capsize.cli.simulate.in_groups", carried_out)
     assert invoke(["simulate", "--runs", "4", "--seed", "0"]) == code
     assert ("UNKNOWN" in capsys.readouterr().out) is (code == 2)
 
@@ -94,7 +97,7 @@ def test_after_ctrl_c_the_finished_runs_are_printed(
             yield replace(found, figures=sums)
         signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr("capsize.cli.simulate._carry_out", carried_out)
+    monkeypatch.setattr("capsize.cli.simulate.in_groups", carried_out)
     assert invoke(["simulate", "--runs", "9", "--seed", "0"]) == (2 if valid else 1)
     out = capsys.readouterr().out
     assert "2 simulated runs of the reference Raft, " in out
@@ -111,8 +114,8 @@ class Endless:
 
 
 def test_runs_under_way_in_other_processes_end_with_the_command() -> None:
-    trials = [result(seed).trial for seed in range(2 * TOGETHER)]
-    results = _carry_out(cast("SimulatedCore", Endless()), trials, 2)
+    trials = [result(seed).trial for seed in range(2 * MOST)]
+    results = in_groups(cast("SimulatedCore", Endless()), trials, 2)
     next(results)
     assert multiprocessing.active_children()
     cast("Generator[TrialResult]", results).close()

@@ -14,5 +14,5 @@ $(LIBRARY):
 # With a checkout of the library instead, without its own disks and networks: make from-source SOURCE=../raft RELEASE=0.18.1
 FLAGS = -O2
 from-source:
-	$(CC) $(FLAGS) -w -D_GNU_SOURCE -DRELEASE='"$(RELEASE)"' -I$(SOURCE)/include -o $(DRIVER) driver.c \
+	$(CC) $(FLAGS) -w -fno-strict-aliasing -D_GNU_SOURCE -DRELEASE='"$(RELEASE)"' -I$(SOURCE)/include -o $(DRIVER) driver.c \
 		$(filter-out $(SOURCE)/src/uv% %/fixture.c %/syscall.c %/compress.c,$(wildcard $(SOURCE)/src/*.c))

@@ -125,6 +125,9 @@ static struct raft_message get_message(bytes data) {
     }
     case RAFT_IO_REQUEST_VOTE_RESULT: {
         struct raft_request_vote_result *v = &m.request_vote_result;
+#ifdef RAFT_VERSION_NUMBER
+        v->version = 2; /* later releases heed pre_vote only then */
+#endif
         v->term = get(&r), v->vote_granted = get(&r), v->pre_vote = get(&r);
         break;
     }

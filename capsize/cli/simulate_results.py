@@ -1,0 +1,147 @@
+"""The results of `capsize simulate`: as text, as JSON, and as test cases for CI."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from capsize.campaign.fruitless import Fruitless
+from capsize.campaign.trial import Trial, TrialResult
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
+from capsize.report.page.meaning import anomaly_name
+from capsize.report.plain import count
+from capsize.report.result import Result
+
+SEEDS_SHOWN = 5
+"""Of each kind of finding."""
+
+
+class Results:
+    """The finished runs of the core `about`. Runs that show a finding in `ignore` are only counted."""
+
+    def __init__(self, about: str, ignore: Sequence[str] = ()) -> None:
+        self.about, self._ignore = about, ignore
+        self.trials: list[Trial] = []
+        self.figures = Counter[str]()
+        self.invalid: list[TrialResult] = []
+        self.weak: list[TrialResult] = []
+        """The runs that proved too little."""
+        self.ignored = Counter[str]()
+        self.interrupted = ""
+        """The signal that ended the runs, in a sentence."""
+        self.gone = ""
+        """The finding that a repeated trial no longer shows, in a sentence."""
+        self._suspects: list[TrialResult] = []
+        self._fruitless = Fruitless({})
+
+    def add(self, result: TrialResult) -> bool:
+        """Count a run; return whether it shows a finding that no earlier one showed."""
+        self.trials.append(result.trial)
+        self.figures.update(result.figures)
+        self._fruitless.add(result)
+        if name := result.first_of(self._ignore):
+            self.ignored[name] += 1
+            return False
+        new = bool(result.alarms) and not any(result.alarms[0] in other.alarms for other in self.invalid)
+        if result.valid is not True:
+            self._suspects.append(result)
+            (self.invalid if result.valid is False else self.weak).append(result)
+        return new
+
+    @property
+    def shown(self) -> Trial:
+        """The trial to repeat and to draw: the first invalid one, else the first suspect, else the first."""
+        return next((result.trial for result in (*self.invalid, *self.weak)), self.trials[0])
+
+    @property
+    def proved(self) -> bool:
+        """Whether most runs proved something, and each kind of request succeeded. Other weak runs are a note."""
+        return 2 * len(self.weak) < len(self.trials) and not self._fruitless.kinds
+
+    @property
+    def exit_code(self) -> int:
+        """1 if a run is invalid, 2 if the runs proved too little, else 0."""
+        return 1 if self.invalid else 0 if self.proved and not self.interrupted else 2
+
+    @property
+    def notes(self) -> list[str]:
+        """What a reader has to know beside the findings."""
+        notes = [f"ignored {name} in {count(number, 'run')}" for name, number in self.ignored.items()]
+        notes += [
+            f"no {kind} request succeeded in any of the {runs:,} runs that sent some; `capsize hunt` asks why"
+            for kind, runs in self._fruitless.kinds.items()
+        ]
+        return [*notes, *filter(None, (self.gone, self.interrupted))]
+
+    def as_data(self) -> dict[str, Any]:
+        """Return the keys of --json that are about the runs."""
+        return {
+            "core": self.about, "first_seed": self.trials[0].seed, "runs": len(self.trials), **self.figures,
+            "found": [result.summary for result in self._suspects], "ignored": self.ignored, "notes": self.notes,
+        }  # fmt: skip
+
+    def as_cases(self, repeating: Callable[[Trial], str]) -> list[Result]:
+        """Return a test case for each kind of finding; without one, a case for all runs together."""
+        cases: list[Result] = []
+        for name, alike in _by_kind(self.invalid).items():
+            word, first = anomaly_name(name), alike[0]
+            because = tuple(reason.removeprefix(word).lstrip(": ") for reason in first.because)
+            verdict = Verdict("simulate", {Axis.SAFETY: Finding(False)}, (Anomaly(word, because or (word,)),))
+            facts, repeat = [("runs", f"{len(alike):,} of {len(self.trials):,}")], repeating(first.trial)
+            cases.append(Result("simulate", f"{self.about}: {word}", verdict, repeat=repeat, facts=facts))
+        missing = (*self.notes, *(result.missing for result in self.weak[:1]))
+        coverage = Finding("unknown", missing) if self.exit_code else Finding(True)
+        together = Verdict("simulate", {Axis.COVERAGE: coverage})
+        return cases or [Result("simulate", self.about, together, facts=[("runs", f"{len(self.trials):,}")])]
+
+    def as_text(self, *, complete: bool = False) -> list[str]:
+        """Return the lines for stdout: the findings, the sums, and notes. `complete`: these are all runs of scripts."""
+        trials, weak, ignored = self.trials, self.weak, self.ignored.total()
+        valid = len(trials) - len(self._suspects) - ignored
+        numbers = {"invalid": len(self.invalid), "valid": valid, "unknown": len(weak), "ignored": ignored}
+        parts = [f"{number:,} {word}" for word, number in numbers.items() if number]
+        summary = "all valid" if valid == len(trials) else ", ".join(parts)
+        sums = ", ".join(f"{number:,} {name}" for name, number in self.figures.items())
+        scripts = list(dict.fromkeys(trial.options["script"] for trial in trials if "script" in trial.options))
+        first, last = trials[0].seed, trials[-1].seed
+        which = f"seed {first}" if first == last else ", ".join(scripts) or f"seeds {first} to {last}"
+        kinds = _by_kind(self.invalid if self.proved else [*self.invalid, *weak])
+        lines = [line for name, alike in kinds.items() for line in (_as_line(name, alike), *_broken_rule(alike[0]))]
+        lines.append(f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which}): {sums}")
+        if complete and not self.invalid and not ignored:
+            played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
+            lines.append(f"No single fault at any place of {played}.")
+        if weak and self.proved:
+            why = f"the first one: seed {weak[0].trial.seed}, {weak[0].missing}"
+            lines.append(f"  note    {len(weak):,} of {count(len(trials), 'run')} proved too little; {why}")
+        return [*lines, *(f"  note    {note}" for note in self.notes)]
+
+
+def _by_kind(results: Sequence[TrialResult]) -> dict[str, list[TrialResult]]:
+    """As in a hunt, a finding has the name of the first anomaly in its first run, and all runs with that anomaly."""
+    kinds: dict[str, list[TrialResult]] = {}
+    for result in results:
+        name = next((name for name in kinds if name in result.alarms), (*result.alarms, "")[0])
+        kinds.setdefault(name, []).append(result)
+    return kinds
+
+
+def _broken_rule(result: TrialResult) -> list[str]:
+    """Return a line with the first rule of Raft that the run broke, unless its finding names that rule."""
+    broken = [place for place, reason in enumerate(result.because) if "(breaks I" in reason]
+    return [f"  rule    {result.because[broken[0]]}"] if broken and broken[0] > 0 else []
+
+
+def _as_line(name: str, results: Sequence[TrialResult]) -> str:
+    data = [result.summary for result in results]
+    seeds = ", ".join(str(one["seed"]) for one in data[:SEEDS_SHOWN])
+    which = f"seed {seeds}" if len(data) == 1 else f"{len(data):,} runs, seeds {seeds}"
+    which += ", …" if len(data) > SEEDS_SHOWN else ""
+    if "script" in data[0]:
+        which = f"script {data[0]['script']}" + (f" (and {len(data) - 1:,} more)" if len(data) > 1 else "")
+    because = data[0]["because"][0]
+    others = [other for other in dict.fromkeys(word for one in data for word in one["alarms"]) if other != name]
+    beside = f" (also {', '.join(map(anomaly_name, others))})" if others else ""
+    what = because if because.startswith(name) else f"{anomaly_name(name)}: {because}"
+    return f"{word_of(data[0]['valid']).upper():8} {which}: {what}{beside}"

@@ -1,0 +1,89 @@
+"""Reads the last words of a core that died, so that crashes with different causes become different findings.
+
+A stack is named by its innermost line, anything else by what the library wrote last. Line numbers are no part of a
+name: they change when the file is edited.
+"""
+
+from __future__ import annotations
+
+import re
+import signal
+from contextlib import suppress
+
+SHOWN = 1_500
+"""So many characters of the last words are shown."""
+PROCESS = re.compile(
+    r"(The process (ended with exit code \d+|was ended by signal (?P<signal>\d+))|it did not answer within \S+ s)\. "
+)
+"""How `Driver` begins if the whole process is lost."""
+NOTHING = "It wrote nothing to stderr."
+PYTHON = re.compile(
+    r'^  File "[^\n]*, in (?P<function>\S+)\n(?:    (?P<line>.*)\n)?(?:    .*\n)*(?P<error>\w[\w.]*)(?::.*)?$', re.M
+)
+SANITIZER = re.compile(r"^SUMMARY: \w+Sanitizer: (?P<error>\S+)(?:.* in (?P<function>\w+))?", re.M)
+C_FRAME = re.compile(r"^ +#\d+ \S+ in (?!_)(\w+) (?!\S*(?:sanitizer|sysdeps|/libc))", re.M)
+ASSERTION = re.compile(r"(?P<function>\w+)(?:\(.*\))?: Assertion [`'](?P<line>.*)' failed")
+GO_PANIC = re.compile(r"^(?:panic|fatal error): (.*)", re.M)
+GO_FUNCTION = re.compile(r"^(?!runtime[./]|panic\()\S*?(\w+)(?:\.func[\d.]+)?(?:\[.*\])?\([^()]*\)\n\t", re.M)
+GO_FILE = re.compile(r"^(?!.*(?:runtime/|/protocol\.go))\S*?(\w+)\.go:\d+$", re.M)
+"""protocol.go sends only the files of a stack."""
+RUST = re.compile(r"panicked at \S*?(?P<file>\w+)\.rs:[\d:]+\n(?P<line>.*)")
+JAVA = re.compile(r"(?P<error>\w+(?:Exception|Error))\b.*\n(?:\tat java\..*\n)*\tat \S+\.(?P<function>[\w$]+)\(")
+BEGINS = re.compile(r"^(?:=+\d+=+ERROR: |panic: |fatal error: )", re.M)
+"""Where a report begins that has the innermost line first."""
+VARIABLE = re.compile(r"0x[0-9a-f]+|\d+|\bself\.")
+
+
+def signature(words: str) -> str:
+    """Return the words that crashes with the same cause have in common, the most telling first.
+
+    >>> signature("The process was ended by signal 6. driver: log.c:12: logGet: Assertion `index > 0' failed.")
+    'logGet index >'
+    """
+    return " ".join(VARIABLE.sub("", _cause(words.strip())).split())
+
+
+def _cause(words: str) -> str:
+    lost = PROCESS.match(words)
+    text = words[lost.end() :] if lost else words
+    if frames := list(PYTHON.finditer(text)):
+        return " ".join([frames[-1]["error"].rpartition(".")[2], *filter(None, frames[-1].group("function", "line"))])
+    if match := ASSERTION.search(text):
+        return f"{match['function']} {match['line']}"
+    if match := SANITIZER.search(text):
+        frame = C_FRAME.search(text)
+        return f"{match['error']} {frame[1] if frame else match['function'] or ''}"
+    if match := RUST.search(text):
+        return f"{match['file']} {match['line']}"
+    if match := JAVA.search(text):
+        return f"{match['error']} {match['function']}"
+    if panic := GO_PANIC.search(text):
+        return _of_go(panic[1], text[panic.end() :])
+    lines = [line for line in text.splitlines() if line.strip() and line != NOTHING]
+    if lost is None:
+        return _of_go(lines[0], text) if lines else ""
+    if lost["signal"]:
+        with suppress(ValueError):
+            return " ".join([signal.Signals(int(lost["signal"])).name, *lines[-1:]])
+    return lines[-1] if lines and lost[0].startswith("The") else lost[0]
+
+
+def _of_go(message: str, stack: str) -> str:
+    """Return the message of a panic. Those of the runtime are the same everywhere, so the place comes before them."""
+    place = GO_FUNCTION.search(stack.rpartition("\npanic(")[2]) or GO_FILE.search(stack)
+    if not message.startswith("runtime error: ") or place is None:
+        return message
+    return f"{place[1]} {message.removeprefix('runtime error: ')}"
+
+
+def shortened(words: str) -> str:
+    """Return the part of long last words that has the innermost line: of a process's stderr, that is the end."""
+    lost = PROCESS.match(words)
+    head = lost[0] if lost else ""
+    if len(words) <= SHOWN:
+        return words
+    if report := BEGINS.search(words[len(head) :]):
+        return head + words[len(head) + report.start() :][:SHOWN]
+    if lost or PYTHON.search(words):
+        return f"{head}…{words[-SHOWN:]}"
+    return words[:SHOWN]

@@ -1,0 +1,110 @@
+"""Changes of members: which nodes are asked for, when a change has landed, and what a run says if none does."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+from primary_core import HELLO, Primary
+
+from capsize.errors import AdapterError
+from capsize.nemesis.schedule import parse
+from capsize.report.page.faults import fault_rows
+from capsize.simulator.clients import Load
+from capsize.simulator.core import about_from
+from capsize.simulator.drawing import draw
+from capsize.simulator.judge import judge
+from capsize.simulator.many import SideBySide
+from capsize.simulator.run import Run, Settings
+
+WITH_MEMBERS = {**HELLO, "requests": ["read", "write", "members"]}
+REMOVE = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "remove-member", "target": "n2"}}
+
+
+class Changing(Primary):
+    """Node 1 leads, and answers requests for members with `outcome` until `until_us`, then with ok."""
+
+    def __init__(self, outcome: str | None = "ok", until_us: int = 1 << 60, term: int | None = 1) -> None:
+        super().__init__()
+        self.outcome, self.until_us, self.term = outcome, until_us, {} if term is None else {"term": term}
+        self.asked: list[list[int]] = []
+
+    def _answer(self, number: int, now: int, word: str, *given: Any) -> dict[str, Any]:
+        if word == "request" and given[1] == "members":
+            self.asked.append(given[3])
+            outcome = self.outcome if now < self.until_us else "ok"
+            return {"do": [["reply", given[0], outcome, "no snapshot yet"]] if outcome else []}
+        answer = super()._answer(number, now, word, *given)
+        return answer | {"state": {"role": "leader" if number % 64 == 1 else "follower", **self.term}}
+
+
+def carry_out(core: Changing, steps: list[dict[str, Any]], **more: Any) -> Run:
+    schedule = parse(json.dumps({"steps": steps}), where="test")
+    settings = Settings(1, 3, 3.5, load=Load(5, 30.0), schedule=schedule, **more)
+    (run,) = SideBySide(lambda: core).carry_out([lambda handle: Run(settings, about_from(WITH_MEMBERS), handle=handle)])
+    return run
+
+
+def states(run: Run) -> list[tuple[str, str]]:
+    return [(row.name, row.state) for row in fault_rows(run.history())]
+
+
+def test_a_removed_member_returns_under_its_number_unless_the_core_forbids_it() -> None:
+    core = Changing()
+    run = carry_out(core, [REMOVE])
+    assert core.asked == [[1, 3], [1, 2, 3]]
+    assert states(run) == [("remove-member", "healed")]
+    assert all(node.up for node in run.nodes.values())
+
+
+def test_with_fresh_numbers_a_new_node_takes_its_place_and_the_old_one_runs_until_the_faults_end() -> None:
+    core = Changing()
+    run = carry_out(core, [REMOVE, {**REMOVE, "at_s": 1.5}], fresh_numbers=True)
+    assert core.asked[0] == [1, 3]
+    assert core.asked[-1] == [1, 3, 4]
+    assert not any(2 in members for members in core.asked)
+    assert {key: core.boots[-1][key] for key in ("name", "members", "disk")} == {"name": 4, "members": [], "disk": {}}
+    assert states(run) == [("remove-member", "healed"), ("remove-member", "skipped")]
+    assert any(op.node == "n2" and op.call_ns > 2e9 and op.outcome == "ok" for op in run.clients.history)
+    assert [node.name for node in run.nodes.values() if not node.up] == ["n2"]
+    assert judge(run).valid is True
+
+
+def test_a_node_whose_removal_is_not_confirmed_is_never_shut_down() -> None:
+    run = carry_out(Changing(None), [REMOVE], fresh_numbers=True)
+    assert run.nodes[2].up
+
+
+def test_only_a_core_that_asks_for_it_gets_fresh_numbers() -> None:
+    fresh = about_from({**WITH_MEMBERS, "fresh_numbers": True})
+    assert draw(1, fresh, words=["remove-member"])[0]["fresh_numbers"] is True
+    assert "fresh_numbers" not in draw(1, about_from(WITH_MEMBERS), words=["remove-member"])[0]
+    with pytest.raises(AdapterError, match="fresh_numbers must be true or false; got yes"):
+        about_from({**WITH_MEMBERS, "fresh_numbers": "yes"})
+
+
+@pytest.mark.parametrize(
+    ("outcome", "state", "why"),
+    [("fail", "did not land", "were refused (the last with 'no snapshot yet')"), (None, "not proven", "got no answer")],
+)
+def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str | None, state: str, why: str) -> None:
+    run = carry_out(Changing(outcome), [], voters=2)
+    assert states(run) == [("add-member", state)]
+    assert run.nemesis.landed == 0
+    verdict = judge(run)
+    assert verdict.valid == "unknown"
+    (because,) = [reason for finding in verdict.axes.values() for reason in finding.because if "members" in reason]
+    assert because.startswith("none of 36 members requests succeeded, 30 of them in the healed cluster: 36 ")
+    assert why in because
+
+
+def test_a_kind_of_request_that_fails_only_under_faults_is_no_alarm() -> None:
+    run = carry_out(Changing("fail", until_us=3_500_000), [REMOVE])
+    assert states(run) == [("remove-member", "did not land")]
+    assert judge(run).valid is True
+
+
+def test_a_core_that_reports_roles_without_terms_is_not_accused_of_two_leaders_in_one() -> None:
+    kill = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "kill", "target": "n1"}}
+    assert judge(carry_out(Changing(term=None), [kill])).valid is True
