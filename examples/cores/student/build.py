@@ -18,7 +18,11 @@ IMPORTS = re.compile(r"^import\s*(\([^)]*\)|.*)", re.MULTILINE)
 COMMENT = re.compile(r'("(?:\\.|[^"\\\n])*"|`[^`]*`)|//[^\n]*|/\*.*?\*/', re.DOTALL)
 OLD_PERSISTER = 'package raft\n\nimport "6.5840/tester1"\n\ntype Persister = tester.Persister\n'
 """Until 2024, the Persister was a part of the package raft."""
-SIGNS = {"D": r"SnapshotValid\s*(:|=[^=])", "C": r"\.Save(RaftState|StateAndSnapshot)?\(", "B": r"CommandValid\s*(:|=[^=])"}
+SIGNS = {
+    "D": r"SnapshotValid\s*(:|=[^=])",
+    "C": r"\.Save(RaftState|StateAndSnapshot)?\(",
+    "B": r"CommandValid\s*(:|=[^=])",
+}
 """Code that a Raft has from each part on."""
 
 
@@ -45,7 +49,9 @@ def raft_in(path: Path) -> Path:
     for folder in (top / below for below in ("", "raft1", "raft", "src/raft1", "src/raft")):
         if any(re.search(r"^func Make\(", code_of(file), re.MULTILINE) for file in sources(folder)):
             return folder
-    raise Problem(f"no Go file in {top} has `func Make(`. Name the folder with your raft.go, such as ~/6.5840/src/raft1")
+    raise Problem(
+        f"no Go file in {top} has `func Make(`. Name the folder with your raft.go, such as ~/6.5840/src/raft1"
+    )
 
 
 def part_of(folder: Path) -> str:
@@ -99,7 +105,7 @@ class Copier:
 def build(raft: Path) -> Path:
     """Return the driver around the Raft in this folder. Raises Problem."""
     if shutil.which("go") is None:
-        raise Problem("Go is missing; install version 1.21 or newer: https://go.dev/dl")
+        raise Problem("Go is missing; install version 1.24 or newer: https://go.dev/dl")
     source, driver = BUILD / "source", BUILD / "raft.wasm"
     shutil.rmtree(source, ignore_errors=True)
     for package in OURS:
@@ -113,6 +119,6 @@ def build(raft: Path) -> Path:
     settings = {"GOOS": "wasip1", "GOARCH": "wasm", "GO111MODULE": "on", "GOWORK": "off", "GOFLAGS": ""}
     built = subprocess.run(command, cwd=source, env=os.environ | settings, capture_output=True, text=True, check=False)
     if built.returncode:
-        hint = "See \"It does not compile\" in README.md."
+        hint = 'See "It does not compile" in README.md.'
         raise Problem(f"your Raft does not compile here:\n{built.stderr.strip()}\n{hint}")
     return driver

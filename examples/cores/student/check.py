@@ -21,7 +21,14 @@ from typing import Any, NamedTuple
 
 from build import BUILD, HERE, Problem, build, part_of, raft_in, sources
 
-MISTAKES = ("election-restriction", "persist-after-reply", "stale-replies", "apply-under-lock", "timer-reset", "figure-8")
+MISTAKES = (
+    "election-restriction",
+    "persist-after-reply",
+    "stale-replies",
+    "apply-under-lock",
+    "timer-reset",
+    "figure-8",
+)
 PARTS = {"A": "elections", "B": "log", "C": "persistence", "D": "snapshots"}
 NETWORK = "partition,shape,messages,pause-process,time-rate"
 CRASHES = "kill,power-loss,hand-over"
@@ -56,7 +63,7 @@ def stages(part: str, seed: int, runs: int) -> Iterator[Stage]:
     yield Stage("no faults", [*load, "--faults", "none", "--opt", "calm=true"], seed, 1)
     title, faults = "partitions, lost and late messages", [*load, "--faults", NETWORK]
     yield Stage(title, faults, seed, min(runs, FIRST_RUNS))
-    yield Stage("replies that come terms later", [*load, *_following("late")], seed, 4)
+    yield Stage("replies that come terms later", [*load, *_following("late")], seed, 8)
     if part >= "C":
         title, faults = "the same with crashes", [*load, "--faults", f"{NETWORK},{CRASHES}"]
     if runs > FIRST_RUNS:
@@ -93,7 +100,12 @@ def explained(run: dict[str, Any]) -> list[tuple[str, str]]:
             if broken := re.match(r"panic: broken rule (\S+): (.*?)(\n\ngoroutine|$)", words, re.DOTALL):
                 rule, *did, advice = broken[2].split("\n\t")
                 did[0] = f"At {when}, {did[0]}"
-                return [("BROKEN", rule), ("what", "\n".join(did)), ("check", advice), ("ignore", f"--skip {broken[1]}")]
+                return [
+                    ("BROKEN", rule),
+                    ("what", "\n".join(did)),
+                    ("check", advice),
+                    ("ignore", f"--skip {broken[1]}"),
+                ]
             return [("CRASHED", f"{node} ended at {when}."), ("what", _own_frames(words))]
     name = next((name for name in PROPERTIES if any(alarm.startswith(name) for alarm in run["alarms"])), "")
     return [("BROKEN", PROPERTIES.get(name, LINEARIZABLE)), *(("what", reason) for reason in run["because"][:2])]
@@ -109,7 +121,9 @@ def _own_frames(words: str) -> str:
 def show(label: str, text: str) -> None:
     """Print a text beside its label. Indented lines, and commands, stay whole."""
     whole = label in ("prints", "picture")
-    lines = [part for line in text.split("\n") for part in ([line] if whole or line[:1] == " " else textwrap.wrap(line, 100))]
+    lines = [
+        part for line in text.split("\n") for part in ([line] if whole or line[:1] == " " else textwrap.wrap(line, 100))
+    ]
     print(f"{label:9}" + f"\n{'':9}".join(lines), flush=True)
 
 
@@ -139,7 +153,7 @@ def check(given: argparse.Namespace) -> int:
             again = shlex.join([*command, *stage.options, "--seed", str(first["seed"])])
             (BUILD / "again").write_text(f'#!/bin/sh\ncd {shlex.quote(os.getcwd())} && exec {again} "$@"\n', "utf-8")
             script = shlex.quote(os.path.relpath(BUILD / "again"))
-            show("runs", f"{len(invalid)} of these {stage.runs} failed; this is seed {first['seed']}. n1 is peers[0].")
+            show("runs", f"{len(invalid)} of {stage.runs} failed; this is seed {first['seed']}. n1 is peers[0].")
             show("prints", f"sh {script}                         # the same run, with all that your Raft prints")
             show("picture", f"sh {script} --report report.html    # the same run as a page")
             return 1
@@ -150,7 +164,10 @@ def check(given: argparse.Namespace) -> int:
         total, weak = total + stage.runs, weak + len(result["found"])
     print()
     if 2 * weak >= total:
-        show("UNKNOWN", f"In {weak} of {total} runs, almost nothing was committed. Are elections or repairs of logs slow?")
+        show(
+            "UNKNOWN",
+            f"In {weak} of {total} runs, almost nothing was committed. Are elections or repairs of logs slow?",
+        )
         return 2
     show("PASSED", f"No rule of part {part} was broken in {total} runs. That is no proof: run the course's tests, too.")
     return 0

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"6.5840/live"
 	"6.5840/rules"
 )
 
@@ -56,7 +57,7 @@ func (n *node) Message(from uint64, data []byte) {
 	head, body, _ := bytes.Cut(data, []byte("\n"))
 	json.Unmarshal(head, &got)
 	if got.body = body; got.Method != "" {
-		go n.handle(int(from), got)
+		live.Go(func() { n.handle(int(from), got) })
 	} else if answer := n.calls[got.Number]; answer != nil && got.Life == n.watch.Life {
 		delete(n.calls, got.Number)
 		answer <- got

@@ -60,7 +60,8 @@ func (w *Watch) grantsVote(r *RPC) {
 		if had.Life < w.Life {
 			advice += " The voter restarted in between, so also check that it persists its log."
 		}
-		w.broke("election-restriction", advice+" If all that is right, the voter has dropped entries that did not conflict.",
+		w.broke("election-restriction", advice+" If all that is right, the voter has dropped entries: AppendEntries may "+
+			"delete only those that conflict, and InstallSnapshot must keep those behind it (Figure 13, step 6).",
 			"voted for n%d in term %d. The log of n%d ends with %v, but n%d already had %v.",
 			r.peer, r.term, r.peer, last, w.me, had)
 	}

@@ -98,8 +98,9 @@ func (w *Watch) confirms(r *RPC) {
 // Applies checks a command on applyCh. `term` is that of its entry; 0 if the Raft made the command itself.
 func (w *Watch) Applies(index, term int, command string) {
 	if index != w.applied+1 {
-		w.broke("apply-order", "Send on applyCh from one goroutine only, snapshots too. The first index is 1; after a "+
-			"restart or a snapshot, go on behind the snapshot.", "applied index %d, but %d was next.", index, w.applied+1)
+		w.broke("apply-order", "Send on applyCh from one goroutine only, snapshots too. Never lower commitIndex or "+
+			"lastApplied. The first index is 1; after a restart or a snapshot, go on behind the snapshot.",
+			"applied index %d, but %d was next.", index, w.applied+1)
 	}
 	w.applied = index
 	if started, known := w.started[command]; known && started != index {
@@ -137,8 +138,12 @@ func (w *Watch) committedEarly(entry mark) {
 			"committed %v as leader of term %d, before a majority had an entry of term %d.", entry, own.term, own.term)
 		return
 	}
-	w.broke("commit", "When Call returns, ignore the reply unless args.Term == currentTerm. Set matchIndex to "+
-		"args.PrevLogIndex + len(args.Entries), and to 0 after each election.",
+	advice := "When Call returns, ignore the reply unless args.Term == currentTerm. Set matchIndex to " +
+		"args.PrevLogIndex + len(args.Entries), and to 0 after each election."
+	if 2*servers == w.nodes {
+		advice = "Half of the servers is no majority: check your count, or your median, for an even number. " + advice
+	}
+	w.broke("commit", advice,
 		"committed %v as leader of term %d, when only %d of %d servers had confirmed it in this term.%s",
 		entry, own.term, servers, w.nodes, own.stale)
 }
