@@ -8,7 +8,8 @@
 The commands are in examples/rediscoveries/commands.json, the figures in figures.json beside it. They go to
 docs/findings.md; the pages in docs/findings/ name the options of each fault. A run shows the fault if it reports one
 of the anomalies in `finds`. Runs that could not start are counted apart. A fault with `"program": "simulate"` is one of
-a library, and each of its runs is a hundred in virtual time.
+a library, and each of its runs is a hundred in virtual time, or as many as `runs` says. `build` is a command that
+builds its driver.
 """
 
 from __future__ import annotations
@@ -68,8 +69,11 @@ Result = tuple[str, list[dict[str, Any]]]
 
 
 def simulate(item: Mapping[str, Any], side: str, seed: int) -> list[Result]:
-    """Simulate one side of a fault of a library a hundred times."""
-    number = ["--seed", str(SIMULATED * seed), "--runs", str(SIMULATED), "--json"]
+    """Simulate one side of a fault of a library many times."""
+    runs = item.get("runs", SIMULATED)
+    number = ["--seed", str(runs * seed), "--runs", str(runs), "--json"]
+    if "build" in item:
+        subprocess.run(item["build"], shell=True, cwd=ROOT / item["folder"], check=True)
     argv = [sys.executable, "-m", "capsize", "simulate", *words(item, side, str(HERE)), *number]
     try:
         done = subprocess.run(
@@ -226,7 +230,7 @@ def main() -> None:
             if item.get(side) is None or (wanted and item["name"] not in wanted):
                 continue
             command = shlex.join(["capsize", item.get("program", "run"), *words(item, side, str(HERE))])
-            print(f"cd {item.get('folder', '.')}; {command}", flush=True)
+            print("; ".join(filter(None, [f"cd {item.get('folder', '.')}", item.get("build"), command])), flush=True)
             if chosen.runs == 0:
                 continue
             measured = measure(item, side, chosen.runs or 1, chosen.store)

@@ -15,6 +15,7 @@ type pipeline struct {
 	sent      chan *call
 	done      chan raft.AppendFuture
 	closed    chan struct{}
+	broken    error // a call had no answer in time, which closes the connection
 }
 
 func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
@@ -26,18 +27,16 @@ func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress
 	return p, nil
 }
 
-// receive passes on the answers in order. After an error the connection is broken, and all later calls fail.
+// receive passes on the answers in order.
 func (p *pipeline) receive() {
-	var broken error
 	for {
 		select {
 		case c := <-p.sent:
-			if broken == nil {
-				broken = p.transport.finish(c)
-			}
-			delete(p.transport.waiting, c.number)
-			if c.err = broken; broken != nil {
-				*c.Response() = raft.AppendEntriesResponse{}
+			if p.broken != nil {
+				delete(p.transport.waiting, c.number)
+				c.err, *c.Response() = p.broken, raft.AppendEntriesResponse{}
+			} else if p.transport.finish(c) == errTimeout {
+				p.broken = errTimeout
 			}
 			select {
 			case p.done <- c:
@@ -51,6 +50,9 @@ func (p *pipeline) receive() {
 }
 
 func (p *pipeline) AppendEntries(ask *raft.AppendEntriesRequest, got *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.broken != nil {
+		return nil, p.broken
+	}
 	c := p.transport.begin(p.to, head{kind: kindOf(ask), after: p.last}, ask, got, nil)
 	p.last = c.number
 	select {

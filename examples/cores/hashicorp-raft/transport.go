@@ -24,6 +24,8 @@ const (
 	timeoutNow
 )
 
+var errTimeout = errors.New("i/o timeout")
+
 var kinds = [...]string{"AppendEntries", "Heartbeat", "RequestVote", "RequestPreVote", "InstallSnapshot", "TimeoutNow"}
 
 // head begins a call, or with `answer` the answer to one. The library's request or response follows, then a snapshot.
@@ -118,7 +120,7 @@ func (t *transport) finish(c *call) error {
 	case c.err = <-c.done:
 	case <-timer.C:
 		delete(t.waiting, c.number)
-		c.err = errors.New("i/o timeout")
+		c.err = errTimeout
 	}
 	return c.err
 }

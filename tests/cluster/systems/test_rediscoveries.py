@@ -166,7 +166,7 @@ def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: st
 
 
 def test_every_command_names_its_sides_and_what_it_finds() -> None:
-    optional = {"searched", "informed", "folder", "program"}
+    optional = {"searched", "informed", "folder", "program", "build", "runs"}
     for item in COMMANDS.values():
         assert set(item) - optional == {"name", "says", "reported", "command", "broken", "sound", "finds"}
         schedules = [str(word) for word in item["command"] if "{here}" in str(word)]
