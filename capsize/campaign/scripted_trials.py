@@ -1,4 +1,4 @@
-"""The runs of scripts: each as it is, and then with each single fault at each place (docs/simulate.md)."""
+"""The runs of scripts: each as it is, and then with each single fault at each place (docs/scripts.md)."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import Any
 
 from capsize.campaign.simulated_core import SimulatedCore, driver
 from capsize.campaign.trial import Trial
-from capsize.errors import no_such
 from capsize.history.store import read_given
 from capsize.nemesis.schedule import Schedule
-from capsize.simulator.script import Script, own_scripts, parse
-from capsize.simulator.scripted import Scripted, single_faults
+from capsize.simulator.script import Script, named_script, own_scripts, parse
+from capsize.simulator.scripted import Scripted
+from capsize.simulator.single_faults import single_faults
 
 ALL = "all"
 """Stands for all scripts that come with capsize."""
@@ -24,17 +24,12 @@ def chosen_scripts(words: str) -> list[Script]:
 
     Raises UsageError.
     """
-    own = own_scripts()
     if words == ALL:
-        return list(own.values())
+        return list(own_scripts().values())
     path = Path(words)
     if path.is_file() or path.suffix or len(path.parts) > 1:
         return [parse(read_given(path, "--scripts"), path.name)]
-    names = words.split(",")
-    for name in names:
-        if name not in own:
-            raise no_such("script", name, own, flag="--scripts")
-    return [own[name] for name in names]
+    return [named_script(name, "--scripts") for name in words.split(",")]
 
 
 def possible(testbed: SimulatedCore, scripts: Iterable[Script]) -> list[Script]:
@@ -42,18 +37,24 @@ def possible(testbed: SimulatedCore, scripts: Iterable[Script]) -> list[Script]:
     return [script for script in scripts if not script.changes_members or "members" in testbed.says.requests]
 
 
-def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False) -> Iterator[Trial]:
-    """Yield all runs of a script, the most promising first; the seed of each is its place.
-
-    Each is made with two sets of the core's settings: the last values that it names, and the first. `promising`: only
-    those without a fault, or with one in a line that the script marks.
-    """
+def plain_trials(testbed: SimulatedCore, script: Script) -> list[Trial]:
+    """Return the runs of a script without a fault: with the last values of the core's settings, and with the first."""
     values = testbed.says.settings.items()
     settings = [{name: some[place] for name, some in values} | dict(testbed.fixed) for place in (-1, 0)]
     different = settings[: 1 if settings[0] == settings[1] else 2]
-    plain = [_trial(testbed, script, core, {}, seed) for seed, core in enumerate(different)]
+    return [_trial(testbed, script, core, {}, seed) for seed, core in enumerate(different)]
+
+
+def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False) -> Iterator[Trial]:
+    """Yield all runs of a script, the most promising first; the seed of each is its place.
+
+    `promising`: only those without a fault, or with one in a line that the script marks.
+    """
+    plain = plain_trials(testbed, script)
     yield from plain
-    runs = [_played(testbed, trial) for trial in plain]
+    if promising and not script.weak:
+        return
+    runs = [played(testbed, trial) for trial in plain]
     faults = zip_longest(*(single_faults(run.decisions) for run in runs))
     every = ((trial, fault) for both in faults for trial, fault in zip(plain, both, strict=True) if fault is not None)
     weak = sum(decision.alternatives for run in runs for decision in run.decisions if decision.weak)
@@ -68,7 +69,8 @@ def promising(testbed: SimulatedCore) -> Iterator[Trial]:
     return filter(None, chain.from_iterable(every))
 
 
-def _played(testbed: SimulatedCore, trial: Trial) -> Scripted:
+def played(testbed: SimulatedCore, trial: Trial) -> Scripted:
+    """Carry out the trial of a script; return the finished run."""
     (run,) = driver(testbed.core).carry_out([testbed.start(trial)])
     assert isinstance(run, Scripted)
     return run

@@ -15,8 +15,8 @@ from capsize.cli import options
 from capsize.errors import UsageError, no_such
 from capsize.raft.mutants import catalogue, find
 from capsize.run.provenance import commit
-from capsize.selftest.scenarios import SCENARIOS
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, directed_words, score
+from capsize.simulator.script import all_scripts, named_script
 
 PLACES = ("docker", "local")
 
@@ -28,7 +28,7 @@ PLACES = ("docker", "local")
 @click.option("--runs", type=options.Number(int, 0), default=20, help="Random simulated runs per mutant.")
 @click.option("--seed", type=options.Number(int), default=0, help="Seed of the first run; the others count up from it.")
 @click.option(
-    "--scenario", type=options.Words(), default=(), help="Comma-separated scenarios of the simulator; by default all."
+    "--scenario", type=options.Words(), default=(), help="Comma-separated scripts (docs/scripts.md); by default all."
 )
 @options.workers
 @click.option("--backend", default="", show_default=False, help="Score on real nodes: docker or local.")
@@ -88,8 +88,7 @@ def _simulated(
     names: Sequence[str], runs: int, seed: int, scenarios: Sequence[str], workers: str, as_json: bool
 ) -> int:
     for name in scenarios:
-        if name not in SCENARIOS:
-            raise no_such("scenario", name, SCENARIOS, flag="--scenario")
+        named_script(name, "--scenario")
 
     def tell(mutant: SimulatedScore) -> None:
         if as_json:
@@ -108,7 +107,8 @@ def _simulated(
         scores = score(names, runs=runs, first_seed=seed, scenarios=scenarios or None, workers=crew, tell=tell)
     if as_json:
         rows = [mutant.to_json() for mutant in scores]
-        print(json.dumps({"version": 1, "command": "mutants", **_stamp(), "scenarios": len(SCENARIOS), "rows": rows}))
+        played = len(scenarios or all_scripts())
+        print(json.dumps({"version": 1, "command": "mutants", **_stamp(), "scenarios": played, "rows": rows}))
     else:
         bugs = [mutant for mutant in scores if mutant.name != CLEAN and not mutant.control]
         caught, at_random = sum(mutant.found for mutant in bugs), sum(mutant.caught > 0 for mutant in bugs)

@@ -9,9 +9,9 @@ from pathlib import Path
 import click
 
 from capsize.checker.invariants.causality import causal_order
-from capsize.checker.invariants.trace import TraceEvent, parse_trace
+from capsize.checker.invariants.trace import TraceEvent, one_by_one, parse_trace
 from capsize.cli import options
-from capsize.errors import StoreError, UsageError, no_such
+from capsize.errors import StoreError, UsageError
 from capsize.history.store import explained, run_folder
 from capsize.report.entry.output import as_html, as_text
 from capsize.report.entry.output import as_json as as_object
@@ -22,7 +22,7 @@ from capsize.report.entry.trace import commands, trace_entry
 @click.argument("folder", metavar="[DIR]", type=options.PATH, default=Path("store/latest"))
 @click.option("--index", type=options.Number(int), show_default="the last command", help="Log index of the entry.")
 @click.option("--term", type=options.Number(int), help="Term of the entry, if several leaders wrote at this index.")
-@click.option("--scenario", help="Trace this scenario of the simulator instead of a run.")
+@click.option("--scenario", help="Play this script on the reference Raft, and trace that (docs/scripts.md).")
 @click.option("--html", type=options.PATH, help="Write a diagram of the messages to this HTML file.")
 @options.as_json
 def trace(
@@ -33,8 +33,11 @@ def trace(
     Shows append, fsync, AppendEntries, checks, acknowledgements, majority and apply. DIR is a run in the store; without
     it, the newest.
     """
-    events, clocks = (_played(scenario), "") if scenario else _recorded(folder)
-    known = commands(events)
+    if scenario:
+        (events, known), clocks = _played(scenario), ""
+    else:
+        events, clocks = _recorded(folder)
+        known = commands(events)
     if index is None:
         if not known:
             raise UsageError(
@@ -79,10 +82,15 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
     return list(causal_order([list(on_one_clock(trace, shifts)) for trace in traces])), note
 
 
-def _played(name: str) -> Sequence[TraceEvent]:
-    """Return the events of a simulator scenario, run on the reference Raft without bugs."""
-    from capsize.selftest.scenarios import SCENARIOS, play
+def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
+    """Return the events of a script on the reference Raft without bugs, and index and term of the script's commands."""
+    from capsize.campaign.scripted_trials import plain_trials, played
+    from capsize.campaign.simulated_core import simulated_core
+    from capsize.simulator.reference import WORD
+    from capsize.simulator.script import named_script
 
-    if name not in SCENARIOS:
-        raise no_such("scenario", name, SCENARIOS, flag="--scenario")
-    return [event for sim in play(SCENARIOS[name]).simulations for event in sim.recorded]
+    script = named_script(name, "--scenario")
+    testbed = simulated_core(WORD, fixed={"pre_vote": "true"})  # no terms without a leader
+    run = played(testbed, plain_trials(testbed, script)[-1])  # with the plainest settings
+    events = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]
+    return events, commands(event for event in events if event.mono <= 1000 * run.ended_us)

@@ -1,4 +1,4 @@
-"""Count the mutants that the simulator catches, with directed scenarios and random runs.
+"""Count the mutants that the simulator catches, with scripts and random runs.
 
 The judges are those of any other run, and do not know which mutant they judge.
 """
@@ -11,10 +11,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.campaign.scripted_trials import plain_trials
 from capsize.campaign.simulated_core import simulated_core
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.raft import mutants
-from capsize.selftest.scenarios import SCENARIOS, play
+from capsize.simulator.script import all_scripts, named_script
 
 CLEAN = "(clean)"
 REFERENCE = "raft"
@@ -23,7 +24,7 @@ REFERENCE = "raft"
 
 @dataclass(frozen=True, slots=True)
 class SimulatedScore:
-    """The checks that caught one mutant: `random` counts runs by check, `directed` has checks by scenario."""
+    """The checks that caught one mutant: `random` counts runs by check, `directed` has checks by script."""
 
     name: str
     deviation: str
@@ -38,14 +39,9 @@ class SimulatedScore:
     seconds: float = 0.0
 
     @property
-    def by_judges(self) -> bool:
-        """Whether a judge caught it: Raft's rules, linearizability, recovery, or a node that stopped itself."""
-        return self.caught > 0 or any(set(alarms) - {"expectation"} for alarms in self.directed.values())
-
-    @property
     def found(self) -> bool:
-        """Whether a judge or the expectation of a scenario caught it."""
-        return self.by_judges or bool(self.directed)
+        """Whether a judge caught it: Raft's rules, linearizability, recovery, or a node that stopped itself."""
+        return self.caught > 0 or bool(self.directed)
 
     @property
     def accused(self) -> bool:
@@ -67,7 +63,7 @@ class SimulatedScore:
             "deviation": self.deviation,
             "control": self.control,
             "found": self.found,
-            "by_judges": self.by_judges,
+            "by_judges": self.found,
             "runs": self.runs,
             "caught": self.caught,
             "checks": self.random,
@@ -88,16 +84,16 @@ class SimulatedScore:
 
 
 def examine(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> SimulatedScore:
-    """Run one mutant, or the clean core, through scenarios and random runs."""
+    """Run one mutant, or the clean core, through scripts as they are, and through random runs."""
     began = time.perf_counter()
     names = [] if name == CLEAN else [name]
     chosen = mutants.find(names)
     testbed = simulated_core(REFERENCE, fixed={"mutant": ",".join(names)})
     directed: dict[str, tuple[str, ...]] = {}
     for scenario in scenarios:
-        played = play(SCENARIOS[scenario], names)
-        if played.alarms:
-            directed[scenario] = played.alarms
+        results = testbed.carry_out_all(plain_trials(testbed, named_script(scenario, "--scenario")))
+        if alarms := tuple(dict.fromkeys(alarm for result in results for alarm in result.alarms)):
+            directed[scenario] = alarms
     checks: Counter[str] = Counter()
     runs = caught = 0
     first_seed, first_s, computing = None, None, 0.0
@@ -134,7 +130,7 @@ def score(
     tell: Callable[[SimulatedScore], None] = lambda row: None,
 ) -> list[SimulatedScore]:
     """Return one score per mutant, the clean core first; `tell` receives each as soon as it is done."""
-    played = list(SCENARIOS) if scenarios is None else list(scenarios)
+    played = list(all_scripts()) if scenarios is None else list(scenarios)
     mutants.find(names)
     rows: list[SimulatedScore] = []
     task = Examination(range(first_seed, first_seed + runs), tuple(played))
@@ -163,12 +159,12 @@ def all_names() -> list[str]:
 
 
 def directed_words(directed: Mapping[str, tuple[str, ...]], *, most: int = 2) -> str:
-    """Return the scenarios that caught a mutant, with their checks; those with a judge's alarm come first.
+    """Return the scripts that caught a mutant, with their checks; those with the fewest come first.
 
     >>> directed_words({"figure_8": ("I7", "I6")})
     'figure_8 (I7, I6)'
     """
-    ranked = sorted(directed.items(), key=lambda item: (set(item[1]) == {"expectation"}, len(item[1])))
+    ranked = sorted(directed.items(), key=lambda item: len(item[1]))
     shown = [f"{name} ({', '.join(alarms[:3])})" for name, alarms in ranked[:most]]
     more = len(directed) - len(shown)
     return "; ".join(shown) + (f"; {more} more" if more > 0 else "") if shown else "–"

@@ -218,7 +218,7 @@ class _Node:
         id, f, key, value = arguments
         self._requests += 1
         rid = f"{id}/{self._life}.{self._requests}"
-        if f == "admin":  # from a scenario
+        if f == "admin":  # one step of an operator, as tests order it
             return (AdminRequest(rid, key, value),)
         if f == "transfer":
             return (AdminRequest(rid, "transfer", f"n{value}"),)

@@ -1,4 +1,4 @@
-"""The text of a script: what clients, operators and elections do, line by line (docs/simulate.md)."""
+"""The text of a script: what clients, operators and elections do, line by line (docs/scripts.md)."""
 
 from __future__ import annotations
 
@@ -8,20 +8,36 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from capsize.errors import UsageError
+from capsize.errors import UsageError, no_such
 
 FOLDER = Path(__file__).parent / "scripts"
-"""The scripts that come with capsize."""
+"""The scripts that come with capsize. Those in `scenarios` below it are played only if they are named."""
+SCENARIO_NAMES = {
+    "acknowledgement_of_an_earlier_leadership": "figure-7",
+    "changes_by_two_leaders": "early-change",
+    "counts_of_an_earlier_leadership": "figure-7",
+    "figure_8": "figure-8",
+    "first_entries_arrive_after_compaction": "old-messages",
+    "isolated_leader_returns": "leader-returns",
+    "restart_command_restart": "restarts",
+    "snapshot_at_the_conflict": "snapshot-at-conflict",
+    "snapshot_while_a_change_is_not_committed": "snapshot-in-change",
+    "snapshot_without_a_deleted_key": "missed-deletion",
+}
+"""Further names of scripts, which commands must keep accepting."""
 WITH_KEY = ("write", "add", "delete", "read")
-WITH_NODES = ("cut", "lead", "campaign", "kill", "members")
+WITH_NODES = ("cut", "lead", "campaign", "kill", "members", "break", "copy")
+ALL_WITHOUT_NODES = ("join", "mend")
 ON = (*WITH_KEY, "members", "snapshot")
 """Requests: `on 2` sends them to a node."""
-WORDS = (*WITH_KEY, *WITH_NODES, "join", "snapshot", "wait")
+WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "replay", "wait")
 SIZES = ("nodes", "voters")
 NODES_MOST = 15
 """As for `--nodes`."""
-MISHAPS = {"lead": "alone", "campaign": "late"}
-"""What can go wrong with an election: the leader is cut off at once, or the votes come with the next election."""
+TIMES_MOST = 1_000
+ENDINGS = {"lead": "alone", "campaign": "late", "members": "done"}
+"""How an action ends: the leader is cut off at once; the votes come with the next election; the change is complete."""
+_TIMES = re.compile(r"(\d+) times\b")
 _DURATION = re.compile(r"\bfor (\d{1,5}) ?ms$")
 
 
@@ -34,8 +50,8 @@ class Action:
     nodes: tuple[int, ...] = ()
     on: tuple[int, ...] = ()
     """The nodes that a request is sent to; without any, a leader."""
-    mishap: str = ""
-    """`alone` or `late`: see `MISHAPS`."""
+    ending: str = ""
+    """`alone`, `late` or `done`: see `ENDINGS`."""
 
 
 class Line(NamedTuple):
@@ -45,6 +61,8 @@ class Line(NamedTuple):
     actions: tuple[Action, ...]
     ms: int
     """How long it lasts; 0: as usual."""
+    times: int = 1
+    """How often it is played."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,8 +85,26 @@ class Script:
 
 
 def own_scripts() -> dict[str, Script]:
-    """Return the scripts that come with capsize, by name."""
-    return {path.stem: parse(path.read_text(encoding="utf-8"), path.stem) for path in sorted(FOLDER.glob("*.txt"))}
+    """Return the scripts that every library is tried with, by name."""
+    return _scripts_in(FOLDER)
+
+
+def all_scripts() -> dict[str, Script]:
+    """Return all scripts that come with capsize, by name."""
+    return own_scripts() | _scripts_in(FOLDER / "scenarios")
+
+
+def named_script(name: str, flag: str) -> Script:
+    """Return a script that comes with capsize. Raises UsageError, which names the option `flag`."""
+    scripts = all_scripts()
+    if SCENARIO_NAMES.get(name, name) not in scripts:
+        known = [*scripts, *SCENARIO_NAMES] if flag == "--scenario" else scripts
+        raise no_such("scenario" if flag == "--scenario" else "script", name, known, flag=flag)
+    return scripts[SCENARIO_NAMES.get(name, name)]
+
+
+def _scripts_in(folder: Path) -> dict[str, Script]:
+    return {path.stem: parse(path.read_text(encoding="utf-8"), path.stem) for path in sorted(folder.glob("*.txt"))}
 
 
 @lru_cache(64)
@@ -86,17 +122,20 @@ def parse(text: str, name: str) -> Script:
         command = line.partition("#")[0].strip().lower()
         marked = command.endswith("?")
         plain = command.removesuffix("?").strip()
-        duration = _DURATION.search(plain)
-        words = plain[: duration.start() if duration else None].split()
+        duration, repeated = _DURATION.search(plain), _TIMES.match(plain)
+        words = plain[repeated.end() if repeated else 0 : duration.start() if duration else None].split()
         try:
-            if words[:1] and words[0] in SIZES and not lines:
+            times = _size([repeated[1]], TIMES_MOST) if repeated else 1
+            if repeated and not words:
+                raise ValueError(f"what to repeat: {times} times write a")
+            if words[:1] and words[0] in SIZES and not lines and not repeated:
                 sizes[words[0]] = _size(words[1:], NODES_MOST if words[0] == "nodes" else sizes["nodes"])
                 continue
             actions = [_action(part.split(), sizes["nodes"]) for part in " ".join(words).split("+") if words]
         except ValueError as problem:
             raise UsageError(f"{name}:{number}: {command!r}; expected {problem}") from None
         if actions:
-            lines.append(Line(number, tuple(actions), int(duration[1]) if duration else 0))
+            lines.append(Line(number, tuple(actions), int(duration[1]) if duration else 0, times))
         if marked:
             weak.add(number)
     if not lines:
@@ -105,7 +144,7 @@ def parse(text: str, name: str) -> Script:
 
 
 def _size(words: list[str], most: int) -> int:
-    """Return the number of nodes. Raises ValueError with what was expected."""
+    """Return a number of nodes or times. Raises ValueError with what was expected."""
     if len(words) != 1 or not words[0].isdecimal() or not 0 < int(words[0][:9]) <= most:
         raise ValueError(f"a number from 1 to {most}")
     return int(words[0])
@@ -119,11 +158,13 @@ def _action(words: list[str], nodes: int) -> Action:
     key = rest.pop(0) if word in WITH_KEY and rest else ""
     if word in WITH_KEY and key in ("", "on"):
         raise ValueError(f"a key: {word} a")
-    mishap = rest.pop() if rest and rest[-1] == MISHAPS.get(word) else ""
+    ending = rest.pop() if rest and rest[-1] == ENDINGS.get(word) else ""
     at = rest.index("on") if "on" in rest and word in ON else len(rest)
     named, asked = rest[:at], rest[at + 1 :]
     if any(not each.isdecimal() or not 0 < int(each) <= nodes for each in (*named, *asked)):
         raise ValueError(f"numbers of nodes from 1 to {nodes}")
-    if (word in WITH_NODES) > bool(named) or (named and word not in (*WITH_NODES, "join")) or rest[-1:] == ["on"]:
-        raise ValueError("the numbers of the nodes" if word in WITH_NODES or rest[-1:] == ["on"] else f"only {word}")
-    return Action(word, key, tuple(map(int, named)), tuple(map(int, asked)), mishap)
+    if (word in WITH_NODES and not named) or rest[-1:] == ["on"]:
+        raise ValueError("the numbers of the nodes")
+    if named and word not in (*WITH_NODES, *ALL_WITHOUT_NODES):
+        raise ValueError(f"only {word}")
+    return Action(word, key, tuple(map(int, named)), tuple(map(int, asked)), ending)

@@ -8,18 +8,18 @@ from `decisions` of the run without any, and the same faults repeat a run exactl
 
 from __future__ import annotations
 
-from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import chain, combinations, zip_longest
-from typing import Any, NamedTuple
+from itertools import chain, combinations
+from typing import Any
 
-from capsize.simulator.clients import Clients, Request
+from capsize.simulator.clients import Request
 from capsize.simulator.core import About, Answer, Event
-from capsize.simulator.nemesis import SimulatedNemesis
-from capsize.simulator.node import Failpoint, SimulatedNode
+from capsize.simulator.node import SimulatedNode
 from capsize.simulator.run import NODES_MOST, Run, Settings
 from capsize.simulator.script import ON, Action, Line, Script
+from capsize.simulator.single_faults import ANYWHERE, AWAY, EARLY_MS, MESSAGES, Crashes, Decision, ScriptedClients
 from capsize.simulator.traffic import Flood
 
 HOP_US = 1_000
@@ -31,31 +31,12 @@ LINE_US = 12_000
 """Time for a line of the script: enough for a write."""
 WAIT_US = 300_000
 """How long `wait` lasts: enough for heartbeats that repair a log."""
-EARLY_MS = (3, 5, 4, 2, 7)
-"""How soon the next line can come: after one answer, after two, …"""
 GOAL_US = 3_000_000
 """How long a line may take to reach its goal."""
-MESSAGES = ("comes again late", "is lost", "comes late", "comes behind the next one")
-"""What can happen to a message. Late: at the first election, snapshot or change of members in a later line."""
-CRASHES = {
-    "after_append": "loses power before it has synced a write", "before_send": "is killed before it sends",
-    "before_reply": "is killed before it answers a client",
-}  # fmt: skip
-"""Places in what a node does, and how it can end there. At other places it would leave the same behind."""
-AWAY = (2, 5)
-"""A node can be cut off for so many lines."""
+AGAIN_US = 500_000
+"""A change of members that is not complete after this time is requested again."""
 STILL = 1e-6
 """The speed of a clock that stands still."""
-
-
-class Decision(NamedTuple):
-    """A place where something can go wrong."""
-
-    kind: str
-    """What could be hit, without the numbers of nodes."""
-    alternatives: int
-    weak: bool
-    """Whether its line is one of those where faults are tried first."""
 
 
 class Scripted(Run):
@@ -66,8 +47,8 @@ class Scripted(Run):
     def __init__(self, settings: Settings, about: About, script: Script, faults: Mapping[int, int], *, handle: int = 0,
                  record: bool = False) -> None:  # fmt: skip
         super().__init__(settings, about, handle=handle, record=record)
-        self.nemesis = _Crashes(self, settings.schedule)
-        self.clients = _Clients(self, settings.load)
+        self.nemesis = Crashes(self, settings.schedule)
+        self.clients = ScriptedClients(self, settings.load)
         self.script, self.faults = script, faults
         self.decisions: list[Decision] = []
         self.story: list[str] = []
@@ -86,6 +67,18 @@ class Scripted(Run):
         self._requests = self._noted = 0
         self._cuts: dict[int, int] = {}
         """By number of the cut in the network, that of the fault for the report."""
+        self._broken: dict[int, int] = {}
+        """By node whose disk the script has broken, the number of the fault for the report."""
+        self._copied: frozenset[int] = frozenset()
+        self._copies: list[tuple[int, int, Any]] = []
+        """What was sent to the nodes in `_copied`, for `replay`: from, to, data."""
+        self._first_voters = settings.voters or settings.nodes
+        self._majority_of: Collection[int] = ()
+        """The members after the last change that is `done`."""
+        self._removed: set[int] = set()
+        """The nodes that such changes removed, and that no request has named since."""
+        self.ended_us = 0
+        """When the last line ended. Then all is healed, and further writes show whether the cluster serves."""
 
     @property
     def played(self) -> str:  # type: ignore[override]
@@ -115,8 +108,7 @@ class Scripted(Run):
     # -- the script --------------------------------------------------------------------------------------------------
     def _strikes(self) -> Generator[Event, Answer, None]:
         """Play the script."""
-        first = self.settings.voters or len(self.nodes)
-        self.nemesis.lines.note("members", {"members": [f"n{number}" for number in range(1, first + 1)]})
+        self.nemesis.lines.note("members", {"members": [f"n{number}" for number in range(1, self._first_voters + 1)]})
         for node in self.nodes.values():
             node.armed = [ANYWHERE]
             self.after(0, self.boot, node)
@@ -124,7 +116,9 @@ class Scripted(Run):
             yield from self._until(HOP_US)
             for line in self.script.lines:
                 self.line = line.number
-                yield from self._play_line(line)
+                for _ in range(line.times):
+                    yield from self._play_line(line)
+        self.ended_us = self.now
 
     def _play_line(self, line: Line) -> Generator[Event, Answer, None]:
         for number in [number for number, until in self._away.items() if until <= self.line]:
@@ -139,12 +133,14 @@ class Scripted(Run):
         wait_us = 1000 * line.ms or LINE_US
         for action in line.actions:
             if action.word == "lead":
-                yield from self._lead(action.nodes[0], alone=action.mishap == "alone")
+                yield from self._lead(action.nodes[0], alone=action.ending == "alone")
             elif action.word == "campaign":
-                self._waiting = frozenset(action.nodes if action.mishap else ())
+                self._waiting = frozenset(action.nodes if action.ending else ())
                 yield from self._campaign(action.nodes)
             elif action.word == "wait":
                 wait_us = WAIT_US
+            elif action.ending == "done":
+                yield from self._change_members(action)
             else:
                 if action.word in ON and not action.on:
                     yield from self._until(self.now + GOAL_US, lambda: self._leader() is not None)
@@ -157,7 +153,7 @@ class Scripted(Run):
         if early := self.decide("line", "the next line comes", [f"after {ms} ms" for ms in EARLY_MS]):
             wait_us = 1000 * EARLY_MS[early - 1]
         yield from self._until(self.now + wait_us)
-        self._waiting = frozenset()
+        self._waiting = self._copied = frozenset()
 
     def _carry_out(self, action: Action) -> None:
         """Let a client or an operator do something."""
@@ -173,11 +169,26 @@ class Scripted(Run):
             for number in action.nodes:
                 self.nemesis.lines.healed(self.note_fault("kill", [number]))
                 self.stop(self.nodes[number])
+        elif word == "retire":
+            for number in sorted(self._removed):
+                self.nemesis.lines.healed(self.note_fault("kill", [number]))
+                self.nodes[number].gone = True
+                self.stop(self.nodes[number])
+        elif word in ("break", "mend"):
+            for number in action.nodes or self.nodes:
+                self._set_disk(self.nodes[number], broken=word == "break")
+        elif word == "copy":
+            self._copied |= frozenset(action.nodes)
+        elif word == "replay":  # also to nodes that are cut off: it was sent before
+            for frm, to, data in self._copies:
+                self._post(frm, to, data, HOP_US)
+            self._copies = []
         elif word == "snapshot":
             self._turn()
             for node in asked or self.nodes.values():
                 self.nemesis.order(word, None, node.name)
         elif word == "members":
+            self._removed.difference_update(action.nodes)
             self._turn()
             for node in asked or ([leader] if leader else []):
                 self.nemesis.order(word, list(action.nodes), node.name)
@@ -196,6 +207,35 @@ class Scripted(Run):
         request = Request(f"r{self._requests}", f, key, value, node, self.now, next(self.clients.processes), None)
         self.after(0, lambda _: self.clients.send(request))
 
+    def _change_members(self, action: Action) -> Generator[Event, Answer, None]:
+        """Request a change of members again and again, until a node answers that it is complete."""
+        lines, end_us = self.nemesis.lines.events, self.now + 2 * GOAL_US
+        since, names = len(lines), [f"n{number}" for number in action.nodes]
+
+        def done() -> bool:
+            return any(line["f"] == "members" and line["value"].get("members") == names for line in lines[since:])
+
+        while not done() and self.now < end_us:
+            yield from self._until(end_us, lambda: bool(action.on) or self._leader() is not None)
+            self._carry_out(action)
+            yield from self._until(self.now + AGAIN_US, done)
+        if done():
+            self._removed |= {*(self._majority_of or range(1, self._first_voters + 1))}.difference(action.nodes)
+            self._majority_of = action.nodes
+
+    # -- disks -------------------------------------------------------------------------------------------------------
+    def _set_disk(self, node: SimulatedNode, *, broken: bool) -> None:
+        """Let all syncs of a node fail, or succeed again."""
+        node.disk.failing = broken
+        if node.number in self._broken:
+            self.nemesis.lines.healed(self._broken.pop(node.number))
+        if broken:
+            self._broken[node.number] = self.note_fault("fail-fsync", [node.number])
+
+    def _sync_failed(self, node: SimulatedNode, token: Any) -> Event | None:
+        node.disk.failing = node.number in self._broken  # a single fault hits one sync
+        return super()._sync_failed(node, token)
+
     # -- elections ---------------------------------------------------------------------------------------------------
     def _leader(self) -> SimulatedNode | None:
         """Return the leader with the highest term that can reach a majority."""
@@ -203,9 +243,9 @@ class Scripted(Run):
         return max(leading, key=lambda node: node.state.term, default=None)
 
     def _reaches(self, node: SimulatedNode) -> bool:
-        others = (other.number for other in self.nodes.values() if other is not node and other.up)
-        reached = sum(not self.network.is_cut(node.number, other) for other in others)
-        return 2 * (reached + 1) > (self.settings.voters or len(self.nodes))
+        members = [self.nodes[number] for number in self._majority_of or self.nodes]
+        reached = sum(other.up and not self.network.is_cut(node.number, other.number) for other in members)
+        return 2 * reached > (len(self._majority_of) or self._first_voters)
 
     def _lead(self, number: int, *, alone: bool) -> Generator[Event, Answer, None]:
         """Let this node be elected; `alone`: it is cut off before it can tell anybody."""
@@ -299,6 +339,8 @@ class Scripted(Run):
         state = self.nodes[frm].answer.get("state", {})
         if self._silent or (self._alone and state.get("role", self.nodes[frm].role) == "leader"):
             return
+        if to in self._copied:
+            self._copies.append((frm, to, data))
         if self._kept is not None:
             self._note_late(frm, to, data, kind)
             self._kept.append((frm, to, data, state.get("term", self.nodes[frm].state.term)))
@@ -334,49 +376,6 @@ class Scripted(Run):
         self._late = [late for late in self._late if late[0] >= self.line]
 
 
-class _Clients(Clients):
-    """Lets an answer get lost, if the run goes wrong there. Then the client asks another node, with the same id."""
-
-    run: Scripted
-
-    def _is_lost(self, request: Request) -> bool:
-        run = self.run
-        if request.f == "read" or request.tries > 1 or run.nemesis.ended or "repeated" not in run.about.accepts:
-            return False
-        return bool(run.decide("answer", f"the answer to {request.id}", ["is lost"]))
-
-
-class _Crashes(SimulatedNemesis):
-    """Ends a node between two steps of what it does, if the run goes wrong there."""
-
-    run: Scripted
-
-    def reached(self, node: SimulatedNode, place: str | None, kind: str = "") -> bool:
-        run, way = self.run, CRASHES.get(place or "")
-        if way is None or kind or run.nemesis.ended or not run.decide(str(place), node.name, [way]):
-            return False
-        power = place == "after_append"
-        self.lines.healed(run.note_fault("power-loss" if power else "kill", [node.number]))
-        node.disk.broken = power  # so that nothing is kept by chance
-        run.stop(node, power=power)
-        return True
-
-
 def _moved(nodes: Iterable[SimulatedNode], before: Mapping[SimulatedNode, tuple[str | None, int]]) -> bool:
     """Return whether one of these nodes has another role or term."""
     return any((node.role, node.state.term) != before[node] for node in nodes)
-
-
-ANYWHERE = Failpoint("", 0, lambda: None)
-"""Lets a node ask the nemesis at every place."""
-
-
-def single_faults(decisions: Iterable[Decision]) -> Iterator[dict[int, int]]:
-    """Yield all runs with one fault: first those in weak lines, and of each kind of fault one after the other."""
-    kinds: dict[tuple[bool, str], list[tuple[int, int]]] = {}
-    for place, decision in enumerate(decisions):
-        faults = kinds.setdefault((not decision.weak, decision.kind), [])
-        faults += [(choice, place) for choice in range(1, decision.alternatives + 1)]
-    for strong in (False, True):
-        in_turn = zip_longest(*(sorted(faults) for (other, _), faults in kinds.items() if other is strong))
-        yield from ({fault[1]: fault[0]} for fault in chain.from_iterable(in_turn) if fault is not None)

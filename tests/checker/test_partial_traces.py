@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from directed.manual import ManualSimulation
 from planted import planted
 from simulated import followed, simulated
 
@@ -13,7 +14,6 @@ from capsize.nemesis.faults.membership import RemoveMember
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.selftest.scenarios.manual import ManualSimulation
 
 from .late_configurations import LateConfigurations
 from .partial_traces import judged, numbered

@@ -7,13 +7,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from directed.manual import ManualSimulation
+
 from capsize.campaign import simulated_run
 from capsize.campaign.simulated_core import simulated_core
 from capsize.checker.invariants.trace import TraceEvent, one_by_one
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
-from capsize.selftest.scenarios.manual import ManualSimulation
 from capsize.simulator.judge import judge
 from capsize.simulator.many import SideBySide, Start
 from capsize.simulator.reference import ReferenceRaft

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 from directed import SCENARIOS, play
+from directed.manual import ManualSimulation
 
 from capsize.checker.invariants.trace import TraceEvent, parse_trace
 from capsize.cli import invoke
 from capsize.report.entry.output import as_html, as_json, as_text, diagram, phase_rows, summary
 from capsize.report.entry.trace import EntryTrace, commands, trace_entry
-from capsize.selftest.scenarios.manual import ManualSimulation
 
 
 def events_of(scenario: str) -> list[TraceEvent]:

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from directed import SCENARIOS
+from directed import SCENARIOS, play
+from directed.manual import ManualSimulation
 from planted import planted
 
 from capsize.checker.invariants import INVARIANTS
@@ -19,19 +20,22 @@ from capsize.raft.events import ClientRequest
 from capsize.raft.messages import AppendEntries, Forward
 from capsize.raft.mutants import MUTANTS
 from capsize.raft.server import LEADER
-from capsize.selftest.scenarios import manual
-from capsize.selftest.scenarios.manual import ManualSimulation
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, examine
 from capsize.simulator import judge
+from capsize.simulator.script import all_scripts
 
 NO_SCENARIOS: list[str] = []
 
 CAUGHT_ONLY_BY = [
     ("commit.old_term", "figure_8", "I7"),
-    ("vote.twice", "two_candidates_ask_one_voter", "I2"),
-    ("vote.count_duplicates", "doubled_vote_reply", "I1"),
+    ("vote.twice", "split-votes", "I2"),
     ("log.acks_not_reset", "counts_of_an_earlier_leadership", "I16"),
     ("member.no_noop_first", "changes_by_two_leaders", "I18"),
+    ("log.stale_ack", "acknowledgement_of_an_earlier_leadership", "I16"),
+    ("log.prev0_blind_append", "first_entries_arrive_after_compaction", "I3"),
+    ("snap.no_reset_state", "snapshot_without_a_deleted_key", "I17"),
+    ("snap.boundary_ae", "snapshot_at_the_conflict", "I8"),
+    ("member.snapshot_uncommitted", "snapshot_while_a_change_is_not_committed", "I18"),
 ]
 
 
@@ -42,6 +46,14 @@ def test_without_its_rule_the_score_falls(bug: str, scenario: str, check: str, m
     after = examine(bug, [], [scenario]).directed.get(scenario, ())
     assert check in before
     assert check not in after
+
+
+@pytest.mark.parametrize(
+    ("bug", "scenario", "check"),
+    [("vote.twice", "two_candidates_ask_one_voter", "I2"), ("vote.count_duplicates", "doubled_vote_reply", "I1")],
+)
+def test_a_rule_catches_a_wrong_vote_that_is_delivered_by_hand(bug: str, scenario: str, check: str) -> None:
+    assert check in play(SCENARIOS[scenario], [bug]).alarms
 
 
 @pytest.mark.parametrize("check", INVARIANTS)
@@ -135,20 +147,18 @@ def _alarms(witness: tuple[str, str] | Callable[[], tuple[str, ...]]) -> tuple[s
     if callable(witness):
         return witness()
     bug, where = witness
-    return examine(bug, [], [where]).directed.get(where, ())
+    return play(SCENARIOS[where], [bug]).alarms
 
 
-def test_without_linearizability_stale_reads_are_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_linearizability_lost_writes_are_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
     def satisfied(*_: Any, **__: Any) -> Verdict:
         return Verdict("linearizability", {Axis.SAFETY: Finding(True)})
 
-    assert (
-        "not-linearizable" in examine("read.leader_local", [], ["reads_on_both_sides"]).directed["reads_on_both_sides"]
-    )
-    monkeypatch.setattr(manual, "check_linearizable", satisfied)
+    assert examine("reply.index_only", [], ["isolated_leader_returns"]).directed == {
+        "isolated_leader_returns": ("lost-write",)
+    }
     monkeypatch.setattr(judge, "check_linearizable", satisfied)
-    row = examine("read.leader_local", [], ["reads_on_both_sides"])
-    assert not row.by_judges
+    assert not examine("reply.index_only", [], ["isolated_leader_returns"]).found
 
 
 def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -164,8 +174,9 @@ def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pyt
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [CLEAN, *(name for name in all_names() if MUTANTS[name].control)])
 def test_the_clean_core_and_the_negative_controls_are_not_accused(name: str) -> None:
-    row = examine(name, range(3), list(SCENARIOS))
+    row = examine(name, range(3), list(all_scripts()))
     assert row.directed == {}
+    assert not [played for played in SCENARIOS.values() if play(played, [] if name == CLEAN else [name]).alarms]
     assert row.caught == 0
     assert row.as_it_should
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 from directed import SCENARIOS, Scenario, play
+from directed.scenario import NewSimulation, scenario
 
 from capsize.history.verdict import Axis
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
 
 
 @pytest.mark.slow

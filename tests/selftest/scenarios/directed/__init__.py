@@ -1,11 +1,24 @@
-"""Directed scenarios that only tests play. Importing this registers them beside those of capsize itself."""
+"""Tests of the reference Raft that deliver each message by hand (`manual`). Importing this registers them all."""
 
 from __future__ import annotations
 
-from capsize.selftest.scenarios import SCENARIOS, Scenario, play
-from directed import clocks, durability, elections, labs, links, membership, reads, replication, storms, timed
+from directed import (
+    clocks,
+    durability,
+    elections,
+    labs,
+    links,
+    logs,
+    membership,
+    reads,
+    replication,
+    snapshots,
+    storms,
+    timed,
+)
+from directed.scenario import SCENARIOS, Scenario, play
 
 __all__ = [
-    "SCENARIOS", "Scenario", "clocks", "durability", "elections", "labs", "links", "membership", "play", "reads",
-    "replication", "storms", "timed",
+    "SCENARIOS", "Scenario", "clocks", "durability", "elections", "labs", "links", "logs", "membership", "play",
+    "reads", "replication", "snapshots", "storms", "timed",
 ]  # fmt: skip

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from capsize.selftest.scenarios.manual import ManualSimulation
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.manual import ManualSimulation
+from directed.scenario import NewSimulation, scenario
 
 
 def _leased(new: NewSimulation) -> ManualSimulation:

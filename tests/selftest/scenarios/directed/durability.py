@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capsize.selftest.scenarios.manual import ManualSimulation
-from capsize.selftest.scenarios.replication import led
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.logs import led
+from directed.manual import ManualSimulation
+from directed.scenario import NewSimulation, scenario
 
 
 def _lose_power_after(sim: ManualSimulation, name: str, writes: int) -> None:

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 
 from capsize.raft.messages import AppendEntries, Message
 from capsize.raft.weather import Weather
-from capsize.selftest.scenarios.manual import Asked, ManualSimulation
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.manual import Asked, ManualSimulation
+from directed.scenario import NewSimulation, scenario
 from directed.timed import LIVELY, all_read_what_was_told, converges, leader_of
 
 UNRELIABLE = Weather(loss=0.1, late=0.3, late_ms=(50, 400))

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
-from capsize.selftest.scenarios.snapshots import with_a_learner
+from directed.scenario import NewSimulation, scenario
+from directed.snapshots import with_a_learner
 
 
 @scenario("S70")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from capsize.selftest.scenarios.replication import led
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.logs import led
+from directed.scenario import NewSimulation, scenario
 
 
 @scenario("S40")

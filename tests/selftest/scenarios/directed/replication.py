@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from capsize.selftest.scenarios.manual import the_only
-from capsize.selftest.scenarios.replication import led
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.logs import led
+from directed.manual import the_only
+from directed.scenario import NewSimulation, scenario
 
 
 @scenario("S20")

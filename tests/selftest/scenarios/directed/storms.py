@@ -5,8 +5,8 @@ from __future__ import annotations
 import random
 
 from capsize.raft.weather import Weather
-from capsize.selftest.scenarios.manual import Asked
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.manual import Asked
+from directed.scenario import NewSimulation, scenario
 from directed.timed import LIVELY, all_read_what_was_told, converges
 
 

@@ -6,8 +6,8 @@ import random
 from typing import Any
 
 from capsize.raft.weather import Weather
-from capsize.selftest.scenarios.manual import Asked, ManualSimulation
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.manual import Asked, ManualSimulation
+from directed.scenario import NewSimulation, scenario
 
 LIVELY: dict[str, Any] = {"election_timeout_ms": (150, 300), "heartbeat_ms": 30, "request_timeout_ms": 1_000}
 

@@ -1,11 +1,11 @@
-"""Logs and commits (Raft paper §5.3, §5.4.2)."""
+"""Scenarios about logs that differ, and about counting their copies (Raft paper §5.3, §5.4.2)."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from capsize.selftest.scenarios.manual import ManualSimulation, the_only
-from capsize.selftest.scenarios.scenario import NewSimulation, scenario
+from directed.manual import ManualSimulation, the_only
+from directed.scenario import NewSimulation, scenario
 
 
 def led(new: NewSimulation, size: int = 3, **settings: Any) -> ManualSimulation:

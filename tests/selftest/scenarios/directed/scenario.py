@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from capsize.history.verdict import Anomaly
-from capsize.selftest.scenarios.manual import ManualSimulation, Unmet
+from directed.manual import ManualSimulation, Unmet
 
 
 class NewSimulation(Protocol):
