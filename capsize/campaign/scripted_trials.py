@@ -77,11 +77,14 @@ def played(testbed: SimulatedCore, trial: Trial) -> Scripted:
 
 
 def _trial(testbed: SimulatedCore, script: Script, core: dict[str, Any], faults: dict[int, int], seed: int) -> Trial:
+    fresh = testbed.says.fresh_numbers and script.changes_members
+    sized = script.with_fresh_numbers() if fresh else script
     options: dict[str, Any] = {
-        "nodes": script.nodes, "voters": script.voters, "options": core, "network_ms": [1.0, 1.0],
+        "nodes": sized.nodes, "voters": sized.voters, "options": core, "network_ms": [1.0, 1.0],
         "disk_ms": [0.2, 0.2], "together_ms": 0.001,
         "load": {"clients": 0, "patience_ms": 5_000.0, "tries": 2 if "repeated" in testbed.says.accepts else 1},
         "script": script.name, "text": script.text,
         "wrong": {str(place): choice for place, choice in faults.items()},
+        **({"fresh_numbers": True} if fresh else {}),
     }  # fmt: skip
     return Trial(seed, options, Schedule((), 0))

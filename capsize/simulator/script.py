@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
@@ -82,6 +82,36 @@ class Script:
     def changes_members(self) -> bool:
         """Return whether nodes join or leave."""
         return self.voters > 0 or any(action.word == "members" for line in self.lines for action in line.actions)
+
+    def with_fresh_numbers(self) -> Script:
+        """Return the script for a core whose removed members never return: a spare node takes the place of each.
+
+        A node counts as removed as soon as a request leaves it out. Raises UsageError if that needs too many nodes.
+
+        >>> script = parse("members 1 2\\nmembers 1 2 3\\nlead 3", "mine").with_fresh_numbers()
+        >>> script.nodes, script.voters, [line.actions[0].nodes for line in script.lines]
+        (4, 3, [(1, 2), (1, 2, 4), (4,)])
+        """
+        first, nodes = self.voters or self.nodes, self.nodes
+        numbers = {number: number for number in range(1, nodes + 1)}
+        members, removed = set(range(1, first + 1)), set[int]()
+        lines: list[Line] = []
+        for line in self.lines:
+            for _ in range(line.times):
+                actions: list[Action] = []
+                for action in line.actions:
+                    if action.word == "members":
+                        for number in sorted(removed.intersection(action.nodes)):
+                            numbers[number] = nodes = nodes + 1
+                        members, removed = set(action.nodes), (removed | members).difference(action.nodes)
+                    named, asked = (tuple(numbers[number] for number in some) for some in (action.nodes, action.on))
+                    actions.append(replace(action, nodes=named, on=asked))
+                lines.append(line._replace(actions=tuple(actions), times=1))
+        if nodes > NODES_MOST:
+            raise UsageError(
+                f"{self.name}: needs {nodes} nodes, as this core lets no removed member return; at most {NODES_MOST}"
+            )
+        return self if nodes == self.nodes else replace(self, lines=tuple(lines), nodes=nodes, voters=first)
 
 
 def own_scripts() -> dict[str, Script]:

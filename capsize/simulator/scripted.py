@@ -49,7 +49,7 @@ class Scripted(Run):
         super().__init__(settings, about, handle=handle, record=record)
         self.nemesis = Crashes(self, settings.schedule)
         self.clients = ScriptedClients(self, settings.load)
-        self.script, self.faults = script, faults
+        self.script, self.faults = script.with_fresh_numbers() if settings.fresh_numbers else script, faults
         self.decisions: list[Decision] = []
         self.story: list[str] = []
         """The faults in words."""
@@ -172,8 +172,7 @@ class Scripted(Run):
         elif word == "retire":
             for number in sorted(self._removed):
                 self.nemesis.lines.healed(self.note_fault("kill", [number]))
-                self.nodes[number].gone = True
-                self.stop(self.nodes[number])
+                self.retire(self.nodes[number])
         elif word in ("break", "mend"):
             for number in action.nodes or self.nodes:
                 self._set_disk(self.nodes[number], broken=word == "break")
@@ -209,18 +208,17 @@ class Scripted(Run):
 
     def _change_members(self, action: Action) -> Generator[Event, Answer, None]:
         """Request a change of members again and again, until a node answers that it is complete."""
-        lines, end_us = self.nemesis.lines.events, self.now + 2 * GOAL_US
-        since, names = len(lines), [f"n{number}" for number in action.nodes]
+        wanted, end_us = frozenset(action.nodes), self.now + 2 * GOAL_US
 
         def done() -> bool:
-            return any(line["f"] == "members" and line["value"].get("members") == names for line in lines[since:])
+            return self.nemesis.operator.confirmed == wanted
 
         while not done() and self.now < end_us:
             yield from self._until(end_us, lambda: bool(action.on) or self._leader() is not None)
             self._carry_out(action)
             yield from self._until(self.now + AGAIN_US, done)
         if done():
-            self._removed |= {*(self._majority_of or range(1, self._first_voters + 1))}.difference(action.nodes)
+            self._removed |= {*(self._majority_of or range(1, self._first_voters + 1))} - wanted
             self._majority_of = action.nodes
 
     # -- disks -------------------------------------------------------------------------------------------------------
