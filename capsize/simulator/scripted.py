@@ -190,7 +190,7 @@ class Scripted(Run):
             self._removed.difference_update(action.nodes)
             self._turn()
             for node in asked or ([leader] if leader else []):
-                self.nemesis.order(word, list(action.nodes), node.name)
+                self.nemesis.order(word, sorted(action.nodes), node.name)
         elif word == "read":  # a leader that was replaced has to know it
             for node in asked or [node for node in self.nodes.values() if node.state.role == "L"]:
                 self._ask(node, word, action.key, None)
