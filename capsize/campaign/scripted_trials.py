@@ -17,6 +17,8 @@ from capsize.simulator.single_faults import single_faults
 
 ALL = "all"
 """Stands for all scripts that come with capsize."""
+PROMISING = 48
+"""A hunt begins with so many single faults of each script that marks lines: slow cores make 100 runs a minute."""
 
 
 def chosen_scripts(words: str) -> list[Script]:
@@ -48,7 +50,7 @@ def plain_trials(testbed: SimulatedCore, script: Script) -> list[Trial]:
 def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False) -> Iterator[Trial]:
     """Yield all runs of a script, the most promising first; the seed of each is its place.
 
-    `promising`: only those without a fault, or with one in a line that the script marks.
+    `promising`: only those without a fault, or the first with one in a line that the script marks.
     """
     plain = plain_trials(testbed, script)
     yield from plain
@@ -58,13 +60,13 @@ def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False
     faults = zip_longest(*(single_faults(run.decisions) for run in runs))
     every = ((trial, fault) for both in faults for trial, fault in zip(plain, both, strict=True) if fault is not None)
     weak = sum(decision.alternatives for run in runs for decision in run.decisions if decision.weak)
-    for seed, (trial, fault) in enumerate(islice(every, weak if promising else None), len(plain)):
+    for seed, (trial, fault) in enumerate(islice(every, min(weak, PROMISING) if promising else None), len(plain)):
         yield _trial(testbed, script, trial.options["options"], fault, seed)
 
 
 def promising(testbed: SimulatedCore) -> Iterator[Trial]:
-    """Yield the promising runs of all scripts in turn."""
-    scripts = possible(testbed, own_scripts().values())
+    """Yield all scripts as they are, and then their promising runs with a fault, in turn."""
+    scripts = sorted(possible(testbed, own_scripts().values()), key=lambda script: not script.weak)
     every = zip_longest(*(trials_of(testbed, script, promising=True) for script in scripts))
     return filter(None, chain.from_iterable(every))
 

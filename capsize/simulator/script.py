@@ -27,10 +27,10 @@ SCENARIO_NAMES = {
 """Further names of scripts, which commands must keep accepting."""
 WITH_KEY = ("write", "add", "delete", "read")
 WITH_NODES = ("cut", "lead", "campaign", "kill", "members", "break", "copy")
-ALL_WITHOUT_NODES = ("join", "mend")
+ALL_WITHOUT_NODES = ("join", "mend", "replay")
 ON = (*WITH_KEY, "members", "snapshot")
 """Requests: `on 2` sends them to a node."""
-WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "replay", "wait")
+WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "wait")
 SIZES = ("nodes", "voters")
 NODES_MOST = 15
 """As for `--nodes`."""

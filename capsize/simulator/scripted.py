@@ -180,7 +180,8 @@ class Scripted(Run):
             self._copied |= frozenset(action.nodes)
         elif word == "replay":  # also to nodes that are cut off: it was sent before
             for frm, to, data in self._copies:
-                self._post(frm, to, data, HOP_US)
+                if frm in (action.nodes or self.nodes):
+                    self._post(frm, to, data, HOP_US)
             self._copies = []
         elif word == "snapshot":
             self._turn()
