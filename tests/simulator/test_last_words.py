@@ -79,7 +79,7 @@ def test_python_exceptions_are_named_by_their_innermost_line() -> None:
         (f"tocommit(9) is out of range{GO_FILES}", "tocommit-out-range"),
         ("panicked at /src/raft_log.rs:292:13:\nto_commit 9 is out of range", "raft-log-commit-out-range"),
         (
-            "java.lang.NullPointerException: no\n\tat java.base/java.util.Map.get(Map.java:1)\n\tat a.Log.last(Log.java:7)",
+            "java.lang.NullPointerException: no\n\tat java.util.Map.get(Map.java:1)\n\tat a.Log.last(Log.java:7)",
             "nullpointerexception-last",
         ),
         ("KeyError: 3", "keyerror"),

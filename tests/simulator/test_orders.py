@@ -39,7 +39,7 @@ class Changing(Primary):
         return answer | {"state": {"role": "leader" if number % 64 == 1 else "follower", **self.term}}
 
 
-def carry_out(core: Changing, steps: list[dict[str, Any]], **more: Any) -> Run:
+def carry_out(core: Primary, steps: list[dict[str, Any]], **more: Any) -> Run:
     schedule = parse(json.dumps({"steps": steps}), where="test")
     settings = Settings(1, 3, 3.5, load=Load(5, 30.0), schedule=schedule, **more)
     (run,) = SideBySide(lambda: core).carry_out([lambda handle: Run(settings, about_from(WITH_MEMBERS), handle=handle)])
@@ -108,3 +108,31 @@ def test_a_kind_of_request_that_fails_only_under_faults_is_no_alarm() -> None:
 def test_a_core_that_reports_roles_without_terms_is_not_accused_of_two_leaders_in_one() -> None:
     kill = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "kill", "target": "n1"}}
     assert judge(carry_out(Changing(term=None), [kill])).valid is True
+
+
+class Anew(Primary):
+    """Node 2 applies two entries in term 3, and then forgets them in the way that docs/simulate.md describes."""
+
+    def __init__(self, *later: dict[str, Any]) -> None:
+        super().__init__()
+        applied = {"do": [["applied", 1, 1, "a"], ["applied", 2, 3, "b"]], "state": {"term": 3, "commit": 2}}
+        self.answers = iter([applied, *later, applied])
+
+    def _answer(self, number: int, now: int, word: str, *given: Any) -> dict[str, Any]:
+        answer = super()._answer(number, now, word, *given)
+        if number % 64 != 2 or word not in ("boot", "tick"):
+            return answer
+        return {"wake": now + 100_000} | (
+            {"state": {"term": 0, "commit": 0}} if word == "boot" else next(self.answers, {})
+        )
+
+
+@pytest.mark.parametrize(
+    ("way", "valid"),
+    [
+        ([], False),
+        ([{"do": [["write", {"log": None, "removed": "1"}], ["sync"]]}, {"stopped": "removed"}], True),
+    ],
+)
+def test_a_node_that_begins_anew_may_apply_everything_again(way: list[dict[str, Any]], valid: bool) -> None:
+    assert judge(carry_out(Anew(*way), [])).valid is valid
