@@ -25,6 +25,13 @@ def test_an_example_has_the_shared_protocol_file(template: str, example: str) ->
     assert (TEMPLATES / template).read_text() == (EXAMPLES / example).read_text()
 
 
+def test_each_example_with_goroutines_has_the_package_live_as_init_writes_it() -> None:
+    copies = sorted(EXAMPLES.glob("*/live/*.go"))
+    assert copies
+    for copy in copies:
+        assert copy.read_text() == (TEMPLATES / "goroutines" / "live" / copy.name).read_text(), copy
+
+
 def test_a_shared_protocol_file_stays_short() -> None:
     shared = [path for path in TEMPLATES.rglob("[pP]rotocol.*") if path.suffix != ".pyc"]
     lengths = {path.name: len(path.read_text().splitlines()) for path in shared}
@@ -70,3 +77,19 @@ def test_the_other_skeletons_run_and_lack_raft(
     subprocess.run(build, shell=True, cwd=folder, check=True, timeout=900)
     assert invoke(["simulate", "--core", run, "--seed", "1", "--faults", "none"]) == 1
     assert "INVALID" in capsys.readouterr().out
+
+
+@pytest.mark.slow
+@pytest.mark.program("go")
+def test_the_skeleton_with_goroutines_runs_by_the_printed_commands(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert invoke(["init", "--core", "--lang", "go", "--goroutines"]) == 0
+    (steps,) = [line.removeprefix("now") for line in capsys.readouterr().out.splitlines() if line.startswith("now")]
+    build, _, simulate = steps.rpartition(" && capsize ")
+    subprocess.run(build, shell=True, cwd=folder, check=True, timeout=250)
+    assert invoke([*simulate.replace("driver.wasm", "capsize-core/driver.wasm").split(), "--seed", "1"]) == 1
+    assert "INVALID" in capsys.readouterr().out
+
+
+def test_only_go_has_goroutines(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert invoke(["init", "--core", "--lang", "rust", "--goroutines"]) != 0
+    assert "only Go has them" in capsys.readouterr().err
