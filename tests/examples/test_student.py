@@ -119,7 +119,9 @@ class TestWithGo:
         self, check: ModuleType, stand_in: SimulatedCore, mistake: str
     ) -> None:
         schedule, rule, what = MISTAKES[mistake]
-        found = next(one for one in results(stand_in, schedule, 16, mistake=mistake) if one.valid is False)
+        found = next(
+            one for one in results(stand_in, schedule, 16, mistake=mistake) if "broken rule" in str(one.because)
+        )
         lines = dict(check.explained(found.summary))
         assert rule in lines["BROKEN"]
         assert what in lines["what"]
@@ -130,8 +132,16 @@ class TestWithGo:
         assert True in verdicts
         assert False not in verdicts
 
+    def test_without_its_rule_a_mistake_breaks_a_property_of_figure_3(
+        self, check: ModuleType, stand_in: SimulatedCore
+    ) -> None:
+        settings = {"mistake": "election-restriction", "skip": "election-restriction,keep-entries,apply-order,persist"}
+        found = next(one for one in results(stand_in, "", 24, **settings) if "I10" in one.alarms)
+        assert "State Machine Safety" in dict(check.explained(found.summary))["BROKEN"]
+
     def test_part_a_needs_no_log(self, stand_in: SimulatedCore) -> None:
-        assert [result.valid for result in results(stand_in, "nagging", 1, part="A")] == [True]
+        (result,) = results(stand_in, "nagging", 1, part="A")
+        assert (result.alarms, result.succeeded) == ((), ("write",))
 
     def test_one_command_names_the_rule_and_repeats_the_run(self, check: ModuleType) -> None:
         done = run(check, "--mistake", "persist-after-reply")

@@ -38,11 +38,10 @@ FIRST_RUNS = 16
 """Most mistakes show in so many runs, so these come before the others."""
 UNDERSTOOD = {"RequestVote": "A", "AppendEntries": "B"}
 """The RPCs that the rules read, and from which part on."""
-LINEARIZABLE = "Linearizability: each read returns the latest write that was committed (§8)."
 PROPERTIES = {
-    "two-leaders": "Figure 3, Election Safety: at most one leader can be elected in a term.",
-    "applied-different-entries": "Figure 3, State Machine Safety: no two servers apply different entries at one index.",
-    "applied-out-of-order": "Figure 2, All Servers: increment lastApplied by one, and apply log[lastApplied].",
+    "I1": "Figure 3, Election Safety: at most one leader can be elected in a term.",
+    "I10": "Figure 3, State Machine Safety: no two servers apply different entries at one index.",
+    "I11": "Figure 2, All Servers: increment lastApplied by one, and apply log[lastApplied].",
     "did-not-recover": "Progress: once the network works again, a leader is elected and commits new entries.",
 }
 """What capsize finds across nodes, in the words of the paper."""
@@ -107,8 +106,9 @@ def explained(run: dict[str, Any]) -> list[tuple[str, str]]:
                     ("ignore", f"--skip {broken[1]}"),
                 ]
             return [("CRASHED", f"{node} ended at {when}."), ("what", _own_frames(words))]
-    name = next((name for name in PROPERTIES if any(alarm.startswith(name) for alarm in run["alarms"])), "")
-    return [("BROKEN", PROPERTIES.get(name, LINEARIZABLE)), *(("what", reason) for reason in run["because"][:2])]
+    name = next((name for name in PROPERTIES if name in run["alarms"]), "")
+    rule = PROPERTIES.get(name, f"capsize found {run['alarms'][0]}: the servers did not act like one (§8).")
+    return [("BROKEN", rule), *(("what", reason) for reason in run["because"][:3])]
 
 
 def _own_frames(words: str) -> str:
@@ -151,7 +151,7 @@ def check(given: argparse.Namespace) -> int:
             for label, text in explained(first):
                 show(label, text)
             again = shlex.join([*command, *stage.options, "--seed", str(first["seed"])])
-            (BUILD / "again").write_text(f'#!/bin/sh\ncd {shlex.quote(os.getcwd())} && exec {again} "$@"\n', "utf-8")
+            (BUILD / "again").write_text(f'cd {shlex.quote(str(Path.cwd()))} && exec {again} "$@"\n', "utf-8")
             script = shlex.quote(os.path.relpath(BUILD / "again"))
             show("runs", f"{len(invalid)} of {stage.runs} failed; this is seed {first['seed']}. n1 is peers[0].")
             show("prints", f"sh {script}                         # the same run, with all that your Raft prints")
@@ -161,7 +161,8 @@ def check(given: argparse.Namespace) -> int:
             if not total and part >= since and f"capsize understood {rpc}" not in printed:
                 show("note", f"The rules did not understand your {rpc}, so they check less. Add the names of its "
                      "fields in rules/names.go.")  # fmt: skip
-        total, weak = total + stage.runs, weak + len(result["found"])
+        total += stage.runs
+        weak += 0 if part == "A" else len(result["found"])  # without a log, nothing can be committed
     print()
     if 2 * weak >= total:
         show(

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand"
 	"strings"
+	"time"
 
 	"6.5840/labrpc"
 	"6.5840/live"
@@ -64,6 +65,8 @@ func boot(b live.Boot, out *live.Out) live.Node {
 	if every, ok := b.Settings["snapshot_every"].(float64); ok && n.part == "D" {
 		n.snapshotEvery = int(every)
 	}
+	// Many Rafts seed their random numbers from the clock, so no two nodes may start at the same time.
+	time.Sleep(time.Duration(n.random.Intn(5000)) * time.Microsecond)
 	n.write(b.Disk["state"], b.Disk["snapshot"])
 	n.flush() // no later life may take the number of this one
 	go n.watch.Run()

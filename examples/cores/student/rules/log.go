@@ -44,6 +44,12 @@ func (w *Watch) sendsEntries(r *RPC) {
 			own.first = min(own.first, index)
 		}
 	}
+	// Otherwise a follower that applies sooner than its leader would get the blame.
+	if w.AppendShift != nil {
+		if index := r.commit - max(*w.AppendShift, 0); index > w.Committed {
+			w.committedEarly(own, index, fmt.Sprintf("entry %d", index))
+		}
+	}
 }
 
 // gotAnswer works out how much a leader may commit after a reply. `confirmed` comes from the follower's Watch: some
@@ -112,15 +118,14 @@ func (w *Watch) Applies(index, term int, command string) {
 	}
 	entry := mark{index, term, w.Heard, w.Life}
 	if w.AppendShift != nil && index > w.Committed {
-		w.committedEarly(entry)
+		w.committedEarly(w.reign, index, entry.String())
 	}
 	if index > w.Applied.Index {
 		w.Applied = entry
 	}
 }
 
-func (w *Watch) committedEarly(entry mark) {
-	own := w.reign
+func (w *Watch) committedEarly(own *reign, index int, entry string) {
 	if own == nil {
 		w.broke("follower-commit", "Apply only up to commitIndex, and raise that only in a successful AppendEntries.",
 			"applied %v, but no leader had the right to commit more than entry %d.", entry, w.Committed)
@@ -128,7 +133,7 @@ func (w *Watch) committedEarly(entry mark) {
 	}
 	servers := 1
 	for _, match := range own.match {
-		if match >= entry.Index+*w.AppendShift {
+		if match >= index+*w.AppendShift {
 			servers++
 		}
 	}

@@ -49,8 +49,12 @@ func (w *Watch) Arrives(peer int, method string, args, reply any, gossip Gossip)
 		return r
 	}
 	w.silentTicks, w.ignored = 0, 0
-	if r.term == 0 || r.term > w.Confirmed.Since { // a new leader may replace what the last one sent
-		w.Confirmed = mark{}
+	if had := &w.Confirmed; r.term == 0 || r.term > had.Since { // a new leader may replace what it does not have itself
+		if r.kind == appendEntries && had.Index > 0 && r.shows(had.Index+*w.AppendShift, had.Term) {
+			had.Since = r.term
+		} else {
+			*had = mark{}
+		}
 	}
 	if w.reign != nil && r.term > w.reign.term {
 		w.reign = nil

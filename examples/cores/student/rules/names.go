@@ -8,7 +8,9 @@ var (
 	lastLogTermNames  = []string{"LastLogTerm", "LastTerm"}
 	voteGrantedNames  = []string{"VoteGranted", "Granted", "VotedGranted", "IsVoteGranted"}
 	prevLogIndexNames = []string{"PrevLogIndex", "PrevLogIdx", "PreLogIndex", "PrevIndex"}
+	prevLogTermNames  = []string{"PrevLogTerm", "PreLogTerm", "PrevTerm"}
 	entriesNames      = []string{"Entries", "LogEntries", "Logs", "Log"}
+	leaderCommitNames = []string{"LeaderCommit", "LeaderCommitIndex", "CommitIndex"}
 	successNames      = []string{"Success", "Succeeded", "IsSuccess"}
 	entryTermNames    = []string{"Term", "LogTerm", "CommandTerm", "TermReceived"}
 	entryCommandNames = []string{"Command", "Cmd", "Data", "Value", "Op"}

@@ -21,7 +21,8 @@ type RPC struct {
 	term              int // 0 if unknown
 	hasLast           bool
 	last              mark // of a vote
-	prev              int
+	prev, prevTerm    int
+	commit            int
 	entries           []entry
 	saves, promised   int  // of the receiver when the request arrived
 	newTerm, newEntry bool // whether the receiver cannot have known its term, or its last entry
@@ -34,6 +35,14 @@ type entry struct {
 
 // end returns the index of the last entry.
 func (r *RPC) end() int { return r.prev + len(r.entries) }
+
+// shows returns whether the sender of an AppendEntries must have this entry: it has one of that term there, or later.
+func (r *RPC) shows(index, term int) bool {
+	if index <= r.prev {
+		return r.prevTerm == term
+	}
+	return index <= r.end() && r.entries[index-r.prev-1].term == term
+}
 
 // read finds the fields of Figure 2 in a request, whatever its types are called.
 func read(peer int, method string, args, reply any) *RPC {
@@ -51,6 +60,8 @@ func read(peer int, method string, args, reply any) *RPC {
 		}
 	case r.term > 0 && hasPrev && entries.Kind() == reflect.Slice && field(answer, successNames).Kind() == reflect.Bool:
 		r.kind, r.prev = appendEntries, prev
+		r.commit, _ = number(request, leaderCommitNames)
+		r.prevTerm, _ = number(request, prevLogTermNames)
 		for i := range entries.Len() {
 			term, known := number(entries.Index(i), entryTermNames)
 			if !known {
