@@ -29,9 +29,9 @@ def balanced_books(history: History) -> Iterator[Anomaly]:
     """Money was made or lost, or an account was overdrawn."""
     yield from _wrong_totals(history)
     for op in history:
-        if not _is_own(op) and (negative := [amount for amount in balances(op) if amount < 0]):
+        if not is_own(op) and (negative := [amount for amount in balances(op) if amount < 0]):
             yield Anomaly("negative-balance", (
-                f"An account holds {_number(min(negative))}, but no account may be overdrawn.",
+                f"An account holds {amount_text(min(negative))}, but no account may be overdrawn.",
                 "If accounts may be overdrawn, use --checker capsize.checker.bank:overdrafts_allowed",
             ), (op,))  # fmt: skip
 
@@ -47,16 +47,17 @@ def _wrong_totals(history: History) -> Iterator[Anomaly]:
     for op in history:
         asked: Any = op.value
         if _reads_all(op):
-            reads[asked[0][1][0] if _is_own(op) else op.key].append((sum(balances(op)), op))
+            reads[asked[0][1][0] if is_own(op) else op.key].append((sum(balances(op)), op))
         elif op.f != "read" and op.outcome != "fail":
             first_transfer.setdefault(op.key, op.call)
     for bank, bank_reads in reads.items():
         # Accounts of capsize's own workload begin with 0; the reads show what others began with.
-        right = 0 if _is_own(bank_reads[0][1]) else _total(bank_reads, first_transfer.get(bank))
+        right = 0 if is_own(bank_reads[0][1]) else _total(bank_reads, first_transfer.get(bank))
         for total, op in bank_reads:
             if total != right:
-                because = f"The accounts add up to {_number(total)}, but the total should be {_number(right)}."
-                yield Anomaly("wrong-total", (because,), (op,))
+                found, wanted = amount_text(total), amount_text(right)
+                because = f"The accounts add up to {found}, but the total should be {wanted}."
+                yield Anomaly("wrong-total", (because,), (op,), details={"total": wanted})
 
 
 def _total(reads: Reads, first_transfer: int | None) -> Amount:
@@ -86,7 +87,7 @@ def _reads_all(op: Operation) -> bool:
     return op.f == "read" or (isinstance(parts, tuple) and bool(parts) and all(part[:1] in READS for part in parts))
 
 
-def _is_own(op: Operation) -> bool:
+def is_own(op: Operation) -> bool:
     """Return whether this is a transaction of the workload `bank`, whose accounts have names (bank, number)."""
     first: Any = op.value[:1] if op.f == "txn" and isinstance(op.value, tuple) else ()
     return any(isinstance(part, tuple) and len(part) == 3 and isinstance(part[1], tuple) for part in first)
@@ -154,5 +155,6 @@ def _amount(value: Any) -> Amount | None:
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
-def _number(amount: Amount) -> str:
+def amount_text(amount: Amount) -> str:
+    """Return an amount of money: "7", "0.3"."""
     return str(int(amount) if amount == int(amount) else float(amount))

@@ -11,6 +11,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.real_nodes import anomaly_names
 from capsize.checker.explain import explained
 from capsize.checker.explain.story import in_order
 from capsize.checker.invariants.trace import TraceEvent
@@ -21,6 +22,7 @@ from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import Schedule
+from capsize.report.stored import FINDING
 from capsize.run.provenance import origin
 
 TRACE = "trace.jsonl"
@@ -31,7 +33,8 @@ def keep(
     seed: int = 0, schedule: Schedule | None = None, repeat: str = "", system: str = "raft",
 ) -> dict[str, Any]:  # fmt: skip
     """Write the folder; return its verdict, explained, as JSON."""
-    verdict = in_order(explained(judged, history, MODELS["kv"](), traces=[recorded], origin=0)).to_json()
+    named = explained(judged, history, MODELS["kv"](), traces=[recorded], origin=0)
+    verdict = in_order(named).to_json()
     with store.explained(folder, "write the run"):
         folder.mkdir(parents=True, exist_ok=True)
         write_jsonl(history, folder / store.HISTORY)
@@ -51,7 +54,7 @@ def keep(
                    "time_limit_s": round(max((op.call_ns for op in history), default=0) / 1e9, 3)},
         "seed": seed, "repeat": repeat, "kinds": list(dict.fromkeys(step.kind for step in drawn.steps)),
         "argv": shlex.split(repeat), "label": folder.name.lower(), "owner": str(ProcessIdentity.this()),
-        "campaign": None, "model": "kv", "isolation": None,
+        FINDING: next(iter(anomaly_names(named)), None), "campaign": None, "model": "kv", "isolation": None,
         "nodes": list(nodes), "origin_ns": 0, "backend": {"name": "simulator", "why": "it was simulated"},
         "traces": {node: [TRACE] for node in nodes}, "started_at": datetime.now(UTC).isoformat(timespec="seconds"),
         **origin(),

@@ -14,11 +14,12 @@ from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.meaning import meaning_of
-from capsize.report.plain import several_lines, visible
-from capsize.report.stored import StoredRun
+from capsize.report.plain import command_line, several_lines, visible
+from capsize.report.stored import Files, StoredRun, files_in
 from capsize.report.text import counted_names
 from capsize.version import __version__
 
+REPEAT = "## To repeat"
 REASONS_MOST = 12
 FILE_MOST = 12_000
 """Characters of an adapter's file that the issue contains."""
@@ -29,12 +30,56 @@ CHAPTERS_MOST = 4
 def write_issue(folder: Path) -> None:
     """Write the issue about the run in `folder` from its files; if the run is not invalid, remove an old issue."""
     stored = StoredRun.read(folder)
-    run, verdict, story = stored.facts, stored.verdict, stored.story
-    if verdict.valid is not False:
+    if stored.verdict.valid is not False:
         (folder / store.ISSUE).unlink(missing_ok=True)
         return
-    config = RunConfig.from_json(run.child("config"))
-    system = tested(config, run)
+    config = RunConfig.from_json(stored.facts.child("config")) if _was_carried_out(stored.facts) else None
+    needed = _own_files(config, stored.facts.child("client").text("command")) if config else {}
+    store.write_text(folder / store.ISSUE, issue_text(stored, files_in(folder), needed))
+
+
+def issue_of_page(stored: StoredRun, files: Files) -> str:
+    """Return the text that a page offers for copying; "" without anomalies or an invalid verdict.
+
+    It is the run's `issue.md` if that is about this verdict. Only that has the user's files: a page reads nothing
+    outside its run.
+    """
+    if stored.verdict.valid is not False and not stored.verdict.anomalies:
+        return ""
+    text = issue_text(stored, files)
+    with contextlib.suppress(OSError):
+        written = files(store.ISSUE).decode("utf-8", "replace")
+        if written.partition(REPEAT)[0] == text.partition(REPEAT)[0]:
+            return written
+    return text
+
+
+def issue_text(stored: StoredRun, files: Files, needed: Mapping[str, str] | None = None) -> str:
+    """Return the issue about a run, a simulated run or a checked history; `needed` are the user's files, by name."""
+    run, config = stored.facts, stored.facts.child("config")
+    if not _was_carried_out(run):
+        system = visible(config.text("system") or Path(config.text("history")).name or "A history", 200)
+        command = command_line(run.get("repeat") or run.get("argv"))
+        return "\n".join([*_problems(system, stored), *to_repeat(command), *where(system, run)]) + "\n"
+    chosen = replace(RunConfig.from_json(config), name="")
+    system = tested(chosen, run)
+    if chosen.faults or chosen.schedule:
+        schedule = files(store.SCHEDULE).decode("utf-8", "replace")
+        command = replace(chosen, schedule=store.SCHEDULE).command()
+        repeat = to_repeat(command, file=store.SCHEDULE, text=schedule, others=needed)
+    else:
+        repeat = to_repeat(chosen.command(), others=needed)
+    return "\n".join([*_problems(system, stored), *repeat, *where(system, run)]) + "\n"
+
+
+def _was_carried_out(run: JsonObject) -> bool:
+    """Return whether `capsize run` repeats the run: it is neither simulated nor only a history."""
+    config = run.child("config")
+    return bool(config) and "history" not in config and run.child("backend").get("name") != "simulator"
+
+
+def _problems(system: str, stored: StoredRun) -> list[str]:
+    story = stored.story
     lines = [f"# {system}: {visible(_title(story), 300).rstrip('.')}"]
     for number, chapter in enumerate(story.chapters[:CHAPTERS_MOST]):
         if number:
@@ -44,22 +89,15 @@ def write_issue(folder: Path) -> None:
         more = len(story.chapters) - CHAPTERS_MOST
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
         lines += ["", "Whether these problems have the same cause is unknown."]
-    lines += _after_that(verdict)
-    needed = _own_files(config, run.child("client").text("command"))
-    if config.faults or config.schedule:
-        schedule = (folder / store.SCHEDULE).read_text(encoding="utf-8")
-        command = replace(config, name="", schedule=store.SCHEDULE).command()
-        lines += to_repeat(command, file=store.SCHEDULE, text=schedule, others=needed)
-    else:
-        lines += to_repeat(replace(config, name="").command(), others=needed)
-    lines += where(system, run)
-    store.write_text(folder / store.ISSUE, "\n".join(lines) + "\n")
+    return lines + _after_that(stored.verdict)
 
 
 def _title(story: Story) -> str:
     """Return the story's sentence; for a single anomaly, whose sentence has values and times, what its name means."""
-    if not story.chapters or story.chapters[0].sums_up:
+    if not story.chapters:
         return story.sentence
+    if story.chapters[0].sums_up:
+        return story.chapters[0].sentence
     return meaning_of(story.order[0].name, story.order[0].details).sentence or story.sentence
 
 
@@ -121,19 +159,14 @@ def to_repeat(command: str, *, file: str = "", text: str = "", others: Mapping[s
     for name, content in (others or {}).items():
         needed += [f"<details><summary>With this as <code>{name}</code></summary>", "", "```", content.rstrip(), "```"]
         needed += ["", "</details>", ""]
-    return ["", "## To repeat", "", *needed, "```", command, "```"]
+    return ["", REPEAT, "", *needed, "```", command, "```"]
 
 
 def where(system: str, run: JsonObject) -> list[str]:
     """Return the section with the versions, and the place of the run whose run.json is given."""
     commit = f" ({run['commit']})" if run.get("commit") else ""
-    lines = [
-        "",
-        "## Where",
-        "",
-        f"- {system}",
-        f"- capsize {__version__}{commit} started the servers, the clients and the faults",
-    ]
+    did = "checked the history" if "history" in run.child("config") else "started the servers, the clients and the faults"
+    lines = ["", "## Where", "", f"- {system}", f"- capsize {__version__}{commit} {did}"]
     if client := run.child("client"):
         program = visible(client.text("command"), 200)
         lines.append(f"- `{program}` sent the operations, not capsize's own client")

@@ -11,6 +11,9 @@ import re
 import shlex
 from typing import Any
 
+from capsize.history.characters import head, joins_emoji
+from capsize.history.characters import middle_out as middle_out
+
 LONGEST = 400
 """Characters shown of one value; the rest is counted."""
 
@@ -23,21 +26,19 @@ def visible(text: str, longest: int = LONGEST) -> str:
     >>> visible("a\\nb\\u202ec")
     'a\\\\nb\\\\u202ec'
     """
-    more = len(text) - longest
-    if more > 0:
-        text = text[:longest]
-    text = _INVISIBLE.sub(lambda match: _escape(match.group()), text)
-    return f"{text}… ({more:,} more characters)" if more > 0 else text
+    kept = text if len(text) <= longest else head(text, longest)
+    shown = _INVISIBLE.sub(lambda match: match[0] if joins_emoji(kept, match.start()) else _escape(match[0]), kept)
+    return f"{shown}… ({len(text) - len(kept):,} more characters)" if len(kept) < len(text) else shown
 
 
-def several_lines(text: object, longest: int = 6000) -> str:
+def several_lines(text: object, longest: int = 6000, widest: int = 300) -> str:
     """Return a text of several lines, such as a stack trace, with every other invisible character escaped.
 
     >>> several_lines("panic\\n\\tmain.go:12\\x1b[0m")
     'panic\\n    main.go:12\\\\u001b[0m'
     """
-    lines = text[:longest].expandtabs(4).split("\n") if isinstance(text, str) else []
-    return "\n".join(visible(line, 300) for line in lines)
+    lines = head(text, longest).expandtabs(4).split("\n") if isinstance(text, str) else []
+    return "\n".join(visible(line, widest) for line in lines)
 
 
 def terminal_line(text: str) -> str:
@@ -66,18 +67,6 @@ def value_text(value: Any, longest: int = LONGEST) -> str:
 def word_text(value: Any, longest: int = LONGEST) -> str:
     """Return a key, a name or a setting as text: a string without quotes, "" for None, anything else as JSON."""
     return "" if value is None else visible(value, longest) if isinstance(value, str) else value_text(value, longest)
-
-
-def middle_out(text: str, longest: int = 36) -> str:
-    """Return `text`, shortened in its middle if it is longer than `longest`.
-
-    >>> middle_out("read → [1, 2, 3, 4, 5, 6, 7, 8, 9]", 20)
-    'read → [1… 7, 8, 9]'
-    """
-    if len(text) <= longest:
-        return text
-    half = (longest - 1) // 2
-    return f"{text[:half]}…{text[-half:]}"
 
 
 def seconds(time_ns: float | None) -> str:

@@ -18,6 +18,8 @@ from capsize.report.plain import visible
 if TYPE_CHECKING:
     from capsize.checker.explain.story import Story
 
+FINDING = "finding"
+"""The key in run.json for the name of the finding that the run was kept for."""
 Files = Callable[[str], bytes]
 """Returns the content of a run's file, by its name. Raises OSError."""
 
@@ -59,11 +61,11 @@ class StoredRun:
 
     @cached_property
     def story(self) -> Story:
-        """The anomalies by cause; as one chapter if their details are damaged."""
-        from capsize.checker.explain.story import Chapter, Story, tell  # it loads the models, which lists do not need
+        """The anomalies by cause, the run's finding first; as one chapter if their details are damaged."""
+        from capsize.checker.explain.story import Chapter, Story, opening_with, tell  # lists do without the models
 
         try:
-            return tell(self.verdict)
+            return opening_with(tell(self.verdict), self.facts.text(FINDING))
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
             return Story((Chapter("", self.verdict.anomalies),), "")
 

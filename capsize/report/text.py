@@ -7,7 +7,6 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capsize.checker.models.model import plain
 from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
 from capsize.history.verdict import Anomaly, Axis, Verdict, word_of
@@ -15,6 +14,8 @@ from capsize.report.plain import count
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
+MOST_KEYS = 50
+"""Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
 LOW_RATE = 0.5
 """Below this share of --rate a note appears. Faults alone cost some of the rate."""
 HARDLY_ANY = 0.05
@@ -105,8 +106,12 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
 
 def reasons_of(verdict: Verdict, axis: Axis) -> list[str]:
     """Return the reasons of an axis; if the verdict is unknown, each names the checker that gave it."""
+    from capsize.checker.explain.story.parts import LONGEST_KEY, with_short_keys
+
     unknown = verdict.valid == "unknown"
-    return [f"{reason} (checker: {name})" if unknown and name else reason for reason, name in verdict.reasons(axis)]
+    long = [anomaly for anomaly in verdict.anomalies[:MOST_KEYS] if len(str(anomaly.key)) > LONGEST_KEY]
+    reasons = [(with_short_keys(reason, long), name) for reason, name in verdict.reasons(axis)]
+    return [f"{reason} (checker: {name})" if unknown and name else reason for reason, name in reasons]
 
 
 class ShownAxis(NamedTuple):
@@ -151,8 +156,11 @@ def _explained(anomaly: Anomaly, *, in_full: bool) -> list[str]:
 
 def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
     """Return an anomaly's name, key and first reason, or `sentence`. The time of a broken rule is added."""
-    key = "" if anomaly.key is None else f"  key {plain(anomaly.key)}"
+    from capsize.checker.explain.story.parts import short_key, with_short_keys
+
+    key = "" if anomaly.key is None else f"  key {short_key(anomaly.key)}"
     first = (sentence or next(iter(anomaly.because), "(no reason given)")).removeprefix(f"key {anomaly.key}: ")
+    first = with_short_keys(first, [anomaly])
     at_s = JsonObject(anomaly.details).number("at_s")
     when = "" if at_s is None else f" at {at_s:.3f} s" if at_s >= 0 else f" {-at_s:.3f} s before the load"
     return f"{anomaly.name}{key}{'' if when in first else when}: {first}"

@@ -390,8 +390,10 @@ class ClusterSession:
             from capsize.report.issue import write_issue
             from capsize.report.page.html import write_html
 
-            self.report = write_html(self.folder)
-            write_issue(self.folder)
+            try:
+                write_issue(self.folder)  # first, because the page offers its text
+            finally:
+                self.report = write_html(self.folder)
         except Exception as error:  # the verdict stands without a report
             log.exception("the report was not written")
             self.say(f"warning   {store.REPORT} was not written: {in_words(error)}")

@@ -10,8 +10,6 @@ from capsize.checker.explain.story import Story
 from capsize.report.page.witness import ShownAnomaly
 from capsize.report.plain import count
 
-MOST_OPEN = 3
-"""Chapters whose anomalies are shown in full."""
 Fold = list[tuple[str, list[int]]]
 """Anomalies by name, given by their places on the page."""
 
@@ -20,7 +18,8 @@ Fold = list[tuple[str, list[int]]]
 class ShownChapter:
     """One thing that went wrong. Anomalies are given by their places.
 
-    `open` are shown in full; `again` show the same once more, and `folded` are the other consequences.
+    `open` stand by themselves, in the first chapter in full; `again` show the same once more, and `folded` are the
+    other consequences.
     """
 
     sentence: str
@@ -32,7 +31,8 @@ class ShownChapter:
 def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list[ShownChapter]:
     """Return the chapters for the first `most` anomalies, which are in the order of the story.
 
-    The first anomaly of each early chapter is shown in full, and the first of its consequences that a client saw.
+    A chapter opens with its first anomaly, and the first of its consequences that a client saw. If the story is about
+    a consequence, that comes before both.
     """
     shown: list[ShownChapter] = []
     places = iter(range(most))
@@ -41,14 +41,15 @@ def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list
         if not again:
             break
         seen = [place for place in follow if anomalies[place].bars][:1]
-        opened = [again.pop(0), *seen] if number < MOST_OPEN else []
+        effect = follow[:1] if story.effect is not None and not number else []
+        opened = list(dict.fromkeys([*effect, again.pop(0), *seen]))
         folded = [place for place in follow if place not in opened]
         shown.append(ShownChapter(chapter.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
     return shown
 
 
 def counted(anomalies: Sequence[ShownAnomaly], story: Story) -> str:
-    """Return "35 anomalies of 5 kinds, 30 of which follow from the first"."""
+    """Return "35 anomalies of 5 kinds; 30 follow from the first"."""
     if not anomalies:
         return ""
     kinds = len({anomaly.name for anomaly in anomalies})
@@ -56,7 +57,8 @@ def counted(anomalies: Sequence[ShownAnomaly], story: Story) -> str:
     following = len(story.chapters[0].follow) if story.chapters else 0
     if not following:
         return text
-    return f"{text}; {following:,} {'follow' if following > 1 else 'follows'} from the first"
+    cause = "the first" if story.effect is None else "one cause"
+    return f"{text}; {following:,} {'follow' if following > 1 else 'follows'} from {cause}"
 
 
 def _by_name(anomalies: Sequence[ShownAnomaly], places: Sequence[int]) -> Fold:

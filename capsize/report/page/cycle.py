@@ -20,10 +20,11 @@ from itertools import pairwise
 import networkx as nx
 
 from capsize.checker.explain import effects
+from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import same
 from capsize.history.operation import Operation, Value
 from capsize.report.page.witness import Bar, transaction_parts
-from capsize.report.plain import middle_out
+from capsize.report.plain import middle_out, visible
 
 MOST_OPERATIONS = 60
 TIME, READ, OVER = "time", "read-from", "overwrite"
@@ -144,7 +145,7 @@ class _Arrows:
     def _keep_out(self, reader: int, source: int, writer: int, cell: Value) -> bool:
         """Add the arrow that keeps `writer` from standing between `source` and `reader`, which read its value."""
         name = [*self.names, "the initial value"]
-        where = f" in {cell}" if self.several else ""
+        where = f" in {visible(short_key(cell))}" if self.several else ""
         if source == START or nx.has_path(self.graph, source, writer):
             why = (
                 f"{name[reader]} read the initial value{where}, so it came before the write of {name[writer]}"
@@ -204,8 +205,8 @@ def cycle_svg(cycle: Sequence[Arrow], bars: Sequence[Bar]) -> str:
 
 
 def _labels(bar: Bar) -> tuple[str, str]:
-    number = "" if bar.row is None else f"#{bar.row} · "
-    return middle_out(bar.text, 22), number + bar.client
+    number = "" if bar.row is None else f"{bar.name} "
+    return number + middle_out(bar.text, 24 - len(number)), middle_out(bar.client, 24)
 
 
 def _edge(x: float, y: float, to_x: float, to_y: float) -> tuple[float, float]:

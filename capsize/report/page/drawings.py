@@ -153,7 +153,7 @@ def _line(order: PartialLinearization, bars: Sequence[Bar]) -> OrderLine:
 def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar]) -> None:
     from capsize.report.page.cycle import cycle_svg, shortest_cycle  # networkx takes longer to load than most pages
 
-    names = [f"({bar.number})" if bar.row is None else f"#{bar.row}" for bar in bars]
+    names = [bar.name for bar in bars]
     cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle([bar.op for bar in bars], names)
     if len(cycle) > 1:
         made.cycle = cycle_svg(cycle, bars)

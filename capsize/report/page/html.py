@@ -11,18 +11,22 @@ import base64
 import hashlib
 import json
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from jinja2 import Template
 from markupsafe import Markup
 
+from capsize.checker.explain.story.parts import parts_of
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE
+from capsize.history.verdict import Anomaly
+from capsize.report.issue import issue_of_page
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
@@ -30,27 +34,30 @@ from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import node_lanes
+from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline
+from capsize.report.page.sources import TEMPLATES, joined_sources
 from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
-from capsize.report.plain import command_line, count, value_text, visible, word_text
+from capsize.report.plain import command_line, count, several_lines, value_text, visible, word_text
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import axes_of, not_tested, suspect_client
+from capsize.report.text import axes_of, not_tested
 
-TEMPLATES = Path(__file__).parent / "templates"
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
-STYLES = ("report.css", "messages.css", "timeline.css")
+STYLES = ("report.css", "scene.css", "messages.css", "timeline.css")
 SCRIPTS = (
     "data.js", "view.js", "paint.js", "timeline.js", "overview.js", "plots.js",
-    "details.js", "orders.js", "filters.js", "pointer.js", "keys.js", "main.js",
+    "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
 """Damaged lines of a history that the notes list."""
 
 MOST_EXPLAINED = 50
 """Anomalies on the page; the others are in verdict.json."""
+
+LONGEST_ISSUE = 200_000
 
 AXES = {
     "safety": "All answers are consistent, and no checked rule of Raft was broken",
@@ -92,12 +99,15 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     nodes, origin, shifts = node_lanes(folder, run.facts, history, faults, notes)
     placed = [node.name for node in nodes if not shifts or node.name in shifts]
     traces = Traces(trace_files(folder, run.facts, placed), origin, shifts)
-    if suspect := suspect_client(verdict, run.facts):
-        notes.append(visible(suspect, 600))
     anomalies = shown_anomalies(run.story.order, history, traces)
     shown_chapters = chapters(run.story, anomalies, MOST_EXPLAINED)
-    rows = chosen(history, anomalies, notes)
     opened = {place for chapter in shown_chapters for place in chapter.open}
+    differences = {
+        place: tried(partial(difference_of, anomaly, history), notes, f"{anomaly.name}: no table made")
+        for place, anomaly in enumerate(anomalies[:MOST_EXPLAINED])
+        if place in opened or anomaly.name != "wrong-total"  # that one searches the history
+    }
+    rows = chosen(history, anomalies, notes)
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
     unavailable = tried(
         lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"
@@ -109,14 +119,25 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown_chapters.append(ShownChapter("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
-    style = "".join(_source(name) for name in STYLES)
-    script = "(() => {\n'use strict';\n" + "\n".join(_source(name) for name in SCRIPTS) + "\n})();"
+    told = [*run.story.order, Anomaly(DID_NOT_RECOVER, ())]
+    first = [(told[place], anomalies[place]) for chapter in shown_chapters[:1] for place in chapter.open]
+    lanes = partial(small_timeline, first, nodes, faults, traces, history.last_ns // 1000)
+    scene, network = tried(lanes, notes, "The small timeline is not drawn") or ([], "")
+    issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
+    style = joined_sources(STYLES)
+    script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     return template().render(
         style=Markup(style),
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings))),
         summary=_summary(folder, run, history, faults, anomalies),
+        opening=lines_under_the_headline(run),
+        scene=scene,
+        network=network,
+        differences=differences,
+        parts_of=parts_of,
+        issue=several_lines(issue, LONGEST_ISSUE, widest=LONGEST_ISSUE),
         axes=axes_of(verdict),
         axis_meanings=AXES,
         anomalies=anomalies,
@@ -162,10 +183,6 @@ def embedded(data: Any) -> str:
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
 
-def _source(name: str) -> str:
-    return (TEMPLATES / name).read_text(encoding="utf-8")
-
-
 def _steps(schedule: Any) -> list[Any]:
     """Return a schedule that is a list, or the first list in one that is an object."""
     return next((value for value in (schedule, *JsonObject.of(schedule).values()) if isinstance(value, list)), [])
@@ -188,7 +205,7 @@ def _summary(
         "word": word,
         "headline": {
             "valid": "No anomaly was found.",
-            "invalid": visible(run.story.sentence, 400) or "The sections below say what is wrong.",
+            "invalid": _capitalized(visible(run.story.sentence, 400)) or "The sections below say what is wrong.",
             "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
         }[word],
         "facts": [fact for fact in facts if fact],
@@ -199,6 +216,11 @@ def _summary(
         "started": visible(run.facts.text("started_at"), 60),
         "missing": [axis.name for axis in axes_of(run.verdict) if run.word and axis.word != "valid"],
     }
+
+
+def _capitalized(sentence: str) -> str:
+    """Return a reason of an axis as a sentence; the name of a node or a key stays as it is."""
+    return sentence[0].upper() + sentence[1:] if sentence.startswith(("for ", "no ", "the ")) else sentence
 
 
 def _active_faults(anomaly: ShownAnomaly, faults: list[FaultRow]) -> list[str]:

@@ -10,14 +10,15 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from capsize.checker.explain.story.parts import Part, parts_of, without_rule
+from capsize.checker.explain.story.parts import Part, in_plain_words, parts_of, short_key
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.report.page.event_words import event_text
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import ROLES
-from capsize.report.page.sequence import NAMES, Event
+from capsize.report.page.sequence import Event
 from capsize.report.plain import middle_out, seconds, several_lines, value_text, visible, word_text
 
 MOST_DRAWN = 40
@@ -34,6 +35,17 @@ class Bar:
     op: Operation
     x: float = 0.0
     width: float = 0.0
+    wrong: bool = False
+    """Whether the sentences call its answer wrong."""
+
+    @property
+    def name(self) -> str:
+        """What sentences and pictures call it."""
+        return f"p{self.op.process}'s {visible(self.op.f, 40)}" if self.row is None else f"#{self.row}"
+
+    @property
+    def reads(self) -> bool:
+        return self.op.f.startswith(("read", "get"))
 
     @property
     def text(self) -> str:
@@ -92,6 +104,7 @@ class ShownAnomaly:
     ends: list[End] = field(default_factory=list[End])
     last_lines: str = ""
     """What a server wrote before it crashed."""
+    short_key: str = ""
 
     @property
     def moments(self) -> list[tuple[int, str]]:
@@ -109,18 +122,23 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
         return ", ".join(_part_text(*part) for part in parts) + ("" if outcome != "info" else " ?")
     if word == "cas" and isinstance(value, list | tuple) and len(value) == 2:
-        text = f"cas {value_text(value[0], 40)} → {value_text(value[1], 40)}"
+        text = f"cas {_brief(value[0], 40)} → {_brief(value[1], 40)}"
         if outcome == "ok":
             text += " did" if result is not False else " did not match"
     elif value is None:
         text = word
     else:
-        text = f"{word} {value_text(value, 60)}"
+        text = f"{word} {_brief(value, 60)}"
     if word == "cas" or (value is not None and result is None):
         return text if outcome != "info" else f"{text} ?"
     if outcome == "ok":
-        return f"{text} → {value_text(result, 60)}"
+        return f"{text} → {_brief(result, 60)}"
     return f"{text} → ?" if outcome == "info" else text
+
+
+def _brief(value: Any, longest: int) -> str:
+    """Return a value as JSON; the middle of a long one is left out, because a list grows at its end."""
+    return middle_out(value_text(value, 1 << 30), longest)
 
 
 def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:
@@ -131,7 +149,7 @@ def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:
 
 def _part_text(f: Value, key: Value, value: Value) -> str:
     """Return "x is [1, 2]" or "append 3 to y"."""
-    name, shown = visible(str(key), 40), middle_out(value_text(value, 400), 24)
+    name, shown = visible(middle_out(short_key(key), 24)), _brief(value, 24)
     return f"{name} is {shown}" if f in ("r", "read") else f"{visible(str(f), 20)} {shown} to {name}"
 
 
@@ -146,14 +164,18 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
     operations = sorted(anomaly.operations, key=lambda op: op.call_ns)[:MOST_DRAWN]
     bars = [Bar(number, rows.get((op.process, op.call_ns)), op) for number, op in enumerate(operations, 1)]
     details = JsonObject(with_references(anomaly.details))
+    accused = details.child("wrong").text("row")
+    for bar in bars:
+        bar.wrong = bar.name == accused or len(anomaly.operations) == 1
     # The page shows the rule beside the name.
-    because = map(without_rule, anomaly.because) if "invariant" in details else anomaly.because
+    because = [in_plain_words(line, anomaly) for line in anomaly.because] if "invariant" in details else anomaly.because
     synced = details.child("synced")
     disks = {node: [int(at) for at in synced.array(node)[:4] if isinstance(at, int | float)] for node in synced}
     ticks, places = place(bars, [at for times in disks.values() for at in times])
     return ShownAnomaly(
         name=visible(anomaly.name, 80),
         key=word_text(anomaly.key),
+        short_key="" if anomaly.key is None else visible(short_key(anomaly.key)),
         sentences=[linked(visible(line, 2000), bars) for line in because],
         bars=bars,
         ticks=ticks,
@@ -166,6 +188,14 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
     )
 
 
+def add_operations(anomaly: ShownAnomaly, operations: Mapping[int, Operation]) -> None:
+    """Draw these operations, by their rows, beside those of the anomaly."""
+    bars = sorted([*anomaly.bars, *(Bar(0, row, op) for row, op in operations.items())], key=lambda bar: bar.op.call)
+    for number, bar in enumerate(bars, 1):
+        bar.number = number
+    anomaly.bars, (anomaly.ticks, _) = bars, place(bars)
+
+
 def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     """Return an event of a trace in words: what happened, and the node's state after it."""
     event = Event.of(recorded)
@@ -176,15 +206,10 @@ def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     for name, text in (("last", "last entry"), ("dur", "durable up to")):
         if len(entry := event.state.array(name)) == 2:
             state.append(f"{text} {value_text(entry[0], 40)} of term {value_text(entry[1], 40)}")
-    what = [visible(event.word or "?", 60).replace("_", " ")]
-    if event.message:
-        kind, sender, receiver = (visible(event.message.text(name), 40) for name in ("type", "from", "to"))
-        what.append(f"{NAMES.get(kind, kind)} {sender} → {receiver}")
-    what += [value_text(recorded[name], 160) for name in ("e", "x") if recorded.get(name)]
     # An event that is not from a trace has its time in words: "was polled at 9.161 s".
     times = [b.target for a, b in pairwise(parts_of(event.word)) if a.text.endswith(" at ") and b.kind == "time"]
     at_s = round(at_ns / 1e9, 3) if at_ns is not None else float(times[0]) if times else None
-    return NodeEvent(at_s, visible(event.node or "?", 40), " · ".join(what), ", ".join(filter(None, state)))
+    return NodeEvent(at_s, visible(event.node or "?", 40), event_text(JsonObject(recorded)), ", ".join(filter(None, state)))
 
 
 NUMBERS = frozenset({"operations", "rows", "row", "at", "done", "refused"})

@@ -8,6 +8,7 @@ from capsize.checker.explain.effects import READS
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.locks import token_of
 from capsize.checker.models.model import plain
+from capsize.history.characters import head, tail
 from capsize.history.operation import Operation, Value
 
 VERBS: Mapping[str, tuple[str, str, str]] = {
@@ -80,11 +81,10 @@ def short(value: Value) -> str:
     text = plain(value)
     if len(text) <= LONGEST + 10:
         return text
-    head, tail = text[: LONGEST // 2 + 1], text[-LONGEST // 2 :]
+    first, last = head(text, LONGEST // 2 + 1), tail(text, LONGEST // 2)
     if isinstance(value, tuple):
-        head, tail = head.rpartition(" ")[0], tail.partition(" ")[2]
-        return f"{head} … {tail}"
-    return f"{head}…{tail}"
+        return f"{first.rpartition(' ')[0]} … {last.partition(' ')[2]}"
+    return f"{first}…{last}"
 
 
 def listed(values: Sequence[Value]) -> str:

@@ -12,12 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import product
 from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.story.answers import what_clients_saw
 from capsize.checker.explain.story.consequences import DISKS, READS, can_cause
-from capsize.checker.explain.story.parts import without_rule
+from capsize.checker.explain.story.parts import in_plain_words, with_short_keys
 from capsize.checker.linearizability.enumeration import joined
 from capsize.history.verdict import Anomaly, Axis, Verdict
 
@@ -63,6 +64,8 @@ class Story:
 
     chapters: tuple[Chapter, ...]
     sentence: str
+    effect: Anomaly | None = None
+    """The anomaly that `sentence` is about, if that is not the first chapter's cause but its first consequence."""
 
     @property
     def order(self) -> tuple[Anomaly, ...]:
@@ -72,6 +75,7 @@ class Story:
 
 def tell(verdict: Verdict) -> Story:
     """Return the story of a verdict; its sentence is "" if nothing is wrong."""
+    verdict = replace(verdict, anomalies=tuple(map(_readable, verdict.anomalies)))
     anomalies = verdict.anomalies
     left = set(range(len(anomalies)))
     chapters: list[Chapter] = []
@@ -92,6 +96,40 @@ def tell(verdict: Verdict) -> Story:
     seen = [anomalies[place] for place in sorted(left)]
     chapters += [Chapter(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
     return Story(tuple(chapters), chapters[0].sentence if chapters else _without_anomalies(verdict))
+
+
+def _readable(anomaly: Anomaly) -> Anomaly:
+    because = tuple(with_short_keys(line, [anomaly]) for line in anomaly.because)
+    return anomaly if because == anomaly.because else replace(anomaly, because=because)
+
+
+def opening_with(story: Story, finding: str) -> Story:
+    """Return the story with the first anomaly of a finding's name at its beginning; unchanged if it has none."""
+    for is_cause, (place, chapter) in product((True, False), enumerate(story.chapters)):
+        group = chapter.shown_by if is_cause else chapter.follow
+        found = next((anomaly for anomaly in group if _is_finding(anomaly, finding)), None)
+        if found is None:
+            continue
+        group = (found, *(anomaly for anomaly in group if anomaly is not found))
+        others = story.chapters[:place] + story.chapters[place + 1 :]
+        if not is_cause:
+            return Story((replace(chapter, follow=group), *others), first_sentence(found), found)
+        text = chapter.sentence if chapter.sums_up else first_sentence(found)
+        return Story((replace(chapter, sentence=text, shown_by=group), *others), text)
+    return story
+
+
+def _is_finding(anomaly: Anomaly, finding: str) -> bool:
+    """Return whether a finding has its name from the anomaly; that of a crash has words of its message, too."""
+    message = str(anomaly.details.get("signature", "")).lower()
+    if message and finding.startswith(f"{anomaly.name}-"):
+        return all(word in message for word in finding.removeprefix(f"{anomaly.name}-").split("-"))
+    return finding in (anomaly.name, anomaly.details.get("invariant"))
+
+
+def first_sentence(anomaly: Anomaly) -> str:
+    """Return what an anomaly says of itself, fit for a headline."""
+    return in_plain_words(anomaly.because[0], anomaly) if anomaly.because else f"{anomaly.name.replace('-', ' ')}."
 
 
 def in_order(verdict: Verdict) -> Verdict:
@@ -209,7 +247,7 @@ def _doers(verdict: Verdict, deed: str, causes: Sequence[Anomaly]) -> set[str]:
 def _sentence(verdict: Verdict, deed: str, first: Anomaly, doers: set[str]) -> str:
     """Return what the nodes did, in one sentence; without a deed, what the first anomaly says."""
     if not deed or not doers:
-        return without_rule(first.because[0]) if first.because else f"{first.name.replace('-', ' ')}."
+        return first_sentence(first)
     figures: Any = verdict.figures.get("raft-invariants", verdict.figures)
     every = {*map(str, figures.get("nodes") or ())}
     return sentence(f"{subject(doers, every)} {in_plural(deed) if len(doers) > 1 else deed}")

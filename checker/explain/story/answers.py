@@ -11,6 +11,7 @@ from capsize.checker.active_faults import at
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.roles import ROLES
 from capsize.checker.explain.story.consequences import LOSSES
+from capsize.checker.explain.story.parts import short_key
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import plain
 from capsize.history.json_object import JsonObject
@@ -188,7 +189,7 @@ def _where(group: Sequence[Wrong]) -> str:
     """Return ", all on key 5" if they share their key."""
     keys = {None if wrong.anomaly.key is None else plain(wrong.anomaly.key) for wrong in group}
     key = next(iter(keys))
-    return f", all on key {key}" if len(keys) == 1 and key is not None else ""
+    return f", all on key {short_key(key)}" if len(keys) == 1 and key is not None else ""
 
 
 def _when(group: Sequence[Wrong]) -> str:

@@ -3,7 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
+from string import ascii_uppercase
 from typing import NamedTuple
+
+from capsize.checker.models.model import plain
+from capsize.history.characters import middle_out
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import Value
+from capsize.history.verdict import Anomaly
+
+LONGEST_KEY = 60
+_ENDLESS = re.compile(r"\S{400,}")
 
 _PART = re.compile(
     r"#(?P<operation>\d{1,9})\b"
@@ -38,3 +49,44 @@ def parts_of(sentence: str) -> list[Part]:
 def without_rule(sentence: str) -> str:
     """Return a sentence without the number, title and source of the rule of Raft that it names."""
     return "".join(part.text for part in parts_of(sentence) if part.kind != "rule")
+
+
+def short_key(key: Value) -> str:
+    """Return a key as sentences and headings show it; the middle of a long one is left out."""
+    return middle_out(plain(key), LONGEST_KEY)
+
+
+def with_short_keys(sentence: str, anomalies: Iterable[Anomaly]) -> str:
+    """Return a sentence with the long keys of these anomalies shortened, and any other endless word."""
+    if len(sentence) <= LONGEST_KEY:
+        return sentence
+    for anomaly in anomalies:
+        asked = [op.value for op in anomaly.operations if op.f == "txn" and isinstance(op.value, tuple)]
+        keys = [part[1] for parts in asked for part in parts if isinstance(part, tuple) and len(part) == 3]
+        for key in (anomaly.key, *keys):
+            if len(text := plain(key)) > LONGEST_KEY:
+                sentence = sentence.replace(text, short_key(key))
+    return _ENDLESS.sub(lambda match: short_key(match[0]), sentence)
+
+
+def hash_names(anomaly: Anomaly) -> dict[str, str]:
+    """Return a letter for each hash of a state or an entry that the anomaly's first sentence has, in their order."""
+    events = [JsonObject(event) for event in anomaly.events]
+    hashes = {item.text("h") for event in events for item in (event, *event.children("e"))}
+    words = re.findall(r"\w+", anomaly.because[0]) if anomaly.because else []
+    named = (word for word in words if word.startswith("0x") or (word in hashes and len(word) >= 8))
+    return dict(zip(dict.fromkeys(named), ascii_uppercase, strict=False)) if "invariant" in anomaly.details else {}
+
+
+def in_plain_words(sentence: str, anomaly: Anomaly) -> str:
+    """Return a sentence about a broken rule without the rule, and with letters for hashes: only their equality counts.
+
+    >>> because = "n1 applied entry 5 (0xa1); n2 had applied entry 5 (0xb2)."
+    >>> in_plain_words(because, Anomaly("x", (because,), details={"invariant": "I10"}))
+    'n1 applied entry 5 (content A); n2 had applied entry 5 (content B).'
+    """
+    names = hash_names(anomaly)
+    for digest, letter in names.items():
+        sentence = sentence.replace(f" ({digest})", f" (content {letter})" if len(names) > 1 else "")
+        sentence = re.sub(rf"\b{digest}\b", letter, sentence)
+    return without_rule(sentence)

@@ -28,12 +28,12 @@ document.querySelectorAll('.witness[data-anomaly]').forEach((witness) => {
     points.forEach((point) => mark(point, false));
     refused.forEach((point) => mark(point, true));
     const names = [...witness.querySelectorAll('.who .name')];
-    const text = (at) => names[at].textContent;
+    const name = (at) => names[at].dataset.name;
     const item = (parts, className) => { const li = el('li', undefined, className); li.append(...parts); return li; };
     chain.replaceChildren(
       item(['initial value ', el('b', orders.start)]),
-      ...points.map(([at, , state]) => item([el('span', at + 1, 'badge'), ` ${text(at)}, then `, el('b', state)])),
-      ...refused.map(([at, , why]) => item(['✗ ', el('span', at + 1, 'badge'), ` cannot follow: ${why}`], 'refused')),
+      ...points.map(([at, , state]) => item([`${name(at)} ${names[at].textContent}, then `, el('b', state)])),
+      ...refused.map(([at, , why]) => item([`✗ ${name(at)} cannot follow: ${why}`], 'refused')),
     );
     join();
   }

@@ -1,0 +1,207 @@
+"""A bank's accounts before, in and after a read with a wrong total, and the transfer of which it saw one half."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from fractions import Fraction
+from typing import Any, NamedTuple
+
+from capsize.checker.bank import Amount, amount_text, balances, is_own
+from capsize.history.columns import History
+from capsize.history.operation import Operation, Value
+from capsize.report.page.difference import Cell, Difference
+from capsize.report.page.witness import ShownAnomaly, transaction_parts
+from capsize.report.plain import middle_out, visible
+
+REACH = 2_000
+"""Operations before and after the wrong read that are looked at."""
+MOST_OPEN = 12
+"""Transfers that are tried in every combination."""
+MOST_ACCOUNTS = 10
+Balances = dict[str, Amount]
+
+
+class Read(NamedTuple):
+    row: int
+    op: Operation
+    held: Balances
+
+
+class Transfer(NamedTuple):
+    row: int
+    op: Operation
+    giver: str
+    taker: str
+    amount: Amount
+
+
+class Half(NamedTuple):
+    """A transfer of which a read saw only the half on `account`, and the whole ones that it saw since the read before."""
+
+    transfer: Transfer
+    account: str
+    whole: tuple[Transfer, ...] | None
+    """None if only the amount fits."""
+
+
+def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[int]] | None:
+    """Return the table of a wrong total, and the rows of the other operations that it names; None for other anomalies."""
+    should_be = anomaly.details.text("total")
+    if anomaly.name != "wrong-total" or not should_be or not anomaly.bars or anomaly.bars[0].row is None:
+        return None
+    total, row, op = Fraction(should_be), anomaly.bars[0].row, anomaly.bars[0].op
+    wrong = Read(row, op, _held(op))
+    reads, transfers = _of_bank(op, history, range(max(row - REACH, 0), min(row + REACH, len(history))))
+    right = [read for read in reads if sum(read.held.values()) == total]
+    before = max((r for r in right if _ends_before(r.op, op)), key=lambda read: read.op.call, default=None)
+    after = next((read for read in right if _ends_before(op, read.op)), None)
+    half = _half(wrong, total, before, transfers)
+    names = _telling([read.held for read in (wrong, before, after) if read], half)
+    rows = [_balances(f"before: {before.op.f} #{before.row}", before, names)] if before else []
+    rows += [_moved(transfer, names) for transfer in (half.whole or () if half else ())]
+    rows += [_moved(half.transfer, names, half.account)] if half else []
+    hidden = {half.transfer.giver, half.transfer.taker} - {half.account} if half else set[str]()
+    rows.append(_balances(f"✗ {op.f} #{row}", wrong, names, marked={"", *hidden}))
+    rows += [_balances(f"after: {after.op.f} #{after.row}", after, names)] if after else []
+    sentences = [*([_explained(half, wrong, before)] if half else []), _why(wrong, total, right, history)]
+    if after is None and (later := sum(_ends_before(op, read.op) for read in reads)):
+        sentences.append(f"The next {'read has' if later == 1 else f'{later:,} reads have'} a wrong total, too.")
+    caption = "The accounts" + (f", {len(names)} of {len(wrong.held)}" if len(names) < len(wrong.held) else "") + "."
+    heads = ["account", *(visible(middle_out(name, 16)) for name in names), "total of all"]
+    others = [one.row for one in (before, half.transfer if half else None, after) if one]
+    return Difference(caption, heads, rows, sentences), others
+
+
+def _ends_before(one: Operation, other: Operation) -> bool:
+    return one.ret is not None and one.ret < other.call
+
+
+def _bank(op: Operation) -> Value:
+    key: Any = transaction_parts(op.value)[0][1] if is_own(op) else (op.key,)
+    return key[0]
+
+
+def _of_bank(read: Operation, history: History, rows: Iterable[int]) -> tuple[list[Read], list[Transfer]]:
+    reads: list[Read] = []
+    transfers: list[Transfer] = []
+    for row in rows:
+        op = history[row]
+        if op.outcome != "fail" and _bank(op) == _bank(read):
+            reads += [Read(row, op, held)] if (held := _held(op)) else []
+            transfers += _transfer(row, op)
+    return reads, transfers
+
+
+def _held(op: Operation) -> Balances:
+    """Return the balances that a read showed, by the account's name in the answer, or else by its place."""
+    amounts = balances(op)
+    items: Any = op.result if amounts else ()
+    names = [part[1] for part in items] if op.f == "txn" else [_pair(item) for item in items]
+    if len(set(names)) != len(amounts) or None in names:
+        names = list(range(len(amounts)))
+    return dict(zip(map(_name, names), amounts, strict=True))
+
+
+def _pair(item: Any) -> Any:
+    """Return the key of a map's entry, or the id of a table's row."""
+    if not isinstance(item, tuple) or not item:
+        return None
+    fields: tuple[Any, ...] = item
+    if isinstance(fields[0], tuple):
+        return next((value for key, value in fields if key in ("id", "account")), None)
+    return fields[0]
+
+
+def _name(account: Any) -> str:
+    return str(account[-1] if isinstance(account, tuple) else account)
+
+
+def _transfer(row: int, op: Operation) -> Iterator[Transfer]:
+    asked: Any = op.value
+    if is_own(op) and len(asked) == 2 and asked[0][0] == "add":
+        giver, taker, amount = asked[0][1], asked[1][1], asked[1][2]
+    elif isinstance(asked, tuple) and all(isinstance(item, tuple) and len(item) == 2 for item in asked):
+        giver, taker, amount = map(dict[Any, Any](asked).get, ("from", "to", "amount"))
+    else:
+        return
+    if isinstance(amount, int | float) and giver != taker:
+        yield Transfer(row, op, _name(giver), _name(taker), Fraction(repr(amount)))
+
+
+def _half(wrong: Read, total: Amount, before: Read | None, transfers: Sequence[Transfer]) -> Half | None:
+    """Return a half of a transfer that explains every balance of the wrong read, or at least its total."""
+    excess = sum(wrong.held.values()) - total
+    known = [t for t in transfers if {t.giver, t.taker} <= wrong.held.keys() and not _ends_before(wrong.op, t.op)]
+    open_ = [t for t in known if not (before and _ends_before(t.op, before.op))][-MOST_OPEN:]
+    fitting = [Half(t, t.taker if excess == t.amount else t.giver, None) for t in open_ if t.amount in (excess, -excess)]
+    fitting.sort(key=lambda half: _ends_before(half.transfer.op, wrong.op))
+    for half in fitting if before and before.held.keys() == wrong.held.keys() else ():
+        assert before is not None
+        reached = {_key(_plus(before.held, {half.account: excess})): tuple[Transfer, ...]()}
+        for transfer in (other for other in open_ if other is not half.transfer):
+            for held, whole in list(reached.items()):
+                reached.setdefault(_key(_plus(dict(held), _legs(transfer))), (*whole, transfer))
+        if (found := reached.get(_key(wrong.held))) is not None:
+            return half._replace(whole=found)
+    return next((half for half in fitting if not _ends_before(half.transfer.op, wrong.op)), None)
+
+
+def _key(held: Balances) -> frozenset[tuple[str, Amount]]:
+    return frozenset(held.items())
+
+
+def _legs(transfer: Transfer) -> Balances:
+    return {transfer.giver: -transfer.amount, transfer.taker: transfer.amount}
+
+
+def _plus(held: Balances, changes: Balances) -> Balances:
+    return {name: amount + changes.get(name, 0) for name, amount in held.items()}
+
+
+def _telling(reads: Sequence[Balances], half: Half | None) -> list[str]:
+    """Return the accounts to show: those of the half transfer first, then those that change."""
+    moved = _legs(half.transfer) if half else {}
+    ranked = sorted(reads[0], key=lambda name: (name not in moved, len({read.get(name) for read in reads}) == 1))
+    return [name for name in reads[0] if name in ranked[:MOST_ACCOUNTS]]
+
+
+def _balances(label: str, read: Read, names: Sequence[str], marked: Iterable[str] = ()) -> tuple[str, list[Cell]]:
+    """Return the row of a read. The total is the account ""."""
+    held = {**read.held, "": sum(read.held.values())}
+    return label, [Cell(amount_text(held[n]) if n in held else "", "wrong" * (n in marked)) for n in (*names, "")]
+
+
+def _moved(transfer: Transfer, names: Sequence[str], seen: str | None = None) -> tuple[str, list[Cell]]:
+    legs = {name: f"{'+' * (amount > 0)}{amount_text(amount)}" for name, amount in _legs(transfer).items()}
+    cells = [Cell(legs.get(name, "")) for name in (*names, "")]
+    for at, name in enumerate(names):
+        if seen is not None and name in legs:
+            cells[at] = Cell(f"{legs[name]} seen", "right") if name == seen else Cell(f"{legs[name]} not seen", "wrong")
+    return f"transfer #{transfer.row}", cells
+
+
+def _explained(half: Half, wrong: Read, before: Read | None) -> str:
+    transfer = half.transfer
+    giver, taker = (f"account {visible(name, 40)}" for name in (transfer.giver, transfer.taker))
+    amount = amount_text(transfer.amount)
+    if half.whole is None or before is None:
+        return (
+            f"Transfer #{transfer.row} moved {amount} from {giver} to {taker} at the same time, and the total is wrong "
+            f"by just that amount: #{wrong.row} may have seen only one half of it."
+        )
+    seen = f"left {giver}, but not reached {taker}" if half.account == transfer.giver else (
+        f"reached {taker}, but not left {giver}"
+    )  # fmt: skip
+    return f"Every balance of #{wrong.row} fits if it saw half of transfer #{transfer.row}: the {amount} had {seen}."
+
+
+def _why(wrong: Read, total: Amount, right: Sequence[Read], history: History) -> str:
+    """Return why the total must be what it is."""
+    rule = "A transfer takes from one account what it gives to another in one step, so the total must stay"
+    if is_own(wrong.op):
+        return f"{rule} 0: all accounts began with 0."
+    reads, transfers = _of_bank(wrong.op, history, range(min(REACH, len(history))))
+    for read in reads:
+        if transfers and _ends_before(read.op, transfers[0].op) and sum(read.held.values()) == total:
+            return f"{rule} what it was at the start: #{read.row} read {amount_text(total)} before the first transfer."
+    return f"{rule} the same" + (f": {amount_text(total)}, as in #{right[0].row}." if right else ".")

@@ -1,0 +1,89 @@
+"""An event of a trace in words, for a reader who sees it without the events around it."""
+
+from __future__ import annotations
+
+from capsize.history.json_object import JsonObject
+from capsize.report.page.sequence import ELECTIONS, Event, mark_of
+from capsize.report.plain import value_text, visible, word_text
+
+MATTERS = {
+    "recover": ("vote", "last"), "boot": ("vote", "last"), "become_leader": ("last",), "vote_granted": ("last",),
+    "commit": ("last", "dur"), "apply": ("commit",), "truncate": ("commit",), "client_reply": ("commit",),
+    "read_index": ("commit",), "read_served": ("commit",), "become_follower": ("vote", "commit"),
+    "recv AE": ("last", "commit"), "recv RV": ("vote", "last"), "send AER": ("dur", "commit"), "send RVR": ("last",),
+}  # fmt: skip
+"""What a node's state has to do with an event, by its word and the type of its message."""
+FACTS = {
+    "last": "its log ends at {}", "dur": "on its disk up to {}", "commit": "its commit index is {}",
+    "applied": "applied up to {}", "vote": "its vote: {}",
+}  # fmt: skip
+
+
+def event_text(recorded: JsonObject) -> str:
+    """Return what happened.
+
+    >>> event_text(JsonObject({"ev": "persist", "x": {"what": "meta", "term": 3, "vote": None}}))
+    'syncs term 3 and no vote to its disk'
+    """
+    event = Event.of(recorded)
+    word, extra, message, entries = event.word, event.extra, event.message, recorded.children("e")
+    if word in ("send", "recv") and message:
+        return _message(event)
+    if word == "persist" and "term" in extra:
+        vote = f"its vote for {word_text(extra['vote'], 40)}" if extra.get("vote") else "no vote"
+        return f"syncs term {word_text(extra['term'], 20)} and {vote} to its disk"
+    if word == "persist" and extra.get("what") == "log" and (durable := _entry(event.state.array("dur"))):
+        return f"syncs its log up to {durable}"
+    if word in ("recover", "boot") and "term" in event.state:
+        return f"starts in term {word_text(event.state['term'], 20)}"
+    if word == "client_submit" and extra.get("f"):
+        return f"receives a client's {word_text(extra['f'], 40)}"
+    if word == "read_index" and "index" in extra:
+        return f"accepts a read at index {word_text(extra['index'], 20)}{' under its lease' * bool(extra.get('lease'))}"
+    text = mark_of(event).text
+    if word == "client_reply" and extra.get("outcome"):
+        text += f" “{word_text(extra['outcome'], 20)}”" + "".join(f" for {_of(entry)}" for entry in entries[:1])
+    elif word in ("append", "apply") and entries:
+        text = f"{text.partition(' ')[0]} {' to '.join(dict.fromkeys(map(_of, (entries[0], entries[-1]))))}"
+        if word == "apply" and len(entries) == 1 and entries[0].get("cid"):
+            text += f": request {word_text(entries[0].get('seq'), 20)} of client {word_text(entries[0]['cid'], 40)}"
+    return text
+
+
+def event_facts(recorded: JsonObject, *fields: str) -> str:
+    """Return these fields of the node's state, or else those that matter for the event, as far as it has them."""
+    state, kind = recorded.child("st"), f"{recorded.text('ev')} {recorded.child('msg').text('type')}".strip()
+    facts: list[str] = []
+    for field in fields or MATTERS.get(kind, ()):
+        value = state.get(field)
+        if value is not None or (field == "vote" and field in state):
+            facts.append(FACTS[field].format(_entry(state.array(field)) or word_text(value, 40) or "none"))
+    return ", ".join(facts)
+
+
+def _message(event: Event) -> str:
+    message, kind = event.message, event.message.text("type")
+    text = mark_of(event).text
+    if kind == "AER":
+        text = f"“{text}”"
+    if kind not in ELECTIONS and message.get("term") is not None and "term" not in text:
+        text += f", term {value_text(message['term'], 20)}"
+    if kind == "AE" and (previous := _entry(message.array("prev"))):
+        text += f" (after {previous})"
+    if kind in ("RV", "PV") and (last := _entry(message.array("last"))):
+        text += f" (the candidate's log ends at {last})"
+    if event.word == "send":
+        return f"sends {visible(message.text('to'), 40)}: {text}"
+    return f"receives from {visible(message.text('from'), 40)}: {text}"
+
+
+def _of(entry: JsonObject) -> str:
+    return _entry([entry.get("i"), entry.get("t")])
+
+
+def _entry(position: list[object]) -> str:
+    """Return "entry 7 of term 2" for [7, 2]; "" for anything but a pair."""
+    if len(position) != 2:
+        return ""
+    index, term = (value_text(number, 20) for number in position)
+    return f"entry {index}" + (f" of term {term}" if position[1] else "")

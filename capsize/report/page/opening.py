@@ -1,0 +1,83 @@
+"""The first screen: the sentences under the verdict, and the pictures that each anomaly begins with."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from capsize.checker.explain.story import Story, first_sentence
+from capsize.checker.explain.story.parts import Part, parts_of
+from capsize.history.columns import History
+from capsize.history.verdict import Anomaly, Axis
+from capsize.report.page.accounts import accounts
+from capsize.report.page.bands import bands
+from capsize.report.page.difference import Difference, difference
+from capsize.report.page.faults import FaultRow
+from capsize.report.page.messages import Traces
+from capsize.report.page.nodes import NodeLane
+from capsize.report.page.scene import Lane, scene
+from capsize.report.page.steps import steps_of
+from capsize.report.page.witness import ShownAnomaly, add_operations
+from capsize.report.plain import visible
+from capsize.report.stored import StoredRun
+from capsize.report.text import reasons_of, suspect_client
+
+MOST_OTHERS = 2
+"""Other problems of the run that are named under the verdict."""
+
+
+class Line(NamedTuple):
+    label: str
+    sentence: list[Part]
+
+
+def lines_under_the_headline(run: StoredRun) -> list[Line]:
+    """Return the cause or the effect that the headline lacks, the run's other problems, and reasons for doubt."""
+    story = run.story
+    if not story.chapters:
+        return []
+    lines = [*_cause_and_effect(story), *(("Also", chapter.sentence) for chapter in story.chapters[1:][:MOST_OTHERS])]
+    if run.word != "invalid":
+        doubts = [why for axis, its in run.verdict.axes.items() if its.valid is not True
+                  for why in reasons_of(run.verdict, Axis(axis))[:1]]  # fmt: skip
+        lines = [("Seen", story.sentence), *(("Why unknown", why) for why in doubts[:1] if run.word == "unknown")]
+    lines.append(("Note", suspect_client(run.verdict, run.facts)))
+    return [Line(label, parts_of(visible(sentence, 600))) for label, sentence in lines if sentence]
+
+
+def _cause_and_effect(story: Story) -> list[tuple[str, str]]:
+    chapter = story.chapters[0]
+    lines: list[tuple[str, str]] = []
+    if story.effect is not None:
+        proof = first_sentence(chapter.lead)
+        lines.append(("It can follow from this", f"{chapter.sentence} First: {proof}" if chapter.sums_up else proof))
+    if chapter.seen is not None and chapter.seen is not story.effect:
+        lines.append(("What a client suffered", first_sentence(chapter.seen)))
+    elif chapter.lead.operations and chapter.sums_up:
+        return lines  # its own first sentence follows at once
+    elif "invariant" in chapter.lead.details and not any(anomaly.operations for anomaly in story.order):
+        lines.append(("What a client suffered", "No wrong answer was found in this run; the nodes' traces show the bug."))
+    return lines
+
+
+def difference_of(anomaly: ShownAnomaly, history: History) -> Difference | None:
+    """Return the anomaly's table. The operations that a bank's table names are added to the anomaly."""
+    if anomaly.name not in ("wrong-total", "negative-balance"):
+        return difference(anomaly)
+    table, rows = accounts(anomaly, history) or (None, [])
+    add_operations(anomaly, {row: history[row] for row in rows})
+    return table
+
+
+def small_timeline(
+    opened: Sequence[tuple[Anomaly, ShownAnomaly]], nodes: Sequence[NodeLane], faults: Sequence[FaultRow],
+    traces: Traces, last_us: int,
+) -> tuple[list[Lane], str]:  # fmt: skip
+    """Return the lanes of these anomalies together, and what happened to messages meanwhile."""
+    steps = [step for anomaly, shown in opened for step in steps_of(anomaly, shown, nodes, traces)]
+    times = [step.at_ns // 1000 for step in steps if step.kind == "breach"]
+    network = (
+        str(band["text"]) for band in bands(faults, last_us)
+        if band["name"] == "network" and any(band["start"] <= at <= band["end"] for at in times)
+    )  # fmt: skip
+    return scene(steps, nodes, faults, last_us), next(network, "")
