@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.finding import FILE, HuntFinding
-from capsize.campaign.issue import issue, what_was_seen
+from capsize.campaign.issue import issue, open_report_with, what_was_seen
 from capsize.campaign.search import Combines, Search, Shrinks, Smallest, Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
@@ -418,6 +418,7 @@ class Hunt:
         self._keep(finding)
 
     def _publish(self, finding: HuntFinding) -> None:
+        open_report_with(finding)
         finding.sentence = what_was_seen(finding)
         finding.write()
         testbed = self._part(finding.first.trial)

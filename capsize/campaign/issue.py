@@ -11,10 +11,10 @@ from capsize.campaign.trial import TRIAL
 from capsize.checker.explain.story.parts import without_rule
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.report.issue import proof, to_repeat, where
+from capsize.report.issue import proof, to_repeat, where, write_issue
 from capsize.report.page.meaning import anomaly_name, meaning_of, meaning_of_finding
 from capsize.report.plain import count, visible
-from capsize.report.stored import StoredRun
+from capsize.report.stored import FINDING, StoredRun
 
 
 def issue(finding: HuntFinding, system: str, command: str) -> str:
@@ -42,6 +42,22 @@ def what_was_seen(finding: HuntFinding) -> str:
         if chapter.sentence and chapter.sums_up and _is_called(chapter.lead, finding.name):
             return visible(chapter.sentence, 300)
     return meaning_of_finding(finding.name)
+
+
+def open_report_with(finding: HuntFinding) -> None:
+    """Let the report of the finding's smallest run open with the finding, not with another anomaly of it."""
+    folder = finding.run(finding.best)
+    run = StoredRun.read(folder)
+    if run.problems or run.facts.get(FINDING) == finding.name or not (folder / store.REPORT).is_file():
+        return
+    store.write_json(folder / store.RUN, {**run.facts, FINDING: finding.name})
+    if StoredRun.read(folder).story != run.story:
+        from capsize.report.page.html import write_html
+
+        with store.explained(folder, "write the report"):
+            if (folder / store.ISSUE).is_file():
+                write_issue(folder)
+            write_html(folder)
 
 
 def _how_often(finding: HuntFinding) -> str:
