@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 
+from capsize.checker.explain.anomalies.phrases import where_it_differs
 from capsize.checker.models.model import kind_of, plain, typed
 from capsize.checker.transactions import versions as v
 from capsize.checker.transactions.edges import KNOWN, RW, SESSION, TIME, WR, WW
@@ -109,9 +110,9 @@ class Explainer:
         table = self._table
         transactions = list(dict.fromkeys(int(table.owner[at]) for at in (place, other)))
         key = table.keys[int(table.key[place])]
-        because = [HEADLINES[name], f"{self._did(place)}."]
+        because = [HEADLINES[name], f"{self._did(place, other)}."]
         if other != place:
-            because.append(f"{self._did(other)}{self._outcome(int(table.owner[other]))}.")
+            because.append(f"{self._did(other, place)}{self._outcome(int(table.owner[other]))}.")
         if name == v.GARBAGE:
             because += self._of_another_type(place)
         if name in (v.ABORTED, v.DIRTY):
@@ -162,11 +163,13 @@ class Explainer:
         f, key, value = self._micro(owner)[place - int(self._table.first[owner])]
         return f, key, value
 
-    def _did(self, place: int) -> str:
+    def _did(self, place: int, other: int) -> str:
         owner = int(self._table.owner[place])
         f, key, value = self._part(place)
         if f in READS:
-            return f"{self.number(owner)} read {plain(key)} as {_short(value)}"
+            its_f, _, its_value = self._part(other)
+            shown = where_it_differs(value, its_value) if its_f in READS and other != place else _short(value)
+            return f"{self.number(owner)} read {plain(key)} as {shown}"
         done = "appended {} to {}" if f == "append" else "wrote {} to {}"
         return f"{self.number(owner)} {done.format(plain(value), plain(key))}"
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from capsize.checker.explain.effects import READS
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.locks import token_of
-from capsize.checker.models.model import plain
+from capsize.checker.models.model import plain, typed
 from capsize.history.characters import head, tail
 from capsize.history.operation import Operation, Value
 
@@ -85,6 +85,28 @@ def short(value: Value) -> str:
     if isinstance(value, tuple):
         return f"{first.rpartition(' ')[0]} … {last.partition(' ')[2]}"
     return f"{first}…{last}"
+
+
+def first_difference(one: Sequence[Value], other: Sequence[Value]) -> int:
+    """Return the first place at which two lists differ, or at which one of them ends.
+
+    >>> first_difference((1, 2, 3), (1, 3, 2)), first_difference((1,), (1, 2))
+    (1, 1)
+    """
+    pairs = enumerate(zip(one, other, strict=False))
+    return next((at for at, (a, b) in pairs if typed(a) != typed(b)), min(len(one), len(other)))
+
+
+def where_it_differs(value: Value, other: Value) -> str:
+    """Return a long list around its first difference from `other`; anything else as `short` does.
+
+    >>> where_it_differs(tuple(range(100)), (*range(50), 7))
+    '[… 46 47 48 49 50 51 52 53 54 …]'
+    """
+    if not isinstance(value, tuple) or not isinstance(other, tuple) or len(plain(value)) <= LONGEST:
+        return short(value)
+    start = max((at := first_difference(value, other)) - 4, 0)
+    return f"[{'… ' * bool(start)}{' '.join(map(short, value[start : at + 5]))}{' …' * (len(value) > at + 5)}]"
 
 
 def listed(values: Sequence[Value]) -> str:
