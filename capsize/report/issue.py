@@ -165,7 +165,8 @@ def to_repeat(command: str, *, file: str = "", text: str = "", others: Mapping[s
 def where(system: str, run: JsonObject) -> list[str]:
     """Return the section with the versions, and the place of the run whose run.json is given."""
     commit = f" ({run['commit']})" if run.get("commit") else ""
-    did = "checked the history" if "history" in run.child("config") else "started the servers, the clients and the faults"
+    only_checked = "history" in run.child("config")
+    did = "checked the history" if only_checked else "started the servers, the clients and the faults"
     lines = ["", "## Where", "", f"- {system}", f"- capsize {__version__}{commit} {did}"]
     if client := run.child("client"):
         program = visible(client.text("command"), 200)

@@ -135,7 +135,7 @@ def test_a_system_that_never_served_again_is_argued_from_the_recording(reports: 
     page = reports["unavailable"].read_text()
     article = page[page.index('id="anomaly-1"') : page.index('id="timeline"')]
     text = re.sub(r"<[^>]+>", "", article)
-    assert "no node answered within 30 s after everything was healed." in text
+    assert '<p class="cause">No node answered within 30 s after everything was healed' in page
     last = re.search(r"The last answer was given at (\d+\.\d{3}) s to p\d+ \(#(\d+), by n5 in term 3\)", text)
     assert last is not None
     assert 19.5 < float(last.group(1)) < 20.1

@@ -36,7 +36,7 @@ class Transfer(NamedTuple):
 
 
 class Half(NamedTuple):
-    """A transfer of which a read saw only the half on `account`, and the whole ones that it saw since the read before."""
+    """A read saw only the half on `account` of `transfer`, and all of the transfers in `whole`."""
 
     transfer: Transfer
     account: str
@@ -45,7 +45,7 @@ class Half(NamedTuple):
 
 
 def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[int]] | None:
-    """Return the table of a wrong total, and the rows of the other operations that it names; None for other anomalies."""
+    """Return the table of a wrong total, and the rows of the other operations in it; None for other anomalies."""
     should_be = anomaly.details.text("total")
     if anomaly.name != "wrong-total" or not should_be or not anomaly.bars or anomaly.bars[0].row is None:
         return None
@@ -66,10 +66,19 @@ def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[
     sentences = [*([_explained(half, wrong, before)] if half else []), _why(wrong, total, right, history)]
     if after is None and (later := sum(_ends_before(op, read.op) for read in reads)):
         sentences.append(f"The next {'read has' if later == 1 else f'{later:,} reads have'} a wrong total, too.")
-    caption = "The accounts" + (f", {len(names)} of {len(wrong.held)}" if len(names) < len(wrong.held) else "") + "."
+    caption = "The accounts" if len(names) == len(wrong.held) else f"{len(names)} of the {len(wrong.held)} accounts"
     heads = ["account", *(visible(middle_out(name, 16)) for name in names), "total of all"]
     others = [one.row for one in (before, half.transfer if half else None, after) if one]
-    return Difference(caption, heads, rows, sentences), others
+    return Difference(f"{caption} around the wrong read.", heads, rows, sentences), others
+
+
+def banking_text(op: Operation) -> str:
+    """Return a read of all accounts or a transfer as a short phrase; "" for any other operation."""
+    if amounts := balances(op):
+        overdrawn = f", lowest {amount_text(min(amounts))}" if min(amounts) < 0 and not is_own(op) else ""
+        return f"read → total {amount_text(sum(amounts))}{overdrawn}"
+    moves = (f"transfer {amount_text(t.amount)} from {t.giver} to {t.taker}" for t in _transfer(0, op))
+    return visible(next(moves, ""), 80)
 
 
 def _ends_before(one: Operation, other: Operation) -> bool:
@@ -133,11 +142,10 @@ def _half(wrong: Read, total: Amount, before: Read | None, transfers: Sequence[T
     excess = sum(wrong.held.values()) - total
     known = [t for t in transfers if {t.giver, t.taker} <= wrong.held.keys() and not _ends_before(wrong.op, t.op)]
     open_ = [t for t in known if not (before and _ends_before(t.op, before.op))][-MOST_OPEN:]
-    fitting = [Half(t, t.taker if excess == t.amount else t.giver, None) for t in open_ if t.amount in (excess, -excess)]
+    fitting = [Half(t, name, None) for t in open_ for name, change in _legs(t).items() if change == excess]
     fitting.sort(key=lambda half: _ends_before(half.transfer.op, wrong.op))
-    for half in fitting if before and before.held.keys() == wrong.held.keys() else ():
-        assert before is not None
-        reached = {_key(_plus(before.held, {half.account: excess})): tuple[Transfer, ...]()}
+    for half in fitting[:3] if before else ():
+        reached = {_key(_plus(before.held if before else {}, {half.account: excess})): tuple[Transfer, ...]()}
         for transfer in (other for other in open_ if other is not half.transfer):
             for held, whole in list(reached.items()):
                 reached.setdefault(_key(_plus(dict(held), _legs(transfer))), (*whole, transfer))

@@ -205,8 +205,7 @@ def cycle_svg(cycle: Sequence[Arrow], bars: Sequence[Bar]) -> str:
 
 
 def _labels(bar: Bar) -> tuple[str, str]:
-    number = "" if bar.row is None else f"{bar.name} "
-    return number + middle_out(bar.text, 24 - len(number)), middle_out(bar.client, 24)
+    return middle_out(f"{bar.name} · {bar.client}", 20), middle_out(bar.text, 23)
 
 
 def _edge(x: float, y: float, to_x: float, to_y: float) -> tuple[float, float]:

@@ -1,4 +1,4 @@
-"""The difference itself, as a small table: two lists side by side, an answer's missing element, what transactions saw."""
+"""The difference itself as a table: two lists side by side, a missing element, what transactions saw."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from typing import NamedTuple
 
+from capsize.checker.explain.anomalies.phrases import first_difference
 from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import plain, typed
 from capsize.history.operation import Value
@@ -72,16 +73,6 @@ def _label(read: _Read) -> str:
     return f"{read.bar.name} read" + ("" if read.key is None else f" {visible(short_key(read.key))}")
 
 
-def first_difference(one: Sequence[Value], other: Sequence[Value]) -> int:
-    """Return the first place at which two lists differ, or at which one of them ends.
-
-    >>> first_difference((1, 2, 3), (1, 3, 2)), first_difference((1,), (1, 2))
-    (1, 1)
-    """
-    pairs = enumerate(zip(one, other, strict=False))
-    return next((at for at, (a, b) in pairs if typed(a) != typed(b)), min(len(one), len(other)))
-
-
 def _two_lists(one: _Read, other: _Read) -> Difference:
     at, longest = first_difference(one.elements, other.elements), max(len(one.elements), len(other.elements))
     shown = range(max(at - AROUND, 0), min(at + AROUND + 1, longest))
@@ -92,8 +83,8 @@ def _two_lists(one: _Read, other: _Read) -> Difference:
         inside = [Cell(text, mark if k == at else "") for k, text in zip(shown, texts, strict=True)]
         return [Cell("…" * bool(shown.start)), *inside, Cell("…" * (len(items) > shown.stop))]
 
-    same = "differ from their first element on" if not at else f"agree up to element {at}, and then they differ"
-    heads = ["element", "", *(str(k + 1) for k in shown), ""]
+    same = "differ from their first element on" if not at else f"agree up to position {at}, and then they differ"
+    heads = ["position", "", *(str(k + 1) for k in shown), ""]
     return Difference(f"The two lists {same}.", heads, [(_label(read), cells(read)) for read in (one, other)])
 
 
@@ -143,7 +134,7 @@ def _around(elements: Sequence[Value], value: Value, *, by_value: bool) -> list[
 
 def _transactions(anomaly: ShownAnomaly) -> Difference | None:
     """Return what each transaction did to each key; a read says which write of the others it has or lacks."""
-    parts = [(bar, transaction_parts(bar.op.result if bar.op.outcome == "ok" else bar.op.value)) for bar in anomaly.bars]
+    parts = [(b, transaction_parts(b.op.result if b.op.outcome == "ok" else b.op.value)) for b in anomaly.bars]
     users: dict[Value, set[int]] = {}
     for bar, its in parts:
         for _, key, _ in its:
@@ -151,10 +142,11 @@ def _transactions(anomaly: ShownAnomaly) -> Difference | None:
     steps = anomaly.details.children("cycle")
     named = {plain(step["key"]) for step in steps if step.get("key") is not None}
     keys = [key for key in users if plain(key) in named] or [key for key in users if len(users[key]) > 1]
-    missed = {(step.text("from"), step.text("to"), plain(step.get("key"))) for step in steps if step.get("kind") == "rw"}
+    missed = {(s.text("from"), s.text("to"), plain(s.get("key"))) for s in steps if s.get("kind") == "rw"}
 
     def cell(bar: Bar, its: Sequence[tuple[Value, Value, Value]], key: Value) -> Cell:
-        writes = [(b, f, v) for b, theirs in parts for f, k, v in theirs if k == key and f not in READS and b is not bar]
+        others = [(b, *part) for b, theirs in parts for part in theirs if b is not bar]
+        writes = [(b, f, v) for b, f, k, v in others if k == key and f not in READS]
         texts: list[str] = []
         mark = ""
         for f, value in [(f, value) for f, k, value in its if k == key][:3]:

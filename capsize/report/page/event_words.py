@@ -35,7 +35,7 @@ def event_text(recorded: JsonObject) -> str:
     if word == "persist" and extra.get("what") == "log" and (durable := _entry(event.state.array("dur"))):
         return f"syncs its log up to {durable}"
     if word in ("recover", "boot") and "term" in event.state:
-        return f"starts in term {word_text(event.state['term'], 20)}"
+        return f"{'restarts' if event.place[0] > 1 else 'starts'} in term {word_text(event.state['term'], 20)}"
     if word == "client_submit" and extra.get("f"):
         return f"receives a client's {word_text(extra['f'], 40)}"
     if word == "read_index" and "index" in extra:
@@ -54,9 +54,14 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
     """Return these fields of the node's state, or else those that matter for the event, as far as it has them."""
     state, kind = recorded.child("st"), f"{recorded.text('ev')} {recorded.child('msg').text('type')}".strip()
     facts: list[str] = []
+    own, sent = state.whole("term"), recorded.child("msg").whole("term")
+    if recorded.get("ev") == "recv" and own is not None and sent is not None and sent < own:
+        facts.append(f"the message is of an older term than its own, {own}")
     for field in fields or MATTERS.get(kind, ()):
         value = state.get(field)
-        if value is not None or (field == "vote" and field in state):
+        if field == "last" and state.array(field)[:1] == [0]:
+            facts.append("its log is empty")
+        elif value is not None or (field == "vote" and field in state):
             facts.append(FACTS[field].format(_entry(state.array(field)) or word_text(value, 40) or "none"))
     return ", ".join(facts)
 
@@ -68,9 +73,9 @@ def _message(event: Event) -> str:
         text = f"“{text}”"
     if kind not in ELECTIONS and message.get("term") is not None and "term" not in text:
         text += f", term {value_text(message['term'], 20)}"
-    if kind == "AE" and (previous := _entry(message.array("prev"))):
+    if kind == "AE" and message.get("n") and (previous := _entry(message.array("prev"))):
         text += f" (after {previous})"
-    if kind in ("RV", "PV") and (last := _entry(message.array("last"))):
+    if kind in ("RV", "PV") and (last := _entry(message.array("last"))) and message["last"][0]:
         text += f" (the candidate's log ends at {last})"
     if event.word == "send":
         return f"sends {visible(message.text('to'), 40)}: {text}"

@@ -42,7 +42,7 @@ from capsize.report.page.witness import ShownAnomaly, shown_anomalies
 from capsize.report.plain import command_line, count, several_lines, value_text, visible, word_text
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import axes_of, not_tested
+from capsize.report.text import ShownAxis, axes_of, not_tested
 
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
@@ -57,6 +57,8 @@ MOST_PROBLEMS = 5
 MOST_EXPLAINED = 50
 """Anomalies on the page; the others are in verdict.json."""
 
+MOST_ALIKE = 3
+"""Folded anomalies of one name and cause that have their whole proof; further ones have their first sentence."""
 LONGEST_ISSUE = 200_000
 
 AXES = {
@@ -138,7 +140,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         differences=differences,
         parts_of=parts_of,
         issue=several_lines(issue, LONGEST_ISSUE, widest=LONGEST_ISSUE),
-        axes=axes_of(verdict),
+        axes=_axes(run),
+        most_alike=MOST_ALIKE,
         axis_meanings=AXES,
         anomalies=anomalies,
         drawings=drawings,
@@ -196,9 +199,10 @@ def _summary(
     tried = [fault for fault in faults if fault.state != "skipped"]
     facts = [counted(anomalies, run.story) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
     facts += [count(len(history), "operation"), f"{history.last_ns / 1e9:.1f} s"]
+    no_faults = [] if "history" in settings else ["no faults"]
     recorded = sum(fault.state == RECORDED for fault in tried)
     landed = f"faults landed {sum(fault.landed for fault in tried)}/{len(tried)}"
-    facts += [count(recorded, "fault") + " recorded" if recorded else landed] if faults else ["no faults"]
+    facts += [count(recorded, "fault") + " recorded" if recorded else landed] if faults else no_faults
     skipped = len(faults) - len(tried)
     facts += [f"{skipped} skipped"] if skipped else []
     return {
@@ -214,8 +218,17 @@ def _summary(
         "repeat": command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         "folder": visible(folder.name, 200),
         "started": visible(run.facts.text("started_at"), 60),
-        "missing": [axis.name for axis in axes_of(run.verdict) if run.word and axis.word != "valid"],
+        "missing": [axis.name for axis in _axes(run) if run.word and axis.word != "valid"],
     }
+
+
+def _axes(run: StoredRun) -> list[ShownAxis]:
+    """Return the four axes; of a mere history, only those that say more than its anomalies do."""
+    axes = axes_of(run.verdict)
+    if "history" not in run.facts.child("config"):
+        return axes
+    explained = ("safety", "invalid") if run.verdict.anomalies else None
+    return [axis for axis in axes if axis.word != "not judged" and (axis.name, axis.word) != explained]
 
 
 def _capitalized(sentence: str) -> str:

@@ -5,23 +5,25 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from capsize.checker.explain.story import Story, first_sentence
+from capsize.checker.explain.story import Chapter, Story, first_sentence
 from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
-from capsize.history.verdict import Anomaly, Axis
-from capsize.report.page.accounts import accounts
+from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.report.page.accounts import accounts, banking_text
 from capsize.report.page.bands import bands
 from capsize.report.page.difference import Difference, difference
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene import Lane, scene
-from capsize.report.page.steps import steps_of
+from capsize.report.page.steps import STOPPED, steps_of
 from capsize.report.page.witness import ShownAnomaly, add_operations
 from capsize.report.plain import visible
 from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 
+SUFFERED = "What a client suffered"
+NOTHING_SEEN = "No wrong answer was found in this run; only the nodes' own events show the bug."
 MOST_OTHERS = 2
 """Other problems of the run that are named under the verdict."""
 
@@ -36,7 +38,9 @@ def lines_under_the_headline(run: StoredRun) -> list[Line]:
     story = run.story
     if not story.chapters:
         return []
-    lines = [*_cause_and_effect(story), *(("Also", chapter.sentence) for chapter in story.chapters[1:][:MOST_OTHERS])]
+    lines = _cause_and_effect(story, run.verdict)
+    others = [_in_full(chapter) for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
+    lines += [("Also", sentence) for sentence in others[:MOST_OTHERS]]
     if run.word != "invalid":
         doubts = [why for axis, its in run.verdict.axes.items() if its.valid is not True
                   for why in reasons_of(run.verdict, Axis(axis))[:1]]  # fmt: skip
@@ -45,19 +49,29 @@ def lines_under_the_headline(run: StoredRun) -> list[Line]:
     return [Line(label, parts_of(visible(sentence, 600))) for label, sentence in lines if sentence]
 
 
-def _cause_and_effect(story: Story) -> list[tuple[str, str]]:
+def _cause_and_effect(story: Story, verdict: Verdict) -> list[tuple[str, str]]:
     chapter = story.chapters[0]
     lines: list[tuple[str, str]] = []
     if story.effect is not None:
-        proof = first_sentence(chapter.lead)
-        lines.append(("It can follow from this", f"{chapter.sentence} First: {proof}" if chapter.sums_up else proof))
-    if chapter.seen is not None and chapter.seen is not story.effect:
-        lines.append(("What a client suffered", first_sentence(chapter.seen)))
-    elif chapter.lead.operations and chapter.sums_up:
-        return lines  # its own first sentence follows at once
-    elif "invariant" in chapter.lead.details and not any(anomaly.operations for anomaly in story.order):
-        lines.append(("What a client suffered", "No wrong answer was found in this run; the nodes' traces show the bug."))
+        lines.append(("It can follow from this", _in_full(chapter)))
+    if chapter.lead.operations or chapter.lead.name in STOPPED or (story.effect and story.effect.operations):
+        return lines  # the headline is about clients
+    seen = chapter.seen or next((anomaly for anomaly in story.order if anomaly.operations), None)
+    liveness = verdict.axes.get(Axis.LIVENESS)
+    if seen is not None:
+        lines.append((SUFFERED + ", perhaps for another reason" * (chapter.seen is None), first_sentence(seen)))
+    elif liveness is not None and liveness.valid is False:
+        lines += [(SUFFERED, why) for why in liveness.because[:1]]
+    elif "invariant" in chapter.lead.details:
+        lines.append((SUFFERED, NOTHING_SEEN))
     return lines
+
+
+def _in_full(chapter: Chapter) -> str:
+    """Return a chapter's sentence; for a broken rule, also its first case."""
+    case = first_sentence(chapter.lead)
+    is_general = "invariant" in chapter.lead.details and case != chapter.sentence
+    return f"{chapter.sentence} First: {case}" if is_general else chapter.sentence
 
 
 def difference_of(anomaly: ShownAnomaly, history: History) -> Difference | None:
@@ -66,6 +80,8 @@ def difference_of(anomaly: ShownAnomaly, history: History) -> Difference | None:
         return difference(anomaly)
     table, rows = accounts(anomaly, history) or (None, [])
     add_operations(anomaly, {row: history[row] for row in rows})
+    for bar in anomaly.bars:
+        bar.label = banking_text(bar.op)
     return table
 
 

@@ -13,9 +13,12 @@ from typing import NamedTuple
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.steps import Step
+from capsize.report.plain import visible
 
 MARGIN = 13.0
 """Percent at each side, for the roles just before the first step and just after the last one."""
+WIDEST = 6.0
+"""Percent for a short gap, at most: a few steps stand at the left, and leave room for their words."""
 MOST_STEPS, MOST_LANES, MOST_FAULT_ROWS = 14, 7, 2
 KINDS = ("breach", "proof", "context")
 CUTS = {"isolate": "cut off", "deaf": "cut off: cannot receive", "mute": "cut off: cannot send"}
@@ -94,12 +97,15 @@ def _roles(node: NodeLane, hits: Sequence[FaultRow], last_us: int) -> list[Band]
             if bands and during and (struck := min(fault.start_us for fault in during)) > start == bands[-1].end_us:
                 bands[-1], start = bands[-1]._replace(end_us=struck), struck
             names = ", ".join(dict.fromkeys(fault.name for fault in ending))
-            bands.append(Band(start, end, "down", f"down: {names}" if names else "down", "down"))
-        elif role != "unknown":
+            text = f"down: {names}" if names else "down"
+            if bands and bands[-1].end_us == start and bands[-1].text == text:  # it ended as soon as it had started
+                start = bands.pop().start_us
+            bands.append(Band(start, end, "down", text, "down"))
+        elif role != "unknown" and (end > start or role == "leader"):
             of_term = term >= 0
             text, short = role + f", term {term}" * of_term, role[0].upper() + str(term) * of_term
             bands.append(Band(start, end, role.removeprefix("pre-"), text, short))
-    return [band for band in bands if band.end_us > band.start_us or band.kind in ("down", "leader")]
+    return bands
 
 
 def _faults(hits: Sequence[FaultRow], steps: Sequence[Step], roles: Sequence[Band], last_us: int) -> Iterator[Band]:
@@ -108,13 +114,15 @@ def _faults(hits: Sequence[FaultRow], steps: Sequence[Step], roles: Sequence[Ban
     for fault in hits:
         start, end, shape = fault.start_us, _end(fault, last_us), str(fault.plan.get("shape"))
         if "partition" in fault.name or "pause-process" in fault.name:
-            text = CUTS.get(shape, fault.name) if "partition" in fault.name else "paused"
+            named = f"{fault.name}: {visible(shape, 20)}" if "shape" in fault.plan else fault.name
+            text = CUTS.get(shape, named) if "partition" in fault.name else "paused"
             yield Band(start, end, "cut", text, text.partition(":")[0])
-        elif fault.plan.get("fault") != "messages" and not any(fault.name in band.text for band in roles):
-            if any(start <= step.at_ns // 1000 <= end for step in steps):
-                rate = fault.plan.get("rate") if fault.name == "time-rate" else None
-                text = f"its time runs at {rate:g} times the speed" if isinstance(rate, int | float) else fault.name
-                others.append(Band(start, end, "fault", text, fault.name))
+        elif fault.plan.get("fault") == "messages" or any(fault.name in band.text for band in roles):
+            continue
+        elif any(start <= step.at_ns // 1000 <= end for step in steps):
+            rate = fault.plan.get("rate") if fault.name == "time-rate" else None
+            text = f"time-rate × {rate:g}" if isinstance(rate, int | float) else fault.name
+            others.append(Band(start, end, "fault", text, fault.name))
     yield from others
 
 
@@ -140,9 +148,8 @@ def _places(moments: Sequence[int], changes: set[int]) -> dict[int, float]:
         for at, share in zip(inside, shares, strict=True):
             times.append(at)
             weights.append(weights[-1] + room * share / sum(shares))
-    if len(times) == 1:
-        return {times[0]: 30.0}
-    return {at: MARGIN + (100 - 2 * MARGIN) * weight / weights[-1] for at, weight in zip(times, weights, strict=True)}
+    scale = min((100 - 2 * MARGIN) / (weights[-1] or 1), WIDEST)
+    return {at: MARGIN + scale * weight for at, weight in zip(times, weights, strict=True)}
 
 
 def _placed(lane: Lane, places: dict[int, float]) -> Lane:

@@ -14,15 +14,19 @@ from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.traces import MOST_LINES, events_between
 from capsize.report.page.witness import Bar, ShownAnomaly
-from capsize.report.plain import count, visible
+from capsize.report.plain import duration, visible
 
 MOST_OPERATIONS, MOST_EVENTS, MOST_VOTES = 6, 4, 4
 REACH_NS = (0, 100_000_000, 1_000_000_000, 8_000_000_000)
 """How far from an event its neighbours are searched; most are near."""
+LATEST = 1 << 60
+"""A boot after all others: to search from a time, not from an event."""
+LATE_NS = 20_000_000
 STARTS = ("recover", "boot")
 OF_DISKS = frozenset({"promised-before-durable", "forgot-a-promise", "ran-backwards"})
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 STOPPED = frozenset({"unavailable", "did-not-recover"})
+LOST = frozenset({"lost-write", "lost-element"})
 Kind = Literal["breach", "proof", "context"]
 
 
@@ -53,7 +57,7 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeLane], t
     elif timed := [event for event in shown.events if event.at_s is not None]:  # what polls have seen
         steps += [Step(e.node, int((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MOST_EVENTS:]]
     elif anomaly.name == "crashed":
-        steps += _crash(anomaly)
+        steps += _crash(anomaly, trail)
     if shown.name in STOPPED:
         steps += _at_the_end(nodes, trail)
     return steps
@@ -67,7 +71,8 @@ def _operations(shown: ShownAnomaly) -> Iterator[Step]:
     for bar in sorted(bars, key=lambda bar: not bar.wrong)[:MOST_OPERATIONS]:
         node = bar.op.node or bar.op.meta.get("served_by") or ""
         facts = f"p{bar.op.process} · {bar.evidence}"
-        yield Step(visible(str(node)), bar.op.call_ns, "breach" if bar.wrong else "proof", bar.short, facts, bar=bar)
+        text = bar.short + ", later lost" * (bar.wrong and shown.name in LOST and not bar.reads)
+        yield Step(visible(str(node)), bar.op.call_ns, "breach" if bar.wrong else "proof", text, facts, bar=bar)
 
 
 def _named_marks(anomaly: Anomaly, nodes: Sequence[NodeLane]) -> Iterator[Step]:
@@ -79,21 +84,29 @@ def _named_marks(anomaly: Anomaly, nodes: Sequence[NodeLane]) -> Iterator[Step]:
                 yield Step(node.name, at_us * 1000, "context", text)
 
 
-def _crash(anomaly: Anomaly) -> Iterator[Step]:
+def _crash(anomaly: Anomaly, trail: _Trail) -> Iterator[Step]:
+    """Yield the end of a server, and its last sync and last event before that."""
     details = JsonObject(anomaly.details)
     named = (float(part.target) for line in anomaly.because[:1] for part in parts_of(line) if part.kind == "time")
     at_s = details.number("at_s") or next(named, None)
-    if at_s is not None:
-        yield Step(visible(details.text("node")), round(at_s * 1e9), "breach", "has stopped by itself")
+    if at_s is None:
+        return
+    node, at_ns = visible(details.text("node")), round(at_s * 1e9)
+    yield Step(node, at_ns, "breach", "has stopped by itself")
+    end = JsonObject({"node": node, "at": at_ns, "inc": LATEST})
+    for word in ("persist", None):
+        if event := trail.before(end, lambda event, word=word: word in (None, event["ev"])):
+            facts = "its last sync before that" if word else "its last event before that"
+            yield replace(_step(event, "context"), facts=facts)
 
 
 def _at_the_end(nodes: Sequence[NodeLane], trail: _Trail) -> Iterator[Step]:
     """Yield the last message of each node that still runs, with its log and commit index."""
     for node in nodes:
         if node.spans and node.spans[-1][2] != "down":
-            end = JsonObject({"node": node.name, "at": node.spans[-1][1] * 1000 + 999, "inc": 1 << 60})
+            end = JsonObject({"node": node.name, "at": node.spans[-1][1] * 1000 + 999, "inc": LATEST})
             if sent := trail.before(end, lambda event: event["ev"] == "send"):
-                yield replace(_step(sent, "context"), facts=event_facts(sent, "last", "commit", "applied"))
+                yield replace(_step(sent, "proof"), facts=event_facts(sent, "last", "commit", "applied"))
 
 
 # -- broken rules ------------------------------------------------------------------------------------------------------
@@ -101,17 +114,28 @@ def _at_the_end(nodes: Sequence[NodeLane], trail: _Trail) -> Iterator[Step]:
 
 def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: _Trail) -> Iterator[Step]:
     breach, letters = events[-1], hash_names(anomaly)
-    for event in events:
-        step = _step(event, "breach" if event is breach else "proof")
+    context = [*_leading_to(breach, anomaly.name, events[0], trail)]
+    for event in (*events, *context):
+        step = _step(event, "breach" if event is breach else "proof" if event in events else "context")
+        if event["ev"] == "recv" and (sent := trail.sending(event)):
+            yield _step(sent, "context")
+            late = f"{duration(event['at'] - sent['at'])} under way" * (event["at"] - sent["at"] >= LATE_NS)
+            step = replace(step, facts=", ".join(filter(None, (late, step.facts))))
+        if event is breach and any(_accepts_an_old_term(breach, earlier) for earlier in context):
+            step = replace(step, text=f"{step.text}: it accepts the message of an older term")
         if anomaly.name == "state-machines-differ" and event.text("h") in letters:
             facts = filter(None, (f"state hash {letters[event['h']]}", *_effect(event, trail)))
             step = replace(step, facts="; ".join(facts))
         yield step
-    context = [*_leading_to(breach, anomaly.name, events[0], trail)]
-    yield from (_step(event, "context") for event in context)
-    arrivals = [event for event in (*events, *context) if event["ev"] == "recv"]
-    yield from (_step(sent, "context") for event in arrivals if (sent := trail.sending(event)))
     yield from _copies(JsonObject(anomaly.details), breach)
+
+
+def _accepts_an_old_term(reply: JsonObject, arrival: JsonObject) -> bool:
+    """Return whether `reply` accepts the AppendEntries of `arrival`, although that has an older term."""
+    answer, asked = reply.child("msg"), arrival.child("msg")
+    if (asked.get("type"), answer.get("type"), answer.get("ok")) != ("AE", "AER", True):
+        return False
+    return asked.get("from") == answer.get("to") and 0 < (asked.whole("term") or 0) < (answer.whole("term") or 0)
 
 
 def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: _Trail) -> Iterator[JsonObject]:
@@ -160,7 +184,7 @@ def _effect(applied: JsonObject, trail: _Trail) -> Iterator[str]:
     if index in changed:
         yield "this entry changed its data" if changed[index] else "this entry did not change its data"
     if len(changed) > 5:
-        yield f"{sum(changed.values())} of the {count(len(changed), 'entry', 'entries')} that it applied now did"
+        yield f"it applied {len(changed):,} entries in this turn, and {sum(changed.values()):,} changed its data"
 
 
 def _hashes(event: JsonObject) -> list[str]:
@@ -171,9 +195,9 @@ def _copies(details: JsonObject, commit: JsonObject) -> Iterator[Step]:
     """Yield what the leader knew about each node's copy of the entry that it committed."""
     entry = f"entry {details.whole('index')}"
     for node in details.texts("holders"):
-        yield Step(visible(node), commit["at"], "context", f"counts as a copy of {entry}")
+        yield Step(visible(node), commit["at"], "context", f"has {entry}")
     for node, why in details.child("missing").items():
-        yield Step(visible(node), commit["at"], "context", f"is no copy of {entry}", visible(str(why), 120))
+        yield Step(visible(node), commit["at"], "context", f"must not count for {entry}", visible(str(why), 120))
 
 
 def _step(event: JsonObject, kind: Kind) -> Step:
@@ -216,7 +240,7 @@ class _Trail:
 
     def sending(self, arrival: JsonObject) -> JsonObject | None:
         message = arrival.child("msg")
-        sender = JsonObject({"node": message.text("from"), "at": arrival["at"], "inc": 1 << 60})
+        sender = JsonObject({"node": message.text("from"), "at": arrival["at"], "inc": LATEST})
         if not message.text("id"):
             return None
         return self.before(sender, lambda e: e["ev"] == "send" and e.child("msg").get("id") == message["id"])

@@ -72,7 +72,8 @@ def _last_fault(history: History, faults: list[FaultRow]) -> str:
     on = ", ".join(last.targets) or "the cluster"
     healed = "never confirmed as healed" if last.healed_us is None else f"healed at {seconds(last.healed_us * 1000)}"
     recover_ns = Timeline.of(history).began_ns("recover")
-    all_healed = "" if recover_ns is None else f"; all faults were healed by {seconds(recover_ns)}"
+    which = "all earlier" if last.start_us * 1000 > (recover_ns or 0) else "all"
+    all_healed = "" if recover_ns is None else f"; {which} faults were healed by {seconds(recover_ns)}"
     return f"The last fault was {last.name} of {on}, from {seconds(last.start_us * 1000)}, {healed}{all_healed}."
 
 

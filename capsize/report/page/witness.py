@@ -37,6 +37,8 @@ class Bar:
     width: float = 0.0
     wrong: bool = False
     """Whether the sentences call its answer wrong."""
+    label: str = ""
+    """Words of its own kind of object, in place of those for any operation."""
 
     @property
     def name(self) -> str:
@@ -49,11 +51,11 @@ class Bar:
 
     @property
     def text(self) -> str:
-        return describe(self.op.f, self.op.value, self.op.result, self.op.outcome)
+        return self.label or describe(self.op.f, self.op.value, self.op.result, self.op.outcome)
 
     @property
     def short(self) -> str:
-        return middle_out(self.text)
+        return middle_out(self.text, 80 if self.op.f == "txn" else 36)
 
     @property
     def client(self) -> str:
@@ -209,7 +211,8 @@ def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     # An event that is not from a trace has its time in words: "was polled at 9.161 s".
     times = [b.target for a, b in pairwise(parts_of(event.word)) if a.text.endswith(" at ") and b.kind == "time"]
     at_s = round(at_ns / 1e9, 3) if at_ns is not None else float(times[0]) if times else None
-    return NodeEvent(at_s, visible(event.node or "?", 40), event_text(JsonObject(recorded)), ", ".join(filter(None, state)))
+    what = event_text(JsonObject(recorded))
+    return NodeEvent(at_s, visible(event.node or "?", 40), what, ", ".join(filter(None, state)))
 
 
 NUMBERS = frozenset({"operations", "rows", "row", "at", "done", "refused"})

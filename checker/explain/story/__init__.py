@@ -20,6 +20,7 @@ from capsize.checker.explain.story.answers import what_clients_saw
 from capsize.checker.explain.story.consequences import DISKS, READS, can_cause
 from capsize.checker.explain.story.parts import in_plain_words, with_short_keys
 from capsize.checker.linearizability.enumeration import joined
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 
 MOST_NAMED = 3
@@ -174,7 +175,7 @@ def _nodes(anomaly: Anomaly) -> set[str]:
     """Return the nodes that took part in an anomaly."""
     named = {str(event["node"]) for event in anomaly.events if event.get("node")}
     served = {str(node) for op in anomaly.operations for node in (op.meta.get("served_by"), op.node) if node}
-    return named | served
+    return named | served | {*JsonObject(anomaly.details).texts("also_on")}
 
 
 def _consequences(

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.active_faults import at
+from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.roles import ROLES
 from capsize.checker.explain.story.consequences import LOSSES
@@ -135,7 +136,9 @@ def _sentence(group: Sequence[Wrong], *, everything: bool, figures: Mapping[str,
     if common:
         answers = "Every wrong answer" if everything else f"{len(group)} wrong answers"
         return f"{answers} came from {' on '.join(common)}: {_seen(group)}{_when(group)}."
-    return f"{_seen(group)}{_where(group)}{_when(group)}."
+    counted = f"{_seen(group)}{_where(group)}{_when(group)}."
+    has_words = first.anomaly.name in SEEN or not first.anomaly.because
+    return counted if has_words else f"{sentence(first.anomaly.because[0])} In all: {counted}"
 
 
 def _by_role(group: Sequence[Wrong], what: str, *, lost: bool) -> str:
