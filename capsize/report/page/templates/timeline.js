@@ -80,6 +80,7 @@ function paintTimeline() {
   paintMarks(pen, width, shift);
   pen.restore();
   paintHead(pen, width, head);
+  if (view.cursor !== null) { pen.fillStyle = ink.ink; pen.fillRect(xOf(view.cursor, width), 0, 1, height); }
 }
 
 function paintLabel(pen, row, y, left) {

@@ -1,7 +1,7 @@
 // The state of the view: period, selection, filters. Changes are drawn in the next frame.
 const NARROWEST_US = 50;
 const view = {
-  t0: 0, t1: END, selected: -1, hover: -1,
+  t0: 0, t1: END, selected: -1, hover: -1, cursor: null,
   mask: new Uint8Array(N).fill(1), shown: N, filtered: false,
   matches: [], isMatch: null, match: -1, cameFrom: null, anomaly: 0,
 };
@@ -75,4 +75,13 @@ function show(row) {                                    // scroll to an operatio
   const took = Math.max(500, (ops.outcome[row] === 2 ? call : ops.end_us[row]) - call);
   if (span > took * 250) { const around = Math.max(took * 60, 10_000); glide(call - around, call + took + around); return; }
   if (call < view.t0 + span * 0.04 || call + took > view.t1 - span * 0.04) glide(call + took / 2 - span / 2, call + took / 2 + span / 2);
+}
+
+function showMoment(timeUs) {                           // put the cursor there and pan to it; the page does not scroll
+  if (!Number.isFinite(timeUs)) return;
+  view.cursor = timeUs;
+  cancelAnimationFrame(gliding);
+  const span = view.t1 - view.t0;
+  if (timeUs < view.t0 + span * 0.1 || timeUs > view.t1 - span * 0.1) setWindow(timeUs - span / 2, timeUs + span / 2);
+  redraw();
 }
