@@ -17,6 +17,7 @@ import numpy.typing as npt
 
 from capsize.errors import HistoryError
 from capsize.history.extras import Extras
+from capsize.history.file_times import FileTimes
 from capsize.history.interning import ValueTable
 from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES, OUTCOMES, Operation, Value
 
@@ -88,7 +89,8 @@ class History(Sequence[Operation]):
     tied        some events share a nanosecond, so that operations of one process may seem to overlap (`own_order`)
     gave_up     row of an `info` operation -> when its client stopped waiting (ns); checkers ignore it
     source      the file it came from, or ""
-    last_lines  the line of each operation's last event, for error messages; empty if it was not made of events
+    first_lines, last_lines  the line of each operation's call and last event; empty if it was not made of events
+    file_times  how the file writes its times
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
     lines, clients  for tables: the line of each operation, and the clients of processes with another name
@@ -118,6 +120,8 @@ class History(Sequence[Operation]):
     assumed_unit: str = ""
     options: tuple[str, ...] = ()
     sessions_only: bool = False
+    first_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
+    file_times: FileTimes = field(default_factory=FileTimes)
 
     # --- constructors ---
 

@@ -50,6 +50,7 @@ def rearranged(history: History, rows: Ints) -> History:
         history.take(rows).with_columns(row=numbers),
         extras=history.extras.renumbered(new_row),
         gave_up={int(new_row[row]): time_ns for row, time_ns in history.gave_up.items()},
+        first_lines=history.first_lines[rows],
         last_lines=history.last_lines[rows],
     )
 

@@ -222,6 +222,7 @@ class Pairing:
             timed=timed,
             gave_up=dict(zip(rows[infos].tolist(), times[infos].tolist(), strict=True)),
             source=self.source,
+            first_lines=lines[calls],
             last_lines=by_row(slice(None), lines, 0),
         )
         return in_order(recorded, may_sort=bool(self.source))  # programs record events in order

@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from datetime import datetime
+from dataclasses import replace
+from datetime import datetime, timedelta
+from fractions import Fraction
 from typing import Any
 
+from capsize.history.file_times import FileTimes
 from capsize.history.formats.chosen import Chosen, option
 from capsize.history.formats.operation_fields import Parts, unit_of
 from capsize.history.formats.operation_table import LogTable
@@ -22,6 +25,7 @@ _DECIMAL = re.compile(r"[+-]?\d+[.,]\d*(?:[eE][+-]?\d+)?$|[+-]?\d+[eE][+-]?\d+$"
 _ISO = re.compile(
     r"(\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(?::?\d\d)?)(?:[.,](\d+))?\s?(Z|[+-]\d\d(?::?\d\d)?)?$", re.IGNORECASE
 )
+_FRACTION = re.compile(r"[.,](\d+)")
 _WHOLE = re.compile(r"[+-]?\d+(?:[.,]0*)?$")
 _THOUSANDS = re.compile(r"[1-9]\d{0,2}(?:[.,]\d{3})+$")
 _DURATION = re.compile(r"(\d{1,18}(?:[.,]\d+)?(?:[eE][+-]?\d\d?)?)\s*([^\W\d]*)$")
@@ -40,8 +44,8 @@ Time = int | None
 
 def read_times(
     table: LogTable, parts: Parts, names: dict[Part, str], chosen: Chosen
-) -> tuple[list[int], list[Time], str]:
-    """Return the starts and ends in nanoseconds, None for an empty end, and the unit if it was assumed.
+) -> tuple[list[int], list[Time], str, FileTimes]:
+    """Return the starts and ends in nanoseconds, None for an empty end, the unit if it was assumed, and their form.
 
     Beside a duration, one of both is enough. Times since 1970 count from the first one, others as they are.
     Raises HistoryError.
@@ -56,7 +60,7 @@ def read_times(
     cells = [*starts, *(ends[row] for row in given)]
     times = _parsed(table, list(map(str, cells)), [*range(len(starts)), *given])
     if not times:
-        return [], [], ""
+        return [], [], "", FileTimes()
     known = [units.get(one, 0), units.get("end", 0) if given else 0]
     if known[0] != known[1] and 0 not in known:
         times = [time * known[at >= len(starts)] for at, time in enumerate(times)]
@@ -69,19 +73,33 @@ def read_times(
     factor = certain or _nanoseconds(first, last)
     began = first if first < 0 or first * factor > _YEAR_NS else 0
     passed = [int((time - began) * factor) for time in times]
+    form = _form(list(map(str, cells)), began, factor, named=bool(certain))
     finished: list[Time] = [None] * len(starts)
     if "duration" in parts:
         if not certain and first < _EPOCH:
             raise table.error(0, f"{names[one]!r} names no unit; add {option(one, names[one])}:ms, or :us, :ns or :s")
         took = _durations(table, parts["duration"], names["duration"], units["duration"])
+        while any(each and each * 10**form.decimals % form.unit_ns for each in took):
+            form = replace(form, decimals=form.decimals + 1)
         if one == "end":
-            return [end - (each or 0) for end, each in zip(passed, took, strict=True)], list(passed), ""
-        return passed, [None if each is None else start + each for start, each in zip(passed, took, strict=True)], ""
+            return [end - (each or 0) for end, each in zip(passed, took, strict=True)], list(passed), "", form
+        finished = [None if each is None else start + each for start, each in zip(passed, took, strict=True)]
+        return passed, finished, "", form
     for row, time in zip(given, passed[len(starts) :], strict=True):
         finished[row] = time
         if time < passed[row]:
             raise table.error(row, f"ends at {ends[row]}, before its start at {starts[row]}; expected a later time")
-    return passed[: len(starts)], finished, "" if certain else _SHOWN_UNITS[factor]
+    return passed[: len(starts)], finished, "" if certain else _SHOWN_UNITS[factor], form
+
+
+def _form(cells: Sequence[str], began: float, unit_ns: int, *, named: bool) -> FileTimes:
+    """Return how the cells write their times. `began` is the time that became 0."""
+    decimals = max((len(match[1]) for match in map(_FRACTION.search, cells) if match), default=0)
+    if match := _ISO.match(cells[0]):
+        offset = datetime.fromisoformat(f"{match[1]}{match[3] or 'Z'}".upper()).utcoffset() or timedelta()
+        return FileTimes(int(began) + int(offset.total_seconds()) * 10**9, 10**9, "", min(decimals, 9), date=True)
+    decimals = min(decimals, len(str(unit_ns)) - 1)
+    return FileTimes(int(Fraction(began) * unit_ns), unit_ns, _SHOWN_UNITS.get(unit_ns, "") if named else "", decimals)
 
 
 def _durations(table: LogTable, column: Sequence[Any], name: str, unit: int) -> list[Time]:

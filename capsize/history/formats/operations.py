@@ -37,7 +37,7 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     else:
         refuse_lacking(table, chosen, parts["op"])
     f = read_words(table, parts["op"], chosen)
-    start, end, unit = read_times(table, parts, names, chosen)
+    start, end, unit, file_times = read_times(table, parts, names, chosen)
     answers = Answers(table, parts, names, f, chosen)
     answers.read(end)
     outcome, value, result = answers.outcome, answers.value, answers.result
@@ -65,7 +65,7 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     history.reading = tuple(answers.notes)
     history.answer_field = names.get("result", names.get("value", "result"))
     history.unread = tuple(name for name in table.columns if name and name not in names.values())
-    history.assumed_unit = unit
+    history.assumed_unit, history.file_times = unit, file_times
     history.lines = [table.lines[row] for row in order]
     clients = zip(process, parts.get("client", ()), strict=False)
     history.clients = {number: str(name) for number, name in clients if str(name) not in ("", "None", str(number))}

@@ -14,6 +14,11 @@ from capsize.report.page.faults import FaultRow
 
 def bands(faults: Sequence[FaultRow], last_us: int) -> list[dict[str, Any]]:
     """Return the bands in order of their start, as JSON for the page; `faults` have that order, too."""
+    return [_band(group, last_us) for group in grouped(faults)]
+
+
+def grouped(faults: Sequence[FaultRow]) -> list[list[FaultRow]]:
+    """Return the faults of each band."""
     groups: list[list[FaultRow]] = []
     network: list[FaultRow] = []
     skipped: list[FaultRow] = []
@@ -27,7 +32,7 @@ def bands(faults: Sequence[FaultRow], last_us: int) -> list[dict[str, Any]]:
             groups.append([fault])
             network = groups[-1] if _disturbs_messages(fault) else network
             skipped = groups[-1] if fault.state == "skipped" else skipped
-    return [_band(group, last_us) for group in groups]
+    return groups
 
 
 def _disturbs_messages(fault: FaultRow) -> bool:

@@ -5,22 +5,24 @@ Times are microseconds since the run began. 100,000 operations take a few megaby
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.timeline import Timeline
-from capsize.history.columns import INFO, OK, History
+from capsize.history.columns import OK, History
 from capsize.history.interning import NONE
 from capsize.report.page.bands import bands
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.faults import FaultRow
-from capsize.report.page.nodes import NodeLane, natural
+from capsize.report.page.imported import file_columns, file_data, is_imported
+from capsize.report.page.lanes import lay_out
+from capsize.report.page.nodes import NodeLane
 from capsize.report.page.witness import ShownAnomaly
-from capsize.report.plain import value_text, visible, word_text
+from capsize.report.plain import LONGEST, value_text, visible, word_text
 
 MOST_SHOWN = 250_000
 """Operations drawn. Of a longer history: the keys with anomalies, and every n-th other operation."""
@@ -29,7 +31,7 @@ LARGEST_EXACT = 2**53
 
 
 EVIDENCE = ("error", "term", "log_index", "served_by", "extra", "final")
-EMPTY = {"error": -1, "extra": -1, "final": 0}
+EMPTY = {"error": -1, "extra": -1, "final": 0, "call_rest_ns": 0, "end_rest_ns": 0, "line": 0, "more_lines": 0}
 """A column with only this value is sent as one number."""
 
 
@@ -58,9 +60,9 @@ def chosen(history: History, anomalies: list[ShownAnomaly], notes: list[str]) ->
     """Return the rows to draw: all of them, or a selection if there are too many; then `notes` says so."""
     if len(history) <= MOST_SHOWN:
         return range(len(history))
-    keys = {anomaly.key for anomaly in anomalies if anomaly.key}
+    keys = {bar.op.key for anomaly in anomalies if anomaly.key for bar in anomaly.bars}
     named = {bar.row for anomaly in anomalies for bar in anomaly.bars if bar.row is not None}
-    close = sorted(int(row) for key, rows in history.split() if _text(key) in keys for row in rows)
+    close = sorted(int(row) for key, rows in history.split() if key in keys for row in rows)
     stride = -(-len(history) // (MOST_SHOWN // 2))
     rows = sorted({*close[: MOST_SHOWN // 2], *named, *range(0, len(history), stride)})
     notes.append(
@@ -72,16 +74,17 @@ def chosen(history: History, anomalies: list[ShownAnomaly], notes: list[str]) ->
 
 def page_data(
     history: History, rows: Sequence[int], faults: list[FaultRow], nodes: list[NodeLane],
-    anomalies: list[ShownAnomaly], drawings: list[Drawings],
+    anomalies: list[ShownAnomaly], drawings: list[Drawings], key_orders: dict[str, Any] | None = None,
 ) -> dict[str, Any]:  # fmt: skip
     """Return all data of the page's script; `data.js` reads it."""
-    lanes = lay_out(history, [node.name for node in nodes])
+    proof = {bar.row for anomaly in anomalies for bar in anomaly.bars if bar.row is not None}
+    lanes = lay_out(history, [node.name for node in nodes], proof)
     words, values = Codebook(), Codebook()
     columns = _columns(history, np.array(rows, dtype=np.int64), words, values)
     calls = columns["call_us"]
     columns["call_us"] = [after - before for before, after in zip([0, *calls], calls, strict=False)]
-    columns["lane"] = [lanes.lane_of_process[process] for process in columns["process"]]
-    constant = {name: code for name, code in EMPTY.items() if set(columns[name]) <= {code}}
+    columns["lane"] = [lanes.lane_of_row[row] for row in rows]
+    constant = {name: code for name, code in EMPTY.items() if set(columns.get(name, ())) <= {code}}
     return {
         "count": len(calls),
         "columns": {name: column for name, column in columns.items() if name not in constant},
@@ -89,6 +92,12 @@ def page_data(
         "words": words.items,
         "values": values.items,
         "lanes": lanes.node_of_lane,
+        "shared_lanes": lanes.shared,
+        "sampled": len(rows) < len(history),
+        "file": file_data(history),
+        "timed": history.timed,
+        "key_orders": key_orders,
+        "first_us": _first_us(history, faults),
         "last_us": history.last_ns // 1000,
         "nodes": [
             {"name": n.name, "spans": n.spans, "commits": n.commits, "marks": n.marks, "source": n.source}
@@ -102,11 +111,18 @@ def page_data(
         "anomalies": [
             {
                 "name": a.name, "key": a.key, "operations": [bar.row for bar in a.bars if bar.row is not None],
-                "moments": a.moments, "orders": _orders(drawn), "wrong": _accused(a),
+                "bars": len(a.bars), "moments": a.moments, "orders": _orders(drawn), "wrong": _accused(a),
             }
             for a, drawn in zip(anomalies, drawings, strict=True)
         ],
     }  # fmt: skip
+
+
+def _first_us(history: History, faults: list[FaultRow]) -> int:
+    """Return where the axis begins: a run at 0, an imported file at its first event."""
+    if not is_imported(history) or not len(history):
+        return 0
+    return min([int(history.columns.call_ns.min()) // 1000, *(fault.start_us for fault in faults)])
 
 
 def _accused(anomaly: ShownAnomaly) -> int:
@@ -127,18 +143,26 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
         known = {code: -1 if code < 0 else code_of(code) for code in set(listed)}
         return [known[code] for code in listed]
 
+    keys: Counter[str | None] = Counter()
+
+    def key_code(code: int) -> int:
+        text = _text(table[code])
+        keys[text] += 1  # long keys may differ only in the part that is cut off
+        return words.code(text if keys[text] == 1 or len(text or "") < LONGEST else f"{text} ({keys[text]})")
+
     columns: dict[str, list[int]] = {
         "index": rows.tolist(),
         "call_us": call_us.tolist(),
         "took_us": np.where(end_ns < 0, -1, np.maximum(end_ns // 1000 - call_us, 0)).tolist(),
         "process": shown.process.tolist(),
         "f": coded(shown.f, lambda code: words.code(visible(history.words[code]))),
-        "key": coded(shown.key, lambda code: words.code(_text(table[code]))),
+        "key": coded(shown.key, key_code),
         "argument": coded(shown.value, lambda code: values.code(_value(table[code])) if code != NONE else -1),
         "result": coded(np.where(shown.outcome == OK, shown.result, -1), lambda code: values.code(_value(table[code]))),
         "node": coded(shown.node, lambda code: words.code(_text(history.nodes[code]))),
         "outcome": shown.outcome.tolist(),
     }
+    columns |= file_columns(history, rows, end_ns)
     evidence = [_evidence(history.evidence(row), words) for row in rows.tolist()]
     return columns | {name: [line[place] for line in evidence] for place, name in enumerate(EVIDENCE)}
 
@@ -166,51 +190,3 @@ def _value(value: Any) -> int | str:
 def _orders(drawn: Drawings) -> dict[str, Any] | None:
     orders = {"lines": drawn.lines, "line_of": drawn.line_of, "longest": drawn.longest, "start": drawn.start}
     return orders if drawn.lines else None
-
-
-# -- lanes -------------------------------------------------------------------------------------------------------------
-
-MOST_LANES = 40
-"""Lanes of one node before processes share them: some histories have a process for each operation."""
-
-
-@dataclass(frozen=True, slots=True)
-class Lanes:
-    """`node_of_lane` gives each lane's node ("" if unknown), `lane_of_process` the lane of each process."""
-
-    node_of_lane: list[str]
-    lane_of_process: dict[int, int]
-
-
-def lay_out(history: History, nodes: Iterable[str]) -> Lanes:
-    """Return one lane for each client thread, grouped by node; `nodes` come first, in their order.
-
-    After an unknown outcome a client continues under a new process id. That process takes over the lane of the one
-    that ended, and so do final reads: a run of ten clients keeps ten lanes.
-    """
-    columns = history.columns
-    lives: dict[int, list[int]] = {}  # process -> first call, last return, row of its first operation
-    ended: dict[int, bool] = {}  # process -> its last outcome is unknown, so its id is not used again
-    events = zip(columns.process.tolist(), columns.call_ns.tolist(), columns.return_ns.tolist(), strict=True)
-    for row, (process, call, end) in enumerate(events):
-        end = max(call, end, history.gave_up.get(row, end))
-        ended[process] = columns.outcome[row] == INFO
-        lives.setdefault(process, [call, end, row])[1] = end
-    lanes_of: dict[str, list[tuple[int, bool]]] = {}  # node -> for each lane: busy until, and whether its process ended
-    place: dict[int, tuple[str, int]] = {}
-    for process, (first, last, row) in sorted(lives.items(), key=lambda item: (item[1][0], item[0])):
-        op = history[row]
-        node = "" if op.node is None else visible(str(op.node))
-        lanes = lanes_of.setdefault(node, [])
-        any_free = op.meta.get("final") is True or len(lanes) >= MOST_LANES
-        free = (lane for lane, (until, over) in enumerate(lanes) if until <= first and (over or any_free))
-        lane = next(free, len(lanes))
-        lanes[lane : lane + 1] = [(last, ended[process])]
-        place[process] = (node, lane)
-    order = {node: position for position, node in enumerate(nodes)}
-    start: dict[str, int] = {}
-    node_of_lane: list[str] = []
-    for node in sorted(lanes_of, key=lambda node: (order.get(node, len(order)), natural(node))):
-        start[node] = len(node_of_lane)
-        node_of_lane += [node] * len(lanes_of[node])
-    return Lanes(node_of_lane, {process: start[node] + lane for process, (node, lane) in place.items()})

@@ -47,7 +47,7 @@ class FaultRow:
 def fault_rows(history: History) -> list[FaultRow]:
     """Return the faults that the nemesis recorded, in order of their start."""
     rows = sorted(map(_row, Timeline.of(history).faults.values()), key=lambda row: row.start_us)
-    _measure_effects(rows, history)
+    measure_effects(rows, history)
     return rows
 
 
@@ -78,7 +78,7 @@ def _state(fault: RecordedFault) -> str:
     return "not proven" if "inject" in fault.last else "intended"
 
 
-def _measure_effects(faults: list[FaultRow], history: History) -> None:
+def measure_effects(faults: list[FaultRow], history: History) -> None:
     """Fill in how clients were affected by each fault that landed."""
     columns = history.columns
     calls, ends, ok = columns.call_ns // 1000, columns.return_ns // 1000, columns.outcome == OK

@@ -3,12 +3,29 @@ const raw = JSON.parse(document.getElementById('data').textContent);
 const N = raw.count;
 const OUTCOME = ['ok', 'fail', 'info'];
 const READS = new Set(['read', 'get', 'watch', 'replay']);
-const END = Math.max(raw.last_us, 1);
+const BEGIN = raw.first_us;
+const END = Math.max(raw.last_us + (raw.file ? 1 : 0), BEGIN + 1);
+const LENGTH = END - BEGIN;
+const WHOLE = [BEGIN - LENGTH * 0.01, END + LENGTH * 0.01];
+
+const segmenter = Intl.Segmenter && new Intl.Segmenter();
+function letters(text) {                                // as a reader counts them: an emoji of several characters is one
+  if (/^[ -~·→]*$/.test(text)) return text.split('');
+  return segmenter ? Array.from(segmenter.segment(text), (part) => part.segment) : [...text];
+}
+
+function brief(text, most = 32) {                       // shortened in its middle
+  const all = text.length > most ? letters(text) : [];
+  if (all.length <= most) return text;
+  const cut = /… \([\d,]+ more characters\)( \(\d+\))?$/.exec(text);      // its end is already missing
+  if (cut) return `${all.slice(0, most - 1).join('')}…${cut[1] ?? ''}`;
+  return `${all.slice(0, most / 2).join('')}…${all.slice(1 - most / 2).join('')}`;
+}
 
 const keyCodes = new Set(raw.columns.key);
 for (const code of [...keyCodes].filter((item) => item >= 0).slice(0, 500)) {
   const option = document.createElement('option');
-  option.value = String(raw.words[code]);
+  option.value = brief(String(raw.words[code]));
   document.getElementById('all-keys').append(option);
 }
 
@@ -16,14 +33,19 @@ function column(name) {
   const list = raw.columns[name];
   const out = new Float64Array(N);
   if (list) out.set(list);
-  else out.fill(raw.constant[name]);
+  else if (raw.constant[name]) out.fill(raw.constant[name]);
   return out;
 }
 
 const ops = {};
 for (const name of ['index', 'call_us', 'took_us', 'process', 'f', 'key', 'argument', 'result', 'node', 'outcome',
-  'error', 'term', 'log_index', 'served_by', 'extra', 'final', 'lane']) ops[name] = column(name);
+  'error', 'term', 'log_index', 'served_by', 'extra', 'final', 'lane', 'call_rest_ns', 'end_rest_ns', 'line', 'more_lines']) ops[name] = column(name);
 for (let i = 1; i < N; i++) ops.call_us[i] += ops.call_us[i - 1];
+const wholeCalls = raw.file ? ops.call_us.slice() : ops.call_us;
+for (let i = 0; raw.file && i < N; i++) {               // a file may count single nanoseconds
+  ops.call_us[i] += ops.call_rest_ns[i] / 1000;
+  if (ops.took_us[i] >= 0) ops.took_us[i] = Math.max(0, ops.took_us[i] + (ops.end_rest_ns[i] - ops.call_rest_ns[i]) / 1000);
+}
 
 // The bar of an operation ends with its answer; without an answer, it ends at the next operation of its lane.
 ops.end_us = new Float64Array(N);
@@ -42,16 +64,19 @@ for (const rows of laneRows) {
     ops.end_us[i] = Math.max(ops.call_us[i], Math.min(end, Math.max(limit, ops.call_us[i])));
   }
 }
-const rowOf = new Map();
-for (let i = 0; i < N; i++) rowOf.set(ops.index[i], i);
+const rowOf = {                                         // the row of operation #index; undefined if it is not drawn
+  get: (index) => { const row = firstIn(ops.index, index); return ops.index[row] === index ? row : undefined; },
+};
+const nameOf = (row) => `#${ops.index[row]}`;
+const clientOf = (row) => `p${ops.process[row]}${raw.file?.clients[ops.process[row]] ? ` (${raw.file.clients[ops.process[row]]})` : ''}`;
 
-// The anomalies of each operation: row -> [[anomaly, number], …]
+// The anomalies of each operation: row -> [anomaly, …]
 const proves = new Map();
 raw.anomalies.forEach((anomaly, a) => {
   anomaly.rows = anomaly.operations.map((index) => rowOf.get(index)).filter((row) => row !== undefined);
-  anomaly.rows.forEach((row, k) => {
+  anomaly.rows.forEach((row) => {
     if (!proves.has(row)) proves.set(row, []);
-    proves.get(row).push([a, k + 1]);
+    proves.get(row).push(a);
   });
 });
 
@@ -62,7 +87,7 @@ function describe(i, withKey) {
   const f = word(ops.f[i]);
   const argument = value(ops.argument[i]);
   const result = value(ops.result[i]);
-  const key = withKey && ops.key[i] >= 0 ? ` [${word(ops.key[i])}]` : '';
+  const key = withKey && ops.key[i] >= 0 ? ` [${brief(word(ops.key[i]))}]` : '';
   let text = f + key;
   if (f === 'txn') return `txn ${ops.outcome[i] === 0 ? result : argument}${ops.outcome[i] === 2 ? ' ?' : ''}`;
   if (f === 'cas') {
@@ -83,15 +108,6 @@ function short(i) {                                     // for the inside of a b
   return f === 'write' || f === 'put' ? '=' + argument : `${f} ${argument}`;
 }
 
-function time(us, digits = 3) { return (us / 1e6).toFixed(digits) + ' s'; }
-
-function length(us) {
-  if (us < 0) return 'never answered';
-  if (us < 1000) return `${us} µs`;
-  if (us < 1e6) return `${(us / 1000).toFixed(us < 1e4 ? 2 : 1)} ms`;
-  return `${(us / 1e6).toFixed(2)} s`;
-}
-
 function firstAt(rows, column_, t) {                    // first position in rows with column >= t
   let low = 0;
   let high = rows.length;
@@ -102,15 +118,17 @@ function firstAt(rows, column_, t) {                    // first position in row
   return low;
 }
 
-function firstCall(t) {                                 // first row called at or after t
+function firstIn(sorted, least) {                       // first row whose number in this column is at least `least`
   let low = 0;
   let high = N;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (ops.call_us[middle] < t) low = middle + 1; else high = middle;
+    if (sorted[middle] < least) low = middle + 1; else high = middle;
   }
   return low;
 }
+
+const firstCall = (t) => firstIn(ops.call_us, t);
 
 function spanAt(node, t) {                              // a node's role at time t: [start, end, role, term]
   let found = null;

@@ -1,6 +1,5 @@
 // The details of the selected operation, and the state of the cluster at its end.
 const panel = document.getElementById('details');
-const legend = document.getElementById('legend');
 const said = document.getElementById('said');
 const MEANING = {
   ok: 'It happened.',
@@ -24,66 +23,70 @@ function button(text, action, title) {
 }
 
 function select(row, options = {}) {
-  view.selected = row;
+  Object.assign(view, { selected: row, hover: -1, fault: -1, failed: [], moment: row >= 0 ? ops.call_us[row] : null });
+  tip.hidden = true;
+  moveCursor(null);
   const hash = row >= 0 ? `#op-${ops.index[row]}` : ' ';
   if (!options.fromHash && location.hash !== hash.trim()) history.replaceState(null, '', row >= 0 ? hash : location.pathname + location.search);
   if (row >= 0 && !view.mask[row]) clearFilters();
   const parts = proves.get(row) || [];
-  if (parts.length && !parts.some(([a]) => a === view.anomaly)) view.anomaly = parts[0][0];
-  if (row >= 0) { show(row); showLane(row); }
+  if (parts.length && !parts.includes(view.anomaly)) view.anomaly = parts[0];
   fillDetails(row);
+  if (row >= 0) show(row);
+  if (row >= 0 && document.activeElement === board) showRow(laneOf(row));
   redraw();
 }
 
-function showLane(row) {
-  const place = rows.find((item) => item.kind === 'lane' && item.lane === ops.lane[row]);
+function showRow(place) {                               // scroll the page if this row of the timeline is off the screen
   if (!place) return;
-  const room = stage.clientHeight - headHeight();
-  if (place.y < stage.scrollTop || place.y + place.h > stage.scrollTop + room) stage.scrollTop = Math.max(0, place.y - room / 2);
+  const y = board.getBoundingClientRect().top + place.y * zoomOf(board);
+  if (y < 0 || y > window.innerHeight - 30) window.scrollBy(0, y - window.innerHeight / 2);
 }
 
-function showNode(name) {
-  const place = rows.find((item) => item.kind === 'node' && item.name === name);
-  if (place) stage.scrollTop = Math.max(0, place.y - (stage.clientHeight - headHeight()) / 2);
+function openPanel() {
+  panel.replaceChildren();
+  panel.classList.add('open');
+  panel.scrollTop = 0;
 }
 
 function fillDetails(row) {
-  panel.replaceChildren();
-  panel.classList.toggle('open', row >= 0);
-  if (row < 0) {                                        // the legend takes this place on wide screens
-    panel.append(el('p', 'Select an operation to see its details.', 'quiet'));
-    if (window.innerWidth > 1000) panel.append(legend); else panel.parentElement.after(legend);
+  if (row < 0) {
+    panel.classList.remove('open');
+    panel.replaceChildren(el('p', `Select an operation${bands.length ? ' or a fault' : ''} to see its details.`, 'quiet'));
     return;
   }
-  if (legend.parentElement !== panel.parentElement.parentElement) panel.parentElement.after(legend);
+  openPanel();
   const outcome = OUTCOME[ops.outcome[row]];
   const call = ops.call_us[row];
   const took = ops.took_us[row];
-  const title = el('h3', describe(row, true));
+  const title = el('h3', `${nameOf(row)} ${brief(describe(row, true), 120)}`);
   panel.append(title, el('p', `${outcome}. ${MEANING[outcome]}`, `outcome ${outcome}`));
-  for (const [a, k] of proves.get(row) || []) {
-    panel.append(button(`Operation ${k} of ${raw.anomalies[a].name}: back to the explanation`, () => back(a), 'key b'));
+  for (const a of proves.get(row) || []) {
+    panel.append(button(`Part of ${raw.anomalies[a].name}: back to the explanation`, () => back(a), 'key b'));
   }
   const list = el('dl');
   const add = (name, text) => { if (text !== '' && text !== null) list.append(el('dt', name), el('dd', String(text))); };
-  add('operation', `#${ops.index[row]}${ops.final[row] > 0 ? ' (final read, after recovery)' : ''}`);
-  add('client', `p${ops.process[row]} on ${word(ops.node[row]) || 'an unnamed node'}`);
-  add('key', word(ops.key[row]));
+  add('final read', ops.final[row] > 0 ? 'after recovery' : '');
+  add('in the file', linesOf(row) && `${linesOf(row)} of ${file.name}`);
+  add('client', `${clientOf(row)}${ops.node[row] < 0 ? '' : ` on ${brief(word(ops.node[row]))}`}`);
+  add('key', brief(word(ops.key[row]), 80));
   add('request', value(ops.argument[row]) === '' ? word(ops.f[row]) : `${word(ops.f[row])} ${value(ops.argument[row])}`);
   const result = value(ops.result[row]);
   add('result', ops.outcome[row] === 0 ? (result === '' || (result === 'null' && !isRead[ops.f[row]]) ? 'done' : result) : '');
   add('error', word(ops.error[row]));
-  add('called', time(call, 6));
-  add(outcome === 'info' ? 'gave up' : 'answered', took < 0 ? 'never' : `${time(call + took, 6)}, after ${length(took)}`);
+  if (raw.timed) add('called', exactTime(row, false));
+  if (raw.timed) add(outcome === 'info' ? 'gave up' : 'answered', took < 0 ? 'never' : `${exactTime(row, true)}, after ${length(took)}`);
+  if (raw.timed && file?.adjusted) add('note', 'The times of this file run back in places; there they were moved forward.');
+  add('order', orderText(row));
   add('served by', word(ops.served_by[row]));
   add('term', ops.term[row] < 0 ? '' : ops.term[row]);
   add('log index', ops.log_index[row] < 0 ? '' : ops.log_index[row]);
   add('other', word(ops.extra[row]));
   const until = took < 0 ? call : call + took;
-  add('active faults', faultsAt(call, until).map((band) => band.text).join('; ') || 'none');
+  if (bands.length) add('active faults', faultsAt(call, until).map((band) => band.text).join('; ') || 'none');
   panel.append(list);
   panel.append(clusterAt(until), neighbours(row));
-  said.textContent = `Operation ${ops.index[row]}, ${describe(row, true)}, ${outcome}, client ${ops.process[row]}, at ${time(call)}`;
+  said.textContent = `Operation ${title.textContent}, ${outcome}, client ${ops.process[row]}, at ${time(call)}`;
 }
 
 function clusterAt(t) {
@@ -119,10 +122,13 @@ function stepKey(direction) {                           // the next shown operat
   }
 }
 
-function stepLane(direction) {                          // the next shown operation of the same lane
+function stepLane(direction) {                          // the next shown operation of the client, or else of its lane
   const from = view.selected >= 0 ? view.selected : Math.min(firstCall((view.t0 + view.t1) / 2), N - 1);
   if (from < 0) return;
   if (view.selected < 0) { select(from); return; }
+  for (let i = from + direction; raw.shared_lanes && i >= 0 && i < N; i += direction) {
+    if (ops.process[i] === ops.process[from] && view.mask[i]) { select(i); return; }
+  }
   const list = laneRows[ops.lane[from]];
   for (let j = firstAt(list, ops.call_us, ops.call_us[from]); j >= 0 && j < list.length; j += direction) {
     if (list[j] !== from && view.mask[list[j]] && Math.sign(list[j] - from) === direction) { select(list[j]); return; }

@@ -10,11 +10,11 @@ function applyFilters() {
   const nodes = new Set([...form.querySelectorAll('[name=node]:checked')].map((box) => box.value));
   const outcomes = [...form.querySelectorAll('[name=outcome]')].map((box) => box.checked);
   const every = form.querySelectorAll('[name=node]').length;
-  const keyCode = key === '' ? -2 : raw.words.indexOf(key);
+  const wanted = new Set(key === '' ? [] : [...keyCodes].filter((code) => word(code) === key || brief(word(code)) === key));
   const fCode = f === '' ? -2 : raw.words.indexOf(f);
   view.shown = 0;
   for (let i = 0; i < N; i++) {
-    const keep = (keyCode === -2 || ops.key[i] === keyCode) && (client === '' || String(ops.process[i]) === client) &&
+    const keep = (key === '' || wanted.has(ops.key[i])) && (client === '' || String(ops.process[i]) === client) &&
       (fCode === -2 || ops.f[i] === fCode) && outcomes[ops.outcome[i]] && (nodes.size === every || nodes.has(word(ops.node[i])));
     view.mask[i] = keep ? 1 : 0;
     if (keep) view.shown++;

@@ -16,6 +16,7 @@ const anywhere = {
   '/': () => { form.search.focus(); form.search.select(); },
   '?': () => help.showModal(),
   t: () => toggleTheme(),
+  f: () => stepFault(1), F: () => stepFault(-1),
   j: () => stepKey(1), k: () => stepKey(-1),
   a: () => {
     if (!raw.anomalies.length) return;
@@ -31,7 +32,7 @@ document.addEventListener('keydown', (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || help.open) return;
   const typing = /^(INPUT|SELECT|TEXTAREA)$/.test(event.target.tagName) && event.target.type !== 'checkbox';
   if (typing) return;
-  if (event.key === 'Escape' && view.selected >= 0) { select(-1); board.focus({ preventScroll: true }); return; }
+  if (event.key === 'Escape' && (view.selected >= 0 || view.fault >= 0)) { select(-1); board.focus({ preventScroll: true }); return; }
   const action = (event.target === board && onBoard[event.key]) || anywhere[event.key];
   if (!action) return;
   event.preventDefault();

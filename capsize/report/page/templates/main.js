@@ -9,7 +9,7 @@ function toggleTheme(to) {
   redraw();
 }
 
-const paintAll = () => { for (const [, paint] of painters) paint(); };
+const paintAll = () => { for (const [, paint] of painters) paint(); placeCursor(); };
 
 function showAnomaly(a) {
   const anomaly = raw.anomalies[a];
@@ -17,19 +17,18 @@ function showAnomaly(a) {
   view.anomaly = a;
   nextAnomaly = (a + 1) % raw.anomalies.length;
   if (view.filtered) clearFilters();
-  document.getElementById('timeline').scrollIntoView({ behavior: still.matches ? 'auto' : 'smooth' });
+  document.getElementById('timeline').scrollIntoView();
   board.focus({ preventScroll: true });
   if (!anomaly.rows.length) {                           // a broken rule of Raft: show its time on the node's lane
     const times = anomaly.moments.map(([t]) => t);
     glide(Math.min(...times) - 150_000, Math.max(...times) + 150_000);
-    showNode(anomaly.moments[anomaly.moments.length - 1][1]);
+    view.moment = times.at(-1);
+    moveCursor(null);
     said.textContent = `${anomaly.name}: ${anomaly.moments.map(([t, node]) => `${node} at ${time(t)}`).join(', ')}`;
     return;
   }
+  select(rowOf.get(anomaly.wrong) ?? anomaly.rows.at(-1), { fromHash: true });
   glide(...windowOf(anomaly.rows));
-  view.selected = rowOf.get(anomaly.wrong) ?? anomaly.rows[anomaly.rows.length - 1];
-  fillDetails(view.selected);
-  showLane(view.selected);
 }
 
 function follow() {                                     // #op-93 selects an operation, #at-12.377 goes to that time
@@ -40,15 +39,19 @@ function follow() {                                     // #op-93 selects an ope
     const row = rowOf.get(Number(op[1]));
     if (row === undefined) return;
     select(row, { fromHash: true });
-  } else glide(Number(at[1]) * 1e6 - 5e5, Number(at[1]) * 1e6 + 5e5);
+  } else {
+    showMoment(Number(at[1]) * 1e6);
+    glide(view.moment - AROUND_US * 25, view.moment + AROUND_US * 25);
+  }
   document.getElementById('timeline').scrollIntoView({ behavior: 'auto' });
+  if (op) showRow(laneOf(view.selected));
   board.focus({ preventScroll: true });
 }
 
 document.addEventListener('click', (event) => {
   const link = event.target.closest('a.jump');
   if (!link) return;
-  view.cameFrom = link;
+  if (!panel.contains(link)) view.cameFrom = link;
   if (link.hash === location.hash) { event.preventDefault(); follow(); }
 });
 window.addEventListener('hashchange', follow);
@@ -64,17 +67,18 @@ try { root.dataset.theme = localStorage.getItem('capsize-theme') || ''; } catch 
 if (!root.dataset.theme) delete root.dataset.theme;
 window.matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => { readTheme(); redraw(); });
 window.addEventListener('resize', () => { density = null; redraw(); });
-new ResizeObserver(redraw).observe(stage);
-window.addEventListener('beforeprint', () => { root.dataset.print = root.dataset.theme || 'auto'; root.dataset.theme = 'light'; readTheme(); panel.parentElement.after(legend); paintAll(); });
-window.addEventListener('afterprint', () => { if (root.dataset.print === 'auto') delete root.dataset.theme; else root.dataset.theme = root.dataset.print; delete root.dataset.print; readTheme(); fillDetails(view.selected); redraw(); });
+new ResizeObserver(redraw).observe(board);
+window.addEventListener('beforeprint', () => { root.dataset.print = root.dataset.theme || 'auto'; root.dataset.theme = 'light'; readTheme(); paintAll(); });
+window.addEventListener('afterprint', () => { if (root.dataset.print === 'auto') delete root.dataset.theme; else root.dataset.theme = root.dataset.print; delete root.dataset.print; readTheme(); paintAll(); });
 
 if (window.innerWidth <= 640) document.getElementById('more').open = false;
 readTheme();
 layOut();
-painters.push([board, paintTimeline], [strip, paintOverview], [latency, paintLatency], [rate, paintRate]);
-setWindow(-END * 0.01, END * 1.01);
+painters.push([board, paintTimeline], [strip, paintOverview]);
+if (latency) painters.push([latency, paintLatency], [rate, paintRate]);
+setWindow(...WHOLE);
 const first = raw.anomalies.find((anomaly) => anomaly.rows.length) || raw.anomalies.find((anomaly) => anomaly.moments.length);
-if (first) { view.anomaly = raw.anomalies.indexOf(first); const [from, to] = first.rows.length ? windowOf(first.rows) : [first.moments[0][0] - 400_000, first.moments[0][0] + 400_000]; setWindow(from, to); if (first.rows.length) showLane(first.rows[0]); }
+if (first) { view.anomaly = raw.anomalies.indexOf(first); const [from, to] = first.rows.length ? windowOf(first.rows) : [first.moments[0][0] - 400_000, first.moments[0][0] + 400_000]; setWindow(from, to); }
 applyFilters();
 fillDetails(-1);
 paintAll();
@@ -83,12 +87,20 @@ document.body.dataset.ready = String(Math.round(performance.now()));
 // For the tests: where an operation is on the screen, and how bars and roles look when every colour is the same.
 const tests = {
   pointOf: (row) => {
-    const place = rows.find((item) => item.kind === 'lane' && item.lane === ops.lane[row]);
+    const place = laneOf(row);
     const box = board.getBoundingClientRect();
     const scale = box.width / board.clientWidth;
     const x = (xOf(ops.call_us[row], board.clientWidth) + xOf(ops.end_us[row], board.clientWidth)) / 2;
-    return [box.left + x * scale, box.top + (headHeight() - stage.scrollTop + place.y + LANE / 2) * scale];
+    return [box.left + x * scale, box.top + (place.y + place.h / 2) * scale];
   },
+  pointOfFault: (number) => {
+    const box = board.getBoundingClientRect();
+    return [box.left + Math.max(xOf(bands[number].start, board.clientWidth), gutter()) + 2, box.top + AXIS + (bands[number].lane + 0.5) * BAND];
+  },
+  order: () => { const order = shownOrder(); return order && { ...order, times: timesOf(order.rows) }; },
+  ticks: () => ticks(view.t0, view.t1, 8).map(([, text]) => text),
+  fits: (text, room) => fits(board.getContext('2d'), text, room),
+  brief,
   inOneColour: (paint) => {
     const kept = ink;
     ink = Object.fromEntries(Object.keys(kept).map((name) => [name, '#000']));

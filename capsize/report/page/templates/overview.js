@@ -1,14 +1,17 @@
 // The strip above the timeline: the complete run, with the visible period to drag.
 const strip = document.getElementById('overview');
-const STRIP = 46;
+const STRIP = 34;
+const FUNNEL = 12;                                      // below the strip: from the visible period to the timeline's edges
 let density = null;
+const xInAll = (t, width) => gutter() + (t - WHOLE[0]) / (WHOLE[1] - WHOLE[0]) * (width - gutter());
+const tInAll = (x) => WHOLE[0] + (x - gutter()) / (strip.clientWidth - gutter()) * (WHOLE[1] - WHOLE[0]);
 
 function countDensity(width) {
   const bins = Math.max(1, Math.floor(width / 2));
   const found = { width, ok: new Float64Array(bins), rest: new Float64Array(bins), most: 1 };
   for (let i = 0; i < N; i++) {
     if (!view.mask[i]) continue;
-    const bin = Math.min(bins - 1, Math.floor(ops.call_us[i] / END * bins));
+    const bin = Math.min(bins - 1, Math.floor((ops.call_us[i] - WHOLE[0]) / (WHOLE[1] - WHOLE[0]) * bins));
     if (ops.outcome[i] === 0) found.ok[bin]++; else found.rest[bin]++;
   }
   const sums = found.ok.map((ok, b) => ok + found.rest[b]).sort();
@@ -17,10 +20,11 @@ function countDensity(width) {
 }
 
 function paintOverview() {
-  const { pen, width, height } = prepare(strip, STRIP);
+  const { pen, width } = prepare(strip, STRIP + FUNNEL);
+  const height = STRIP;
   const left = gutter();
   const room = width - left;
-  const x = (t) => left + t / END * room;
+  const x = (t) => xInAll(t, width);
   if (!density || density.width !== room) density = countDensity(room);
   pen.fillStyle = ink.muted;
   pen.fillText('all', 4, height / 2);
@@ -58,18 +62,22 @@ function paintOverview() {
   pen.strokeStyle = ink.ink;
   pen.lineWidth = 1.5;
   pen.strokeRect(x0, 0.75, x1 - x0, height - 1.5);
+  pen.fillStyle = ink.line;
+  pen.beginPath();
+  pen.moveTo(x0, height); pen.lineTo(x1, height); pen.lineTo(width, height + FUNNEL); pen.lineTo(left, height + FUNNEL);
+  pen.fill();
 }
 
 let grip = null;
 strip.addEventListener('pointerdown', (event) => {
-  const t = (pointIn(strip, event)[0] - gutter()) / (strip.clientWidth - gutter()) * END;
-  grip = { t, inside: t > view.t0 && t < view.t1 && view.t1 - view.t0 < END * 0.98, t0: view.t0, t1: view.t1, moved: false };
+  const t = tInAll(pointIn(strip, event)[0]);
+  grip = { t, inside: t > view.t0 && t < view.t1 && view.t1 - view.t0 < LENGTH * 0.98, t0: view.t0, t1: view.t1, moved: false };
   strip.setPointerCapture(event.pointerId);
 });
 strip.addEventListener('pointermove', (event) => {
   if (!grip) return;
-  const t = (pointIn(strip, event)[0] - gutter()) / (strip.clientWidth - gutter()) * END;
-  grip.moved = grip.moved || Math.abs(t - grip.t) > END * 0.004;
+  const t = tInAll(pointIn(strip, event)[0]);
+  grip.moved = grip.moved || Math.abs(t - grip.t) > LENGTH * 0.004;
   if (!grip.moved) return;
   if (grip.inside) setWindow(grip.t0 + t - grip.t, grip.t1 + t - grip.t);
   else setWindow(Math.min(t, grip.t), Math.max(t, grip.t));

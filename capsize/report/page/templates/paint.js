@@ -1,5 +1,4 @@
 // Colours of the theme, hatches, canvases in the screen's resolution, and the time axis.
-const canvases = [];
 let ink = {};
 
 function readTheme() {
@@ -36,7 +35,7 @@ function hatch(stroke, fill, direction, size = 6, alpha = 1) {
   return pen.createPattern(tile, 'repeat');
 }
 
-const zoomOf = (node) => node.currentCSSZoom || 1;      // report.css magnifies the drawings on wide screens
+const zoomOf = (node) => node.currentCSSZoom || 1;      // timeline.css magnifies the drawings on wide screens
 
 function pointIn(node, event) {                         // the pointer's position in pixels of the drawing
   const box = node.getBoundingClientRect();
@@ -46,7 +45,7 @@ function pointIn(node, event) {                         // the pointer's positio
 
 function prepare(canvas, height) {                      // size a canvas to its box; returns its pen
   const width = canvas.clientWidth;
-  const density = Math.min((window.devicePixelRatio || 1) * zoomOf(canvas), 3);
+  const density = Math.min((printing() ? 2 : window.devicePixelRatio || 1) * zoomOf(canvas), 3);
   if (canvas.width !== Math.round(width * density) || canvas.height !== Math.round(height * density)) {
     canvas.width = Math.round(width * density);
     canvas.height = Math.round(height * density);
@@ -60,39 +59,31 @@ function prepare(canvas, height) {                      // size a canvas to its 
   return { pen, width, height };
 }
 
-const gutter = () => (window.innerWidth < 700 ? 46 : 84);
-
-function ticks(from, to, most) {                        // round times between two moments, in microseconds
-  const rough = (to - from) / Math.max(most, 1);
-  const power = 10 ** Math.floor(Math.log10(rough));
-  const step = [1, 2, 5, 10].map((n) => n * power).find((n) => n >= rough);
-  const list = [];
-  for (let t = Math.ceil(from / step) * step; t <= to; t += step) list.push(t);
-  return { list, digits: Math.max(0, Math.min(6, 6 - Math.floor(Math.log10(step) + 1e-9))) };
-}
+const printing = () => 'print' in document.documentElement.dataset;
+const gutter = () => (window.innerWidth < 700 ? 46 : 64);
 
 function axis(pen, left, width, top, bottom, label) {   // vertical lines at round times; label: y of the words
-  const { list, digits } = ticks(view.t0, view.t1, (width - left) / 90);
+  const room = Math.max(80, pen.measureText(time(END)).width + 30);
   pen.strokeStyle = ink.line;
+  pen.fillStyle = ink.muted;
   pen.lineWidth = 1;
   pen.beginPath();
-  for (const t of list) {
-    const x = Math.round(left + (t - view.t0) / (view.t1 - view.t0) * (width - left)) + 0.5;
-    if (x < left) continue;
+  for (const [t, text] of ticks(view.t0, view.t1, (width - left) / room)) {
+    const x = Math.round(xOf(t, width)) + 0.5;
     pen.moveTo(x, top);
     pen.lineTo(x, bottom);
+    if (label !== undefined && x + 4 + pen.measureText(text).width < width) pen.fillText(text, x + 4, label);
   }
   pen.stroke();
-  if (label === undefined) return;
-  pen.fillStyle = ink.muted;
-  for (const t of list) {
-    const x = left + (t - view.t0) / (view.t1 - view.t0) * (width - left);
-    if (x >= left && x < width - 30) pen.fillText(time(t, digits), x + 4, label);
-  }
 }
 
 function fits(pen, text, room) {                        // the part of a text that fits, "" if it is too short
-  const most = Math.floor(room / 6.1);
-  if (text.length <= most) return text;
-  return most < 3 ? '' : text.slice(0, most - 1) + '…';
+  if (room < 6) return '';
+  if (pen.measureText(text).width <= room) return text;
+  const all = letters(text);
+  for (let most = Math.min(all.length - 1, Math.floor(room / 5)); most >= 2; most -= Math.ceil(most / 12)) {
+    const part = `${all.slice(0, most).join('')}…`;
+    if (pen.measureText(part).width <= room) return part;
+  }
+  return '';
 }

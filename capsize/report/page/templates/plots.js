@@ -1,8 +1,8 @@
-// Latency and throughput over the same window of time as the timeline, faults shaded.
+// Latency and throughput on the timeline's axis, faults shaded. A history without meaningful times has no plots.
 const latency = document.getElementById('latency');
 const rate = document.getElementById('rate');
-const LATENCY = 190;
-const RATE = 130;
+const LATENCY = 110;
+const RATE = 84;
 let quantiles = null;
 let quantileTimer = 0;
 const slowest = (() => { let most = 1000; for (let i = 0; i < N; i++) if (ops.took_us[i] > most) most = ops.took_us[i]; return most * 1.3; })();
@@ -17,26 +17,17 @@ function shadeFaults(pen, width, height) {
   pen.fillStyle = ink.fault;
   for (const [x0, x1] of shadedPeriods().map((period) => place(...period))) if (x1 > x0) pen.fillRect(x0, 0, x1 - x0, height);
   pen.globalAlpha = 1;
-  pen.fillStyle = ink.muted;
-  let free = 0;                                          // where the last name ended
-  for (const { name, start, end, shades } of bands) {
-    const [x0, x1] = place(start, end);
-    const text = shades && x1 > x0 ? fits(pen, name, x1 - x0 - 6) : '';
-    if (!text || x0 < free) continue;
-    pen.fillText(text, x0 + 4, 8);
-    free = x0 + 4 + pen.measureText(text).width;
-  }
 }
 
 function paintLatency() {
   const { pen, width } = prepare(latency, LATENCY);
   const left = gutter();
-  const bottom = LATENCY - 18;
+  const bottom = LATENCY - 4;
   shadeFaults(pen, width, bottom);
-  axis(pen, left, width, 0, bottom, bottom + 10);
+  axis(pen, left, width, 0, bottom);
   const low = Math.log10(quickest);
   const span = Math.log10(slowest) - low;
-  const yOf = (us) => bottom - (Math.log10(Math.max(us, quickest)) - low) / span * (bottom - 14);
+  const yOf = (us) => bottom - (Math.log10(Math.max(us, quickest)) - low) / span * (bottom - 6);
   pen.strokeStyle = ink.line;
   for (let p = Math.ceil(low); p <= low + span; p++) {
     const y = Math.round(yOf(10 ** p)) + 0.5;
@@ -47,7 +38,7 @@ function paintLatency() {
   const columns = Math.ceil((width - left) / 2);
   const cells = new Uint8Array(columns * LATENCY);      // one mark for each two pixels, however many operations
   const scale = columns / (view.t1 - view.t0);
-  const rise = (bottom - 14) / span;
+  const rise = (bottom - 6) / span;
   const dots = [[], [], []];
   const { call_us, took_us, outcome } = ops;
   const { mask, t0, t1 } = view;
@@ -61,7 +52,7 @@ function paintLatency() {
     dots[outcome[i]].push(left + x * 2, y);
   }
   pen.fillStyle = ink.ok;
-  pen.globalAlpha = 0.5;
+  pen.globalAlpha = dots[0].length > 2000 ? 0.5 : 1;
   for (let k = 0; k < dots[0].length; k += 2) pen.fillRect(dots[0][k], dots[0][k + 1], 2, 2);
   pen.globalAlpha = 1;
   pen.strokeStyle = ink.fail;
@@ -118,7 +109,9 @@ function paintRate() {
   const bottom = RATE - 18;
   shadeFaults(pen, width, bottom);
   axis(pen, left, width, 0, bottom, bottom + 10);
-  const bins = Math.max(1, Math.floor((width - left) / 6));
+  const calls = firstCall(view.t1) - firstCall(view.t0);
+  const bins = Math.max(1, Math.floor(Math.min((width - left) / 6, Math.max(12, calls / 5))));     // not single calls
+  const step = (width - left) / bins;
   const span = (view.t1 - view.t0) / bins;
   const counts = [0, 1, 2].map(() => new Float64Array(bins));
   for (let i = firstCall(view.t0); i < N && ops.call_us[i] < view.t1; i++) {
@@ -127,7 +120,7 @@ function paintRate() {
   const most = Math.max(1, ...counts[0], ...counts[1], ...counts[2]);
   const perSecond = 1e6 / span;
   pen.fillStyle = ink.muted;
-  pen.fillText(`${Math.round(most * perSecond).toLocaleString('en')}/s`, 4, 14);
+  pen.fillText(`${(most * perSecond).toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 })}/s`, 4, 7);
   pen.fillText('0', 4, bottom - 3);
   [[0, ink.ok, []], [1, ink.fail, [2, 2]], [2, ink.info, [6, 3]]].forEach(([o, colour, dash]) => {
     pen.strokeStyle = colour;
@@ -135,9 +128,9 @@ function paintRate() {
     pen.setLineDash(dash);
     pen.beginPath();
     for (let b = 0; b < bins; b++) {
-      const y = bottom - counts[o][b] / most * (bottom - 14);
-      if (b === 0) pen.moveTo(left, y); else pen.lineTo(left + b * 6, y);
-      pen.lineTo(left + (b + 1) * 6, y);
+      const y = bottom - counts[o][b] / most * (bottom - 6);
+      if (b === 0) pen.moveTo(left, y); else pen.lineTo(left + b * step, y);
+      pen.lineTo(left + (b + 1) * step, y);
     }
     pen.stroke();
   });

@@ -1,13 +1,14 @@
-// The timeline: fault bands above, then for each node its own lane and the lanes of the clients pinned to it.
-const stage = document.getElementById('stage');
+// The timeline: fault bands above, then for each node its own lane and the lanes of the operations sent to it.
 const board = document.getElementById('board');
-const spacer = document.getElementById('spacer');
 const NODE = 31;                                        // 3..20 the role, 21..28 the commit index
 const LANE = 17;
 const AXIS = raw.phases.length ? 34 : 22;
 const BAND = 17;
+const ROOM = 500;                                       // for all rows; beyond it, the last shared lanes of a node are thin
 const rows = [];                                        // {kind: 'node' | 'lane', node, lane, y, h}
-let rowsHeight = 0;
+const rowOfLane = [];
+const laneOf = (i) => rowOfLane[ops.lane[i]];
+let boardHeight = 0;
 const bands = raw.bands;
 const bandLanes = [];
 
@@ -22,29 +23,36 @@ function shadedPeriods(node) {                          // [from, to] without ov
   return periods;
 }
 
+function laneHeights(counts, room) {                    // how many lanes of a node are full, and the height of the others
+  const sum = (each) => counts.reduce((total, count) => total + each(count), 0);
+  const thin = (full) => sum((count) => Math.max(0, count - full));
+  const left = (full) => room - sum((count) => Math.min(count, full)) * LANE;
+  let full = Math.max(0, ...counts);
+  while (raw.shared_lanes && full > 2 && left(full) < thin(full) * 5) full--;
+  return [full, Math.max(2, Math.min(5, Math.floor(left(full) / thin(full))))];
+}
+
 function layOut() {
-  const names = raw.nodes.map((node) => node.name);
-  for (const name of raw.lanes) if (!names.includes(name)) names.push(name);
-  let y = 4;
-  for (const name of names) {
-    const node = raw.nodes.find((item) => item.name === name);
-    rows.push({ kind: 'node', name: name || 'clients', node, y, h: NODE });
-    y += NODE;
-    raw.lanes.forEach((owner, lane) => {
-      if (owner !== name) return;
-      rows.push({ kind: 'lane', name, lane, y, h: LANE });
-      y += LANE;
-    });
-    y += 7;
-  }
-  rowsHeight = y + 4;
   for (const band of bands) {
     band.lane = bandLanes.findIndex((busy) => busy <= band.start);
-    if (band.lane < 0) band.lane = bandLanes.length < 5 ? bandLanes.push(0) - 1 : 4;
-    bandLanes[band.lane] = Math.max(bandLanes[band.lane], band.end + END * 0.02);
+    if (band.lane < 0) band.lane = bandLanes.length < 5 ? bandLanes.push(0) - 1 : bandLanes.indexOf(Math.min(...bandLanes));
+    bandLanes[band.lane] = Math.max(bandLanes[band.lane], band.end + LENGTH * 0.02);
   }
-  bands.forEach((band, k) => { band.next = bands.find((other, j) => j > k && other.lane === band.lane)?.start ?? END * 1.05; });
-  for (const row of rows) row.shaded = shadedPeriods(row.name);
+  bands.forEach((band, k) => { band.next = bands.find((other, j) => j > k && other.lane === band.lane)?.start ?? Infinity; });
+  const known = raw.nodes.filter((node) => node.spans.length || node.commits.length);
+  const names = [...new Set([...raw.nodes.map((node) => node.name), ...raw.lanes])]
+    .filter((name) => raw.lanes.includes(name) || known.some((node) => node.name === name));
+  const [full, thin] = laneHeights(names.map((name) => raw.lanes.filter((owner) => owner === name).length), ROOM - names.length * (NODE + 5));
+  let y = headHeight() + 4;
+  const add = (row) => { rows.push({ ...row, y, shaded: shadedPeriods(row.name) }); y += row.h; return rows.at(-1); };
+  for (const name of names) {
+    const node = known.find((item) => item.name === name);
+    if (name || names.length > 1) add({ kind: 'node', name: name || 'clients', node, h: node ? NODE : 20 });
+    const first = raw.lanes.indexOf(name);
+    raw.lanes.forEach((owner, lane) => { if (owner === name) rowOfLane[lane] = add({ kind: 'lane', name, lane, first: lane === first, h: lane - first < full ? LANE : thin }); });
+    y += 5;
+  }
+  boardHeight = y + 4;
 }
 
 const headHeight = () => AXIS + bandLanes.length * BAND + 3;
@@ -52,54 +60,37 @@ const xOf = (t, width) => gutter() + (t - view.t0) / (view.t1 - view.t0) * (widt
 const tOf = (x) => view.t0 + (x - gutter()) / (board.clientWidth - gutter()) * (view.t1 - view.t0);
 
 function paintTimeline() {
-  const height = Math.min(headHeight() + rowsHeight, Math.max(220, Math.round(window.innerHeight * 0.72 / zoomOf(board))));
-  stage.style.height = `${height}px`;
-  spacer.style.height = `${headHeight() + rowsHeight}px`;
-  const { pen, width } = prepare(board, height);
+  const { pen, width } = prepare(board, boardHeight);
   const left = gutter();
-  const head = headHeight();
-  const shift = head - stage.scrollTop;
+  paintHead(pen, width, headHeight());
+  axis(pen, left, width, headHeight(), boardHeight);
+  paintFaultShades(pen, width);
+  for (const row of rows) paintLabel(pen, row, row.y, left);
   pen.save();
   pen.beginPath();
-  pen.rect(0, head, width, height - head);
+  pen.rect(left, 0, width - left, boardHeight);
   pen.clip();
-  axis(pen, left, width, head, height);
-  paintFaultShades(pen, width, shift);
-  for (const row of rows) {
-    const y = row.y + shift;
-    if (y + row.h < head || y > height) continue;
-    pen.save();
-    pen.beginPath();
-    pen.rect(left, y - 3, width - left, row.h + 6);
-    pen.clip();
-    if (row.kind === 'node') paintNode(pen, row, y, width);
-    else paintLane(pen, row, y, width);
-    pen.restore();
-    paintLabel(pen, row, y, left);
-  }
-  paintMarks(pen, width, shift);
+  for (const row of rows) (row.kind === 'node' ? paintNode : paintLane)(pen, row, row.y, width);
+  paintMarks(pen, width);
   pen.restore();
-  paintHead(pen, width, head);
-  if (view.cursor !== null) { pen.fillStyle = ink.ink; pen.fillRect(xOf(view.cursor, width), 0, 1, height); }
 }
 
 function paintLabel(pen, row, y, left) {
   pen.fillStyle = row.kind === 'node' ? ink.ink : ink.muted;
   pen.font = row.kind === 'node' ? '600 12px system-ui, sans-serif' : '10.5px system-ui, sans-serif';
   let text = row.name;
-  if (row.kind === 'lane') {
+  if (row.kind === 'lane' && raw.shared_lanes) text = row.first ? 'clients' : '';
+  else if (row.kind === 'lane') {
     const list = laneRows[row.lane];
     const at = Math.min(firstAt(list, ops.end_us, view.t0), list.length - 1);
     text = at < 0 ? '' : `p${ops.process[list[at]]}`;
   }
-  pen.fillText(fits(pen, text, left - 10), row.kind === 'node' ? 4 : 14, row.kind === 'node' ? y + 11.5 : y + row.h / 2);
+  pen.fillText(fits(pen, text, left - 9), row.kind === 'node' ? 4 : 8, row.kind === 'node' ? y + 11.5 : y + row.h / 2);
   pen.font = '11px system-ui, sans-serif';
 }
 
 function paintHead(pen, width, head) {
   const left = gutter();
-  pen.fillStyle = ink.card;
-  pen.fillRect(0, 0, width, head);
   axis(pen, left, width, AXIS - 4, head, AXIS - 11);
   pen.fillStyle = ink.muted;
   if (bands.length) pen.fillText('faults', 4, AXIS + BAND / 2);
@@ -114,28 +105,31 @@ function paintHead(pen, width, head) {
     pen.fillRect(x, 2, 1.5, 14);
     if (x > left - 2) pen.fillText(fits(pen, name, room), x + 5, 9);
   });
-  for (const { text: label, start, end, landed, shades, lane, next } of bands) {
-    const x0 = xOf(start, width);
-    const x1 = Math.max(xOf(end, width), x0 + 4);
+  for (const band of bands) {
+    const { text: label, start, end, landed, shades, lane, next } = band;
+    const x0 = band.left = xOf(start, width);
+    const x1 = band.right = Math.max(xOf(end, width), x0 + 4);
     if (x1 < left || x0 > width) continue;
     const y = AXIS + lane * BAND + 1;
     pen.globalAlpha = shades ? 0.28 : landed ? 0.08 : 0;
     pen.fillStyle = ink.fault;
     pen.fillRect(x0, y, x1 - x0, BAND - 3);
     pen.globalAlpha = 1;
-    pen.strokeStyle = ink.fault;
+    pen.strokeStyle = band === bands[view.fault] ? ink.ink : ink.fault;
+    pen.lineWidth = band === bands[view.fault] ? 2.5 : 1;
     pen.setLineDash(landed ? [] : [3, 3]);
     pen.strokeRect(x0 + 0.5, y + 0.5, x1 - x0 - 1, BAND - 4);
     pen.setLineDash([]);
     pen.fillStyle = ink.ink;
     const from = Math.max(x0, left) + 4;                 // as far as the next one of its row
     const text = fits(pen, label, Math.min(xOf(next, width), width) - from - 2);
-    if (text) pen.fillText(text, from, y + BAND / 2 - 1);
+    pen.fillText(text, from, y + BAND / 2 - 1);
+    band.right = Math.max(x1, from + pen.measureText(text).width);      // a click on its name counts, too
   }
   pen.restore();
 }
 
-function paintFaultShades(pen, width, shift) {
+function paintFaultShades(pen, width) {
   for (const row of rows) {
     for (const [start, end] of row.shaded) {
       const x0 = Math.max(gutter(), xOf(start, width));
@@ -143,9 +137,9 @@ function paintFaultShades(pen, width, shift) {
       if (x1 <= x0) continue;
       pen.globalAlpha = 0.13;
       pen.fillStyle = ink.fault;
-      pen.fillRect(x0, row.y + shift - 2, x1 - x0, row.h);
+      pen.fillRect(x0, row.y, x1 - x0, row.h);
       pen.globalAlpha = 1;
-      if (row.kind === 'node') { pen.fillStyle = ink.faultHatch; pen.fillRect(x0, row.y + shift - 2, x1 - x0, row.h); }
+      if (row.kind === 'node') { pen.fillStyle = ink.faultHatch; pen.fillRect(x0, row.y, x1 - x0, row.h); }
     }
   }
 }
@@ -155,7 +149,7 @@ const ROLE_BOX = { leader: [3, 16], down: [3, 16], candidate: [7, 10], 'pre-cand
 
 function paintNode(pen, row, y, width) {
   const left = gutter();
-  if (!row.node) { pen.fillStyle = ink.line; pen.fillRect(left, y + 16, width - left, 1); return; }
+  if (!row.node) { pen.fillStyle = ink.line; pen.fillRect(left, y + 11, width - left, 1); return; }
   paintCommits(pen, row.node, y, width, left);
   for (const [from, to, role, term] of row.node.spans) {
     const x0 = Math.max(left, xOf(from, width));
@@ -228,14 +222,14 @@ function paintLane(pen, row, y, width) {
     if (!view.mask[i]) continue;
     const x0 = left + (ops.call_us[i] - view.t0) * scale;
     const x1 = left + (ops.end_us[i] - view.t0) * scale;
-    if (x1 - x0 >= 5) { wide.push(i, x0, x1); continue; }
+    if (x1 - x0 >= 5 && row.h === LANE) { wide.push(i, x0, x1); continue; }
     const c = ops.category[i];
     const run = runs[c];
     const end = Math.max(x1, x0 + 1.6);
-    if (run.length && x0 <= last[c] + 0.6) run[run.length - 1] = last[c] = end;
+    if (run.length && x0 <= last[c] + 0.6) run[run.length - 1] = last[c] = Math.max(end, last[c]);
     else { run.push(x0, end); last[c] = end; }
   }
-  const boxes = [[2, 12], [5, 6], [11, 4], [0, 16]];
+  const boxes = row.h === LANE ? [[2, 12], [5, 6], [11, 4], [0, 16]] : [[0, row.h - 1], [1, row.h / 2], [row.h / 2, 1], [0, row.h - 1]];
   const fills = [ink.ok, ink.ok, ink.fail, ink.infoHatch];
   for (let c = 0; c < 4; c++) {
     pen.fillStyle = fills[c];
@@ -269,62 +263,14 @@ function bar(pen, i, x0, x1, y) {
   const from = Math.max(x0, gutter()) + (c === 2 && x0 >= gutter() ? 10 : 0);
   const room = Math.min(x1, board.clientWidth) - from;
   if (room < 24) return;
-  const text = fits(pen, room > 120 ? describe(i, true) : short(i), room - 6);
+  const text = fits(pen, room > 120 ? `${nameOf(i)} ${describe(i, true)}` : short(i), room - 6);
   if (!text) return;
   if (c === 3) { pen.fillStyle = ink.info_soft; pen.fillRect(from + 3, y + top + 1, Math.min(room - 4, pen.measureText(text).width + 5), h - 2); }
   pen.fillStyle = c === 0 ? ink.ok_ink : ink.ink;
   pen.fillText(text, from + 5, y + top + h / 2 + 0.5);
 }
 
-function paintMarks(pen, width, shift) {                // search matches, the witness, the selection, on top of the bars
-  const left = gutter();
-  const box = (i, colour, thick, around) => {
-    const row = rows.find((item) => item.kind === 'lane' && item.lane === ops.lane[i]);
-    const x0 = xOf(ops.call_us[i], width);
-    const x1 = Math.max(xOf(ops.end_us[i], width), x0 + 2);
-    if (!row || x1 < left || x0 > width) return null;
-    pen.strokeStyle = colour;
-    pen.lineWidth = thick;
-    pen.strokeRect(Math.max(x0, left) - around, row.y + shift + 1 - around / 2, Math.min(x1, width) - Math.max(x0, left) + 2 * around, LANE - 3 + around);
-    return [Math.max(x0, left), row.y + shift];
-  };
-  if (view.matches.length && view.matches.length <= 3000) for (const i of view.matches) if (view.mask[i]) box(i, ink.mark, 1.5, 1);
-  if (view.hover >= 0 && view.hover !== view.selected) box(view.hover, ink.muted, 1, 1);
-  if (view.selected >= 0) box(view.selected, ink.ink, 2.5, 3);
-  raw.anomalies.forEach((anomaly, a) => {                 // where a node broke a rule: a ring on its lane
-    for (const [t, name] of anomaly.moments) {
-      const row = rows.find((item) => item.kind === 'node' && item.name === name);
-      const x = xOf(t, width);
-      if (!row || x < left - 8 || x > width + 8) continue;
-      pen.strokeStyle = ink.accent;
-      pen.lineWidth = a === view.anomaly ? 3 : 1.5;
-      pen.beginPath();
-      pen.arc(x, row.y + shift + 11.5, a === view.anomaly ? 10 : 7, 0, 7);
-      pen.stroke();
-    }
-  });
-  for (const [i, list] of proves) {
-    const mine = list.find(([a]) => a === view.anomaly);   // numbers only for the anomaly that is being looked at
-    const at = view.mask[i] ? box(i, ink.accent, mine ? 2 : 1, 2) : null;
-    if (!at || !mine) continue;
-    pen.fillStyle = ink.accent;
-    pen.beginPath();
-    pen.arc(at[0], at[1], 7, 0, 7);
-    pen.fill();
-    pen.fillStyle = ink.card;
-    pen.font = '700 10px system-ui, sans-serif';
-    pen.textAlign = 'center';
-    pen.fillText(String(mine[1]), at[0], at[1] + 0.5);
-    pen.textAlign = 'left';
-    pen.font = '11px system-ui, sans-serif';
-  }
-}
-
-function rowAt(y) {
-  if (y < headHeight()) return null;
-  const at = y - headHeight() + stage.scrollTop;
-  return rows.find((row) => at >= row.y && at < row.y + row.h) || null;
-}
+const rowAt = (y) => rows.find((row) => y >= row.y && y < row.y + row.h);
 
 function opAt(x, y) {                                   // the operation under a point of the board, -1 if none
   const row = rowAt(y);

@@ -1,7 +1,8 @@
 // The state of the view: period, selection, filters. Changes are drawn in the next frame.
-const NARROWEST_US = 50;
+const NARROWEST_US = Math.max(Math.min(50, LENGTH / 100), END * 1e-14);
+const AROUND_US = raw.file ? LENGTH / Math.max(N, 10) : 20_000;      // the least room beside operations that are zoomed to
 const view = {
-  t0: 0, t1: END, selected: -1, hover: -1, cursor: null,
+  t0: BEGIN, t1: END, selected: -1, hover: -1, cursor: null, moment: null, fault: -1, failed: [],
   mask: new Uint8Array(N).fill(1), shown: N, filtered: false,
   matches: [], isMatch: null, match: -1, cameFrom: null, anomaly: 0,
 };
@@ -16,13 +17,14 @@ function onScreen(canvas) {                             // canvases outside the 
 window.addEventListener('scroll', () => redraw(), { passive: true });
 
 function redraw() {
-  if (!frame) frame = requestAnimationFrame(() => { frame = 0; for (const [canvas, paint] of painters) if (onScreen(canvas)) paint(); });
+  if (!frame) frame = requestAnimationFrame(() => { frame = 0; for (const [canvas, paint] of painters) if (onScreen(canvas)) paint(); placeCursor(); });
 }
 
 function setWindow(t0, t1) {
-  const most = END * 1.04;
+  const most = WHOLE[1] - WHOLE[0];
   const span = Math.min(Math.max(t1 - t0, NARROWEST_US), most);
-  const start = Math.min(Math.max((t0 + t1 - span) / 2, -END * 0.02), END * 1.02 - span);
+  const start = Math.min(Math.max((t0 + t1 - span) / 2, WHOLE[0]), WHOLE[1] - span);
+  tip.hidden = true;
   view.t0 = start;
   view.t1 = start + span;
   redraw();
@@ -45,7 +47,7 @@ function glide(t0, t1) {                                // animate the change of
 
 function zoom(factor, at = (view.t0 + view.t1) / 2) {
   cancelAnimationFrame(gliding);
-  const span = Math.min(Math.max((view.t1 - view.t0) * factor, NARROWEST_US), END * 1.04);
+  const span = Math.min(Math.max((view.t1 - view.t0) * factor, NARROWEST_US), WHOLE[1] - WHOLE[0]);
   const share = (at - view.t0) / (view.t1 - view.t0);
   setWindow(at - span * share, at + span * (1 - share));
 }
@@ -56,7 +58,7 @@ function pan(share) {
   setWindow(view.t0 + move, view.t1 + move);
 }
 
-const fit = () => glide(-END * 0.01, END * 1.01);
+const fit = () => glide(...WHOLE);
 
 function windowOf(rows) {                               // a period that shows these operations well
   let from = Infinity;
@@ -65,23 +67,14 @@ function windowOf(rows) {                               // a period that shows t
     from = Math.min(from, ops.call_us[row]);
     to = Math.max(to, ops.outcome[row] === 2 ? ops.call_us[row] : ops.end_us[row]);
   }
-  const around = Math.max((to - from) * 0.25, 20_000);
+  const around = Math.max((to - from) * 0.25, AROUND_US);
   return [from - around, to + around];
 }
 
 function show(row) {                                    // scroll to an operation, with as little change as possible
   const span = view.t1 - view.t0;
   const call = ops.call_us[row];
-  const took = Math.max(500, (ops.outcome[row] === 2 ? call : ops.end_us[row]) - call);
-  if (span > took * 250) { const around = Math.max(took * 60, 10_000); glide(call - around, call + took + around); return; }
+  const took = Math.max(AROUND_US / 40, (ops.outcome[row] === 2 ? call : ops.end_us[row]) - call);
+  if (span > took * 250) { const around = Math.max(took * 60, AROUND_US / 2); glide(call - around, call + took + around); return; }
   if (call < view.t0 + span * 0.04 || call + took > view.t1 - span * 0.04) glide(call + took / 2 - span / 2, call + took / 2 + span / 2);
-}
-
-function showMoment(timeUs) {                           // put the cursor there and pan to it; the page does not scroll
-  if (!Number.isFinite(timeUs)) return;
-  view.cursor = timeUs;
-  cancelAnimationFrame(gliding);
-  const span = view.t1 - view.t0;
-  if (timeUs < view.t0 + span * 0.1 || timeUs > view.t1 - span * 0.1) setWindow(timeUs - span / 2, timeUs + span / 2);
-  redraw();
 }
