@@ -14,7 +14,7 @@ from capsize.run.judge import write_verdict
 if TYPE_CHECKING:
     from capsize.cli.judgement import Judgement
 
-UNTIMED = "This history has no times: its events are drawn one millisecond apart, in their order."
+UNTIMED = "This history has no times: its events are drawn evenly apart, in their order."
 
 
 def page_path(target: Path, judgement: Judgement, *, alone: bool) -> Path:

@@ -27,9 +27,11 @@ from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
+from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import node_lanes
+from capsize.report.page.timeline import shown_timeline
 from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
@@ -43,7 +45,8 @@ DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
 STYLES = ("report.css", "messages.css", "timeline.css")
 SCRIPTS = (
-    "data.js", "view.js", "paint.js", "timeline.js", "overview.js", "plots.js",
+    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js", "plots.js",
+    "cursor.js", "faults.js",
     "details.js", "orders.js", "filters.js", "pointer.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
@@ -109,13 +112,16 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown_chapters.append(ShownChapter("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
+    orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     style = "".join(_source(name) for name in STYLES)
     script = "(() => {\n'use strict';\n" + "\n".join(_source(name) for name in SCRIPTS) + "\n})();"
     return template().render(
         style=Markup(style),
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
-        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings))),
+        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
+        timeline=shown_timeline(history, faults),
+        key_orders=orders and orders["orders"],
         summary=_summary(folder, run, history, faults, anomalies),
         axes=axes_of(verdict),
         axis_meanings=AXES,
