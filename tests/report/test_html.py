@@ -14,9 +14,9 @@ import pytest
 from capsize.checker.explain.story.parts import parts_of
 from capsize.history.columns import History
 from capsize.history.formats import read_history
-from capsize.report.page.data import lay_out
 from capsize.report.page.faults import fault_rows
 from capsize.report.page.html import embedded, render, write_html
+from capsize.report.page.lanes import lay_out
 from capsize.report.page.traces import origin_ns
 
 HOSTILE = '</script><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/passwd'
@@ -85,7 +85,8 @@ def test_embedded_data_holds_no_markup_and_reads_back() -> None:
 def test_a_renamed_client_keeps_its_lane(build: Callable[..., Path], tmp_path: Path) -> None:
     history = read_history(build(tmp_path, "valid", pace_s=0.1) / "history.jsonl")
     lanes = lay_out(history, ["n1", "n2", "n3", "n4", "n5"])
-    assert len(lanes.lane_of_process) > 15
+    assert len(set(history.columns.process.tolist())) > 15
+    assert not lanes.shared
     assert len(lanes.node_of_lane) <= 15
     assert lanes.node_of_lane == sorted(lanes.node_of_lane)
 
@@ -286,9 +287,9 @@ def test_a_client_of_another_tools_history_stands_in_a_lane_of_its_own(tmp_path:
         lines.append({"time_ns": time * 1_000_000, "process": process, "type": "invoke", "f": "read"})
         lines.append({"time_ns": (time + 1) * 1_000_000, "process": process, "type": end, "f": "read"})
     path.write_text("".join(json.dumps(line) + "\n" for line in lines))
-    lane = lay_out(read_history(path), []).lane_of_process
+    lane = lay_out(read_history(path), []).lane_of_row
     assert lane[0] != lane[1]
-    assert lane[5] == lane[1]
+    assert lane[2] == lane[1]
 
 
 def test_a_run_that_nobody_judged_says_so_and_complains_of_nothing_else(

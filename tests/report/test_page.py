@@ -44,7 +44,7 @@ def test_a_sentence_leads_to_its_operation_and_back(reports: dict[str, Path], op
     page = open_page(reports["invalid"])
     link = page.locator(".anomaly a.jump").first
     link.click()
-    assert page.locator("#details h3").inner_text() == "write [lost] 90002"
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     assert "log index\n993" in page.locator("#details").inner_text()
     assert page.locator("#board").bounding_box()["y"] < 900
     page.locator("#details button", has_text="back to the explanation").click()
@@ -98,7 +98,7 @@ def test_filters_hide_and_are_cleared(reports: dict[str, Path], open_page: OpenP
 def test_the_timeline_of_an_anomaly_opens_at_the_wrong_answer(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
     page.locator("[data-show]").first.click()
-    assert page.locator("#details h3").inner_text() == "write [lost] 90002"
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
 
 
 def test_the_search_walks_through_what_it_finds(reports: dict[str, Path], open_page: OpenPage) -> None:
@@ -106,9 +106,9 @@ def test_the_search_walks_through_what_it_finds(reports: dict[str, Path], open_p
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")
     assert page.locator("#found").inner_text() == "1 of 2"
-    assert page.locator("#details h3").inner_text() == "write [lost] 90001"
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90001")
     page.keyboard.press("Enter")
-    assert page.locator("#details h3").inner_text() == "read [lost] → 90001"
+    assert page.locator("#details h3").inner_text().endswith("read [lost] → 90001")
     page.fill("[name=search]", "connection refused")
     assert "found; Enter" in page.locator("#found").inner_text()
     page.fill("[name=search]", "no such thing")

@@ -11,9 +11,10 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.linearizability.wgl import decide_wgl
-from capsize.checker.models import MODELS, infer_model, model_named
+from capsize.checker.models import MODELS, model_named
 from capsize.history.columns import History
 from capsize.history.ordering import own_order
+from capsize.report.stored import StoredRun
 
 MOST_OF_A_KEY = 1_000
 MOST_STEPS_OF_A_KEY = 5_000
@@ -21,13 +22,13 @@ MOST_STEPS = 20_000
 """For all keys together; reading an operation counts as a step."""
 
 
-def key_orders(history: History, model_name: str) -> dict[str, Any] | None:
-    """Return the model's name and the orders, as lists of rows; None if no built-in model fits.
+def key_orders(history: History, run: StoredRun) -> dict[str, Any] | None:
+    """Return the model's name and the orders, as lists of rows; None unless the run is valid by a built-in model.
 
     Keys beyond the budget have no order. An operation with an unknown outcome is missing if the order needs none.
     """
-    name = model_name if model_name.partition("=")[0] in MODELS else infer_model(history) if len(history) else None
-    if name is None or history.sessions_only:
+    name = run.facts.text("model") or run.facts.child("config").text("workload")  # a checked file names its model there
+    if run.word != "valid" or name.partition("=")[0] not in MODELS or history.sessions_only:
         return None
     model, left = model_named(name), MOST_STEPS
     if model.words and history.asked - model.words - model.aliases:

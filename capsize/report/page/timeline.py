@@ -9,12 +9,17 @@ from capsize.history.columns import History
 from capsize.report.page.bands import bands, grouped
 from capsize.report.page.faults import RECORDED, FaultRow, measure_effects
 from capsize.report.page.imported import time_text
+from capsize.report.plain import visible, word_text
 
 FEWEST_PLOTTED = 30
 """With fewer operations, the timeline shows all that the plots could."""
 STATES = {
     "healed": "✓ landed, healed", "landed": "✓ landed", "heal not proven": "✓ landed, ✗ heal not proven",
     "skipped": "– skipped", RECORDED: "recorded, not proven",
+}  # fmt: skip
+EFFECTS = {
+    "silence_us": "longest gap without ok", "leader_after_us": "new leader after", "recovery_us": "first ok after heal",
+    "target_recovery_us": "… on these nodes",
 }  # fmt: skip
 
 
@@ -24,6 +29,7 @@ class BandRow:
 
     name: str
     state: str
+    settings: str
     does: str
     start: str
     until: str
@@ -33,19 +39,22 @@ class BandRow:
 
 @dataclass(frozen=True, slots=True)
 class ShownTimeline:
-    """`measured` is False if the history has no times, or their unit is a guess: then durations mean nothing."""
+    """`effects` are the table's columns of durations that some row has: field of `FaultRow` -> title."""
 
-    measured: bool
+    effects: dict[str, str]
     timed: bool
     plots: bool
     rows: list[BandRow]
 
 
 def shown_timeline(history: History, faults: list[FaultRow]) -> ShownTimeline:
+    """Return the section. Without times, or if their unit is a guess, it has neither plots nor durations."""
     measured = history.timed and not history.assumed_unit
     pairs = zip(bands(faults, history.last_ns // 1000), grouped(faults), strict=True)
     rows = [_row(band, group, history) for band, group in pairs]
-    return ShownTimeline(measured, history.timed, measured and len(history) >= FEWEST_PLOTTED, rows)
+    known = [name for name in EFFECTS if measured and any(getattr(row.whole, name) is not None for row in rows)]
+    effects = {name: EFFECTS[name] for name in known}
+    return ShownTimeline(effects, history.timed, measured and len(history) >= FEWEST_PLOTTED, rows)
 
 
 def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandRow:
@@ -58,8 +67,14 @@ def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandR
         measure_effects([whole], history)
         name = name if whole.landed else f"{len(group)} faults"
     start, until = ("–" if us is None else time_text(history, us * 1000) for us in (whole.start_us, whole.healed_us))
-    does = _does(whole) if len(group) == 1 else ""
-    return BandRow(name, STATES.get(whole.state, f"✗ {whole.state}"), does, start, until, whole, group)
+    settings, does = (_settings(whole), _does(whole)) if len(group) == 1 else ("", "")
+    return BandRow(name, STATES.get(whole.state, f"✗ {whole.state}"), settings, does, start, until, whole, group)
+
+
+def _settings(fault: FaultRow) -> str:
+    """Return the settings of a fault that are not empty or zero: "shape ring, delay_ms 20"."""
+    given = ((name, value) for name, value in fault.plan.items() if value and name not in ("fault", "target"))
+    return visible(", ".join(f"{name} {word_text(value, 80)}" for name, value in given))
 
 
 def _does(fault: FaultRow) -> str:

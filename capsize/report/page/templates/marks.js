@@ -32,7 +32,7 @@ function paintMarks(pen, width) {                       // search matches, the p
     if (drawn && mine) named.push(drawn);
   }
   if (chosen && !named.some(({ i }) => i === chosen.i)) named.push(chosen);
-  paintOrder(pen, width);
+  paintOrder(pen, width, true);
   paintNames(pen, named, width);
 }
 

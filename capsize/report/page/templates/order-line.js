@@ -29,12 +29,14 @@ function timesOf(order) {
   let t = -Infinity;
   return order.map((row, k) => {
     const soonest = Math.max(t, ops.call_us[row]);
-    t = soonest + Math.max(0, Math.min(latest[k], ops.end_us[row]) - soonest) / 3;
+    let sharing = 1;                                    // points that must fit before the same answer
+    while (latest[k + sharing] === latest[k]) sharing++;
+    t = soonest + Math.max(0, Math.min(latest[k], ops.end_us[row]) - soonest) * 0.88 / sharing;     // late: behind the bar's text
     return t;
   });
 }
 
-function paintOrder(pen, width) {
+function paintOrder(pen, width, onTop) {                // the line goes under the bars, its points on top of them
   const order = shownOrder();
   if (!order) return;
   const times = timesOf(order.rows);
@@ -49,10 +51,8 @@ function paintOrder(pen, width) {
     pen.setLineDash([]);
   };
   pen.lineWidth = 1.5;
-  pen.globalAlpha = 0.7;
-  stroke(points, ink.mark, []);
-  pen.globalAlpha = 1;
-  for (const [x, y] of points) {
+  if (!onTop) stroke(points, ink.mark, []);
+  for (const [x, y] of onTop ? points : []) {
     pen.fillStyle = ink.card;
     pen.fillRect(x - 2.5, y - 7, 5, 14);
     pen.fillStyle = ink.mark;
@@ -60,8 +60,9 @@ function paintOrder(pen, width) {
   }
   for (const row of order.refused) {
     const soonest = Math.max(times.at(-1) ?? -Infinity, ops.call_us[row]);
-    const [x, y] = point(row, (soonest + Math.max(soonest, ops.end_us[row])) / 2);
-    if (points.length && Math.abs(x - points.at(-1)[0]) < 1e5) stroke([points.at(-1), [x, y]], ink.accent, [5, 4]);
+    const [x, y] = point(row, soonest + Math.max(0, ops.end_us[row] - soonest) * 0.8);
+    if (!onTop && points.length && Math.abs(x - points.at(-1)[0]) < 1e5) stroke([points.at(-1), [x, y]], ink.accent, [5, 4]);
+    if (!onTop) continue;
     pen.fillStyle = ink.accent;
     pen.beginPath(); pen.arc(x, y, 6.5, 0, 7); pen.fill();
     stroke([[x - 3, y - 3], [x + 3, y + 3]], ink.card, []);
@@ -71,7 +72,7 @@ function paintOrder(pen, width) {
 
 function orderText(row) {                               // the operation's place in the order that is drawn
   const order = keyOrderOf(row);
-  if (!order) return raw.key_orders && ops.outcome[row] === 0 ? 'not drawn: the search for it would take too long' : '';
+  if (!order) return raw.key_orders && ops.outcome[row] === 0 ? 'not drawn for this key' : '';
   const at = order.indexOf(row);
   const beside = [at > 0 && `after ${nameOf(order[at - 1])}`, at + 1 < order.length && `before ${nameOf(order[at + 1])}`].filter(Boolean);
   return `${beside.join(', ') || 'alone'}, in one order that the model ${raw.key_orders.model} allows`;

@@ -1,5 +1,5 @@
 // Mouse, pen and fingers on the timeline and the plots: click selects, drag pans, Ctrl+wheel or two fingers zoom, double click zooms in.
-const tip = document.getElementById('tip');
+const tip = document.getElementById('tooltip');
 const fingers = new Map();
 let drag = null;
 

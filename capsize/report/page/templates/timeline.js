@@ -70,6 +70,7 @@ function paintTimeline() {
   pen.beginPath();
   pen.rect(left, 0, width - left, boardHeight);
   pen.clip();
+  paintOrder(pen, width, false);
   for (const row of rows) (row.kind === 'node' ? paintNode : paintLane)(pen, row, row.y, width);
   paintMarks(pen, width);
   pen.restore();
