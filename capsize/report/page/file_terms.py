@@ -1,0 +1,108 @@
+"""Put an imported file's own times and line numbers into the sentences and pictures of its anomalies.
+
+Checkers write times as seconds, to the millisecond. The operations of the anomaly have the exact times.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from capsize.checker.explain.story.parts import Part, parts_of
+from capsize.history.columns import History
+from capsize.report.page.imported import has_lines, is_imported, own_times, time_text
+from capsize.report.page.witness import Bar, ShownAnomaly
+from capsize.report.plain import seconds
+
+WIDEST_TICK = 12
+"""Characters; longer times take the room of two ticks."""
+
+
+def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly]) -> None:
+    """Rewrite the anomalies of an imported history in place. Those of a run stay as they are."""
+    if not is_imported(history):
+        return
+    for anomaly in anomalies:
+        for bar in anomaly.bars:
+            bar.line = f"line {history.first_lines[bar.row]}" if has_lines(history) and bar.row is not None else ""
+        named: set[str] = set()
+        timed = (_with_times(sentence, anomaly.bars, history) for sentence in anomaly.sentences)
+        anomaly.sentences = [list(_with_lines(sentence, history, named)) for sentence in timed]
+        anomaly.ticks = _ticks(anomaly, history)
+
+
+def in_file_times(sentence: str, history: History, anomalies: Sequence[ShownAnomaly]) -> str:
+    """Return a sentence about these anomalies with the times of the imported file."""
+    bars = [bar for anomaly in anomalies for bar in anomaly.bars]
+    return "".join(part.text for part in _with_times(parts_of(sentence), bars, history))
+
+
+def _keeps_seconds(history: History) -> bool:
+    return not is_imported(history) or (history.timed and own_times(history) is None)
+
+
+def _event_text(history: History, bar: Bar, time_ns: int) -> str:
+    """Return the time of a bar's call or answer; without times its line, and "" without lines."""
+    if history.timed:
+        return time_text(history, time_ns)
+    if bar.row is None or not has_lines(history):
+        return ""
+    return f"line {(history.first_lines if time_ns == bar.op.call_ns else history.last_lines)[bar.row]}"
+
+
+def _with_times(sentence: Sequence[Part], bars: Sequence[Bar], history: History) -> list[Part]:
+    parts = list(sentence)
+    if _keeps_seconds(history):
+        return parts
+    row, before = "", ""
+    for place, part in enumerate(parts):
+        if part.kind == "operation" and part.text.startswith("#"):
+            row = part.target
+        elif part.kind in ("time", "operation") and part.text.endswith(" s"):
+            events = [(time, bar) for bar in bars for time in bar.times if seconds(time) == part.text]
+            # Several may share a millisecond: "#5, called at …" says which one is meant.
+            called, answered = before.endswith("called at "), before.endswith("answered at ")
+            meant = [(time, bar) for time, bar in events if str(bar.row) == row and (called or answered)]
+            meant = [(time, bar) for time, bar in meant if time == (bar.op.call_ns if called else bar.op.return_ns)]
+            parts[place] = _time_part(part, meant or events, history)
+        before = part.text
+    return parts
+
+
+def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) -> Part:
+    """Return a time as the file has it; of several events that it may stand for, the range."""
+    if not events:
+        times = own_times(history)
+        if times is None:
+            return part
+        rounded = "about " if times.unit_ns < 10 ** (6 + times.decimals) else ""
+        return part._replace(text=rounded + times.text(int(part.text.removesuffix(" s").replace(".", "")) * 10**6))
+    ends = (pick(events, key=lambda event: event[0]) for pick in (min, max))
+    first, last = (_event_text(history, bar, time_ns) for time_ns, bar in ends)
+    if first != last:
+        return Part(f"a time from {first} to {last}")
+    row = events[0][1].row
+    return Part(first or part.text) if row is None else Part(first or part.text, "operation", str(row))
+
+
+def _with_lines(sentence: Sequence[Part], history: History, named: set[str]) -> Iterator[Part]:
+    """Yield the parts, with the line behind each operation that is not yet in `named`."""
+    before, lines = "", len(history.first_lines) if has_lines(history) else 0
+    for part in sentence:
+        yield part
+        if part.text == f"#{part.target}" and part.target not in named and int(part.target) < lines:
+            named.add(part.target)
+            line = f"line {history.first_lines[int(part.target)]}"
+            yield Part(f", {line}" if before.endswith("(") else f" ({line})")
+        before = part.text
+
+
+def _ticks(anomaly: ShownAnomaly, history: History) -> list[tuple[float, str]]:
+    if _keeps_seconds(history):
+        return anomaly.ticks
+    texts = {
+        round(x, 6): _event_text(history, bar, time_ns)
+        for bar in anomaly.bars
+        for x, time_ns in zip((bar.x, bar.x + bar.width), bar.times, strict=False)
+    }
+    ticks = [(x, text) for x, _ in anomaly.ticks if (text := texts.get(round(x, 6)))]
+    return ticks[::2] if any(len(text) > WIDEST_TICK for _, text in ticks) else ticks
