@@ -27,6 +27,7 @@ from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
+from capsize.report.page.file_terms import in_file_times, use_file_terms
 from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
@@ -102,6 +103,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     rows = chosen(history, anomalies, notes)
     opened = {place for chapter in shown_chapters for place in chapter.open}
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
+    use_file_terms(history, anomalies)
+    orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     unavailable = tried(
         lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"
     )
@@ -112,7 +115,6 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown_chapters.append(ShownChapter("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
-    orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     style = "".join(_source(name) for name in STYLES)
     script = "(() => {\n'use strict';\n" + "\n".join(_source(name) for name in SCRIPTS) + "\n})();"
     return template().render(
@@ -120,8 +122,6 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
-        timeline=shown_timeline(history, faults),
-        key_orders=orders and orders["orders"],
         summary=_summary(folder, run, history, faults, anomalies),
         axes=axes_of(verdict),
         axis_meanings=AXES,
@@ -131,6 +131,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         meanings=[meaning_of(anomaly.name, anomaly.details) for anomaly in anomalies],
         active_faults=[_active_faults(anomaly, faults) for anomaly in anomalies],
         faults=faults,
+        timeline=shown_timeline(history, faults),
+        key_orders=orders and orders["orders"],
         schedule=_steps(schedule),
         figures=verdict.figures,
         run=run.facts,
@@ -192,11 +194,11 @@ def _summary(
     facts += [f"{skipped} skipped"] if skipped else []
     return {
         "word": word,
-        "headline": {
+        "headline": in_file_times({
             "valid": "No anomaly was found.",
             "invalid": visible(run.story.sentence, 400) or "The sections below say what is wrong.",
             "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
-        }[word],
+        }[word], history, anomalies),
         "facts": [fact for fact in facts if fact],
         "not_tested": visible(not_tested(run.verdict), 1000),
         "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),

@@ -32,6 +32,8 @@ class Bar:
     number: int
     row: int | None
     op: Operation
+    line: str = ""
+    """Where an imported file has it."""
     x: float = 0.0
     width: float = 0.0
 
@@ -53,7 +55,7 @@ class Bar:
         meta = self.op.meta
         facts = [] if meta.get("served_by") is None else [f"served by {visible(str(meta['served_by']), 40)}"]
         facts += [f"{w.replace('_', ' ')} {value_text(meta[w], 40)}" for w in ("term", "log_index") if w in meta]
-        return " · ".join(filter(None, (self.op.outcome, ", ".join(facts), visible(self.op.error or ""))))
+        return " · ".join(filter(None, (self.line, self.op.outcome, ", ".join(facts), visible(self.op.error or ""))))
 
     @property
     def times(self) -> list[int]:
