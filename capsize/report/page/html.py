@@ -31,11 +31,14 @@ from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
+from capsize.report.page.file_terms import in_file_times, use_file_terms
+from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import node_lanes
 from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline
 from capsize.report.page.sources import TEMPLATES, joined_sources
+from capsize.report.page.timeline import shown_timeline
 from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
@@ -48,7 +51,8 @@ DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
 STYLES = ("report.css", "scene.css", "messages.css", "timeline.css")
 SCRIPTS = (
-    "data.js", "view.js", "paint.js", "timeline.js", "overview.js", "plots.js",
+    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js", "plots.js",
+    "cursor.js", "faults.js",
     "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
@@ -111,6 +115,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     }
     rows = chosen(history, anomalies, notes)
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
+    use_file_terms(history, anomalies)
+    orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     unavailable = tried(
         lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"
     )
@@ -132,7 +138,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         style=Markup(style),
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
-        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings))),
+        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
         summary=_summary(folder, run, history, faults, anomalies),
         opening=lines_under_the_headline(run),
         scene=scene,
@@ -149,6 +155,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         meanings=[meaning_of(anomaly.name, anomaly.details) for anomaly in anomalies],
         active_faults=[_active_faults(anomaly, faults) for anomaly in anomalies],
         faults=faults,
+        timeline=shown_timeline(history, faults),
+        key_orders=orders and orders["orders"],
         schedule=_steps(schedule),
         figures=verdict.figures,
         run=run.facts,
@@ -207,11 +215,11 @@ def _summary(
     facts += [f"{skipped} skipped"] if skipped else []
     return {
         "word": word,
-        "headline": {
+        "headline": in_file_times({
             "valid": "No anomaly was found.",
             "invalid": _capitalized(visible(run.story.sentence, 400)) or "The sections below say what is wrong.",
             "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
-        }[word],
+        }[word], history, anomalies),
         "facts": [fact for fact in facts if fact],
         "not_tested": visible(not_tested(run.verdict), 1000),
         "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),
