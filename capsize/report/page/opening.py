@@ -16,7 +16,7 @@ from capsize.report.page.faults import FaultRow
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene import Lane, scene
-from capsize.report.page.steps import STOPPED, steps_of
+from capsize.report.page.scene_steps import STOPPED, steps_of
 from capsize.report.page.witness import ShownAnomaly, add_operations
 from capsize.report.plain import visible
 from capsize.report.stored import StoredRun

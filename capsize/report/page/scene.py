@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.steps import Step
+from capsize.report.page.scene_steps import Step
 from capsize.report.plain import visible
 
 MARGIN = 13.0
