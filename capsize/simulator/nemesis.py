@@ -289,6 +289,7 @@ class SimulatedNemesis:
             self._later(step, lambda: run.after(0, run.boot, node))
         elif word == "pause-process":
             node.paused = node.up
+            self.lines.outages()
             life = node.life
             self._later(step, lambda: self._resume(node, life))
         elif word == "pause-disk":
@@ -342,6 +343,7 @@ class SimulatedNemesis:
     def _resume(self, node: SimulatedNode, life: int) -> None:
         if node.paused and node.life == life:
             node.paused = False
+            self.lines.outages()
             self.run.thaw(node)
             self.run.after(0, self.run.next_event, node)
 

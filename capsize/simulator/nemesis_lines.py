@@ -26,12 +26,30 @@ class NemesisLines:
         """By the id of the request, the changes of members that are not complete."""
         self._wanted: list[str] = []
         """The members that were requested last, if that change is not complete."""
+        self._outages: dict[str, Any] = {}
         self.note("phase", {"phase": "load"})
+        run.network.changed = self.outages
 
     def note(self, word: str, value: Mapping[str, Any], at_us: int | None = None) -> None:
         """Add a line, with the present time if none is given."""
         time_ns = 1000 * (self._run.now if at_us is None else at_us)
         self.events.append({"time_ns": time_ns, "process": "nemesis", "type": "info", "f": word, "value": value})
+
+    def outages(self) -> None:
+        """Note which links are cut and which nodes are down or paused, if that has changed.
+
+        The lines of faults do not tell: faults overlap, and a node also stops by itself.
+        """
+        nodes, is_cut = self._run.nodes.values(), self._run.network.is_cut
+        cut = {to.name: [frm.name for frm in nodes if is_cut(frm.number, to.number)] for to in nodes}
+        outages = {
+            "dropped": {name: senders for name, senders in cut.items() if senders},
+            "down": [node.name for node in nodes if node.life and not node.up],
+            "paused": [node.name for node in nodes if node.paused],
+        }
+        if (outages := {word: value for word, value in outages.items() if value}) != self._outages:
+            self._outages = outages
+            self.note("outages", outages)
 
     def landed(
         self, number: int, kind: str, fault: Mapping[str, Any], targets: Sequence[str],

@@ -12,7 +12,7 @@ from __future__ import annotations
 import random
 import zlib
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -74,6 +74,8 @@ class Network:
         """By number of the fault: receiver -> the senders it does not hear."""
         self._closed: set[tuple[int, int]] = set()
         """Links (from, to) that are cut."""
+        self.changed: Callable[[], None] = lambda: None
+        """Called after each fault and each heal."""
         self._troubles: dict[int, Trouble] = {}
         self._fixed = None if fixed is None else {tuple(item[:4]): tuple(item[4]) for item in fixed}
         self.recorded: list[Disturbance] | None = [] if record else None
@@ -118,6 +120,7 @@ class Network:
             (frm, to) for cuts in self._cuts.values() for to, senders in cuts.items() for frm in senders
         }  # fmt: skip
         self.quiet = not self._closed and not self._troubles and self._fixed is None and self.recorded is None
+        self.changed()
 
     def delay(self, frm: int, to: int, now: int) -> int:
         """Return how long an undisturbed message takes, in µs."""

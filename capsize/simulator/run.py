@@ -437,6 +437,7 @@ class Run:
         if node.up or node.gone:
             return None
         node.start()
+        self.nemesis.lines.outages()
         seed = random.Random(f"{self.seed} {node.number} {node.life}").getrandbits(32)
         first = self.settings.voters or self.settings.nodes
         members = [number for number in self.nodes if number <= first] if node.number <= first else []
@@ -457,6 +458,7 @@ class Run:
             if node.applied:
                 self._note_applied(node, commit=None)
             node.end()
+            self.nemesis.lines.outages()
             self.clients.broken(node)
 
     # -- facts -------------------------------------------------------------------------------------------------------
@@ -500,6 +502,8 @@ class Run:
             if (old := self.clients.new_leader(node)) and self.network.echoes:
                 for frm, data, delay in self.network.echo_replaced(old.number, self.now):
                     self._post(frm, old.number, data, delay)
+        elif self.messages is not None:  # for the report
+            self.note(node, "status", node.state)
         self.nemesis.look()
 
     def _note_votes(self, candidacy: Candidacy, senders: Iterable[int]) -> None:
