@@ -6,7 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from capsize.report.entry.trace import PHASES, EntryTrace
-from capsize.report.page.sequence import Diagram, Mark, as_svg
+from capsize.report.page.lanes import as_svg
+from capsize.report.page.sequence import Mark
+from capsize.report.page.steps import Diagram, Step, connect
 from capsize.report.templates import templates
 
 
@@ -99,8 +101,10 @@ def phase_rows(trace: EntryTrace) -> list[dict[str, object]]:
 def diagram(trace: EntryTrace) -> str:
     """Return the steps as a sequence diagram with numbered rows."""
     marks = [
-        Mark(step.at_ns, step.node, step.kind, step.label, step.message, step.to, phase=step.phase)
-        for step in trace.steps
+        Mark(number, step.node, step.kind, step.label, step.message, step.to, phase=step.phase)
+        for number, step in enumerate(trace.steps)  # their order counts, not their clocks
     ]
+    steps = [Step([mark]) for mark in marks]
+    connect(steps, [mark for mark in marks if mark.kind == "recv"])
     words = [f"{step.node} {step.text}" for step in trace.steps]
-    return as_svg(Diagram(list(trace.nodes), marks, leader=trace.leader), summary(trace), words)
+    return as_svg(Diagram(list(trace.nodes), steps, leader=trace.leader), summary(trace), words)

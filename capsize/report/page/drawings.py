@@ -6,7 +6,7 @@ A drawing that fails becomes a note; the rest of the report is written.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
@@ -22,17 +22,20 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
+from capsize.report.page.lanes import as_svg, lanes_key
 from capsize.report.page.messages import Traces, around_operations, before_a_breach
-from capsize.report.page.sequence import Mark, as_svg
+from capsize.report.page.requests import Request
+from capsize.report.page.stepping import as_attribute, logs_key, step_data
+from capsize.report.page.steps import Diagram
 from capsize.report.page.witness import Bar, ShownAnomaly
-from capsize.report.plain import middle_out, moment, visible
+from capsize.report.plain import visible
 
 if TYPE_CHECKING:
     from capsize.report.page.cycle import Arrow
 
 log = logging.getLogger(__name__)
-MOST_PICTURES = 8
-"""Anomalies with a drawing of messages; those explained in full come first."""
+MOST_PICTURES = 6
+"""Anomalies with a drawing of messages: those explained in full, then the first of each other name."""
 T = TypeVar("T")
 
 
@@ -69,8 +72,10 @@ class Drawings:
     reasons: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
     messages: str = ""
     messages_left_out: int = 0
-    messages_from: str = ""
-    """Time of the first message, in words."""
+    steps: str = ""
+    """The data for stepping through the messages."""
+    messages_key: str = ""
+    logs_key: str = ""
 
 
 def draw(
@@ -79,7 +84,7 @@ def draw(
 ) -> list[Drawings]:  # fmt: skip
     """Return one `Drawings` for each anomaly. `opened` are the places of those that are shown in full."""
     drawn = [Drawings() for _ in anomalies]
-    pictures = 0
+    pictures: list[str] = []
     for place in sorted(range(len(anomalies)), key=lambda place: place not in opened):
         anomaly, made, bars, name = anomalies[place], drawn[place], shown[place].bars, shown[place].name
         # Only a checked proof has operations that are impossible by themselves.
@@ -88,9 +93,10 @@ def draw(
             tried(partial(_draw_orders, made, anomaly, bars, model), notes, f"{name}: no order drawn")
         if proven or anomaly.details.get("cycle"):
             tried(partial(_draw_cycle, made, anomaly, bars), notes, f"{name}: no cycle drawn")
-        if traces.files and pictures < MOST_PICTURES:
-            tried(partial(_draw_messages, made, anomaly, bars, traces), notes, f"{name}: no messages drawn")
-            pictures += bool(made.messages)
+        if traces.files and len(pictures) < MOST_PICTURES and (place in opened or name not in pictures):
+            messages = partial(_draw_messages, made, anomaly, bars, traces, f"tip{place}")
+            tried(messages, notes, f"{name}: no messages drawn")
+            pictures += [name] if made.messages else []
     return drawn
 
 
@@ -180,24 +186,22 @@ def _cycle_of_transactions(anomaly: Anomaly, names: Sequence[str]) -> list[Arrow
 # -- messages ----------------------------------------------------------------------------------------------------------
 
 
-def _draw_messages(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], traces: Traces) -> None:
+def diagram_for(anomaly: Anomaly, bars: Sequence[Bar], traces: Traces) -> Diagram | None:
+    """Return the diagram of the nodes' messages around an anomaly; None if their traces show nothing then."""
+    details = JsonObject(anomaly.details)
     if anomaly.events:
-        diagram = before_a_breach(traces, anomaly.events)
-    else:
-        clients = [mark for bar in bars for mark in _client_marks(bar)]
-        places = [(bar.op.meta.get("log_index"), bar.op.meta.get("term")) for bar in bars if bar.op.value is not None]
-        indices = {index for index, term in places if isinstance(index, int) and isinstance(term, int)}
-        diagram = around_operations(traces, clients, indices, [bar.op.key for bar in bars])
+        return before_a_breach(traces, anomaly.events, details.whole("index"))
+    wrong = details.child("wrong").get("process"), details.child("wrong").get("call_ns")
+    return around_operations(traces, [
+        Request(f"({bar.number})" if bar.row is None else f"#{bar.row}", op, (op.process, op.call_ns) == wrong)
+        for bar in bars for op in [bar.op]
+    ])  # fmt: skip
+
+
+def _draw_messages(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], traces: Traces, name: str) -> None:
+    diagram = diagram_for(anomaly, bars, traces)
     if diagram is not None:
-        made.messages = as_svg(diagram, f"Messages between the nodes around {visible(anomaly.name, 80)}")
-        made.messages_left_out, made.messages_from = diagram.left_out, moment(diagram.start_ns)
-
-
-def _client_marks(bar: Bar) -> Iterator[Mark]:
-    """Yield the marks of a client's request and of its answer."""
-    op = bar.op
-    node = str(op.meta.get("served_by") or op.node or "")
-    yield Mark(op.call_ns, node, "client", f"p{op.process} sends: {middle_out(bar.text.split(' → ')[0], 28)}")
-    if op.return_ns is not None:
-        answer = bar.short if " → " in bar.text and op.f != "cas" else "done" if op.outcome == "ok" else op.outcome
-        yield Mark(op.return_ns, node, "client", f"p{op.process} receives: {visible(answer, 40)}")
+        data = step_data(diagram)
+        made.steps, made.messages_left_out = as_attribute(data), diagram.left_out
+        made.messages_key, made.logs_key = lanes_key(diagram), logs_key(diagram, data)
+        made.messages = as_svg(diagram, f"Messages between the nodes around {visible(anomaly.name, 80)}", name=name)

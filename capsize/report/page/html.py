@@ -44,7 +44,7 @@ DID_NOT_RECOVER = "did-not-recover"
 STYLES = ("report.css", "messages.css", "timeline.css")
 SCRIPTS = (
     "data.js", "view.js", "paint.js", "timeline.js", "overview.js", "plots.js",
-    "details.js", "orders.js", "filters.js", "pointer.js", "keys.js", "main.js",
+    "details.js", "orders.js", "filters.js", "pointer.js", "steps.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
 """Damaged lines of a history that the notes list."""
@@ -91,7 +91,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     faults = fault_rows(history)
     nodes, origin, shifts = node_lanes(folder, run.facts, history, faults, notes)
     placed = [node.name for node in nodes if not shifts or node.name in shifts]
-    traces = Traces(trace_files(folder, run.facts, placed), origin, shifts)
+    traces = Traces(trace_files(folder, run.facts, placed), origin, shifts, history)
     if suspect := suspect_client(verdict, run.facts):
         notes.append(visible(suspect, 600))
     anomalies = shown_anomalies(run.story.order, history, traces)

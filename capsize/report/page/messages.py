@@ -1,207 +1,210 @@
-"""Select the messages and events that a diagram shows around an anomaly.
+"""Select the messages and events that a diagram shows around an anomaly, and rank them.
 
-For an anomaly that clients saw: the log entries of its operations, elections, restarts, and the answers to its clients.
-For a broken rule of Raft: what the node that broke it did, sent and received just before.
+For an anomaly that clients saw: its requests, the way of their log entries, elections and restarts.
+For a broken rule of Raft: the events that broke it, their causes, and what concerns the same entries, read or election.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import groupby
-from pathlib import Path
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.page.sequence import ELECTIONS, TURNS, Diagram, Event, Mark, first_arrivals, mark_of, sent_entries
-from capsize.report.page.traces import events_between
+from capsize.report.page.diagram import CAUSE, FILLER, SCENE, WAY, diagram_of
+from capsize.report.page.knowledge import STARTS
+from capsize.report.page.recording import Traces
+from capsize.report.page.requests import Request, client_marks, named, open_requests, request_ids
+from capsize.report.page.sequence import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
+from capsize.report.page.steps import Diagram
 
-MOST_ROWS = 60
-AROUND_NS = 30_000_000
+__all__ = ["Traces", "around_operations", "before_a_breach"]
+
+AROUND_NS = 3_000_000
 BEFORE_A_BREACH_NS = 150_000_000
-AT_ONCE_NS = 2_000_000
-QUIET = frozenset({"client_submit", "client_reply", "persist", "become_follower"})
-"""Events shown only for the node that broke a rule."""
+SCENE_NS = 1_000_000_000
+"""How long before a broken rule changes of roles and restarts are of interest."""
+MOST_ACCUSED = 4
+LANDMARKS = frozenset({*STARTS, "truncate", "snapshot_installed", "config"})
+VOTING = frozenset({"become_leader", "become_candidate", "vote_granted", "term_changed"})
+VOTES = frozenset({"RV", "RVR", "PV", "PVR", "TN"})
 
 
-@dataclass(frozen=True, slots=True)
-class Traces:
-    """The nodes' trace files. `shifts` bring their clocks to a common one, on which the run began at `origin`."""
+@dataclass(slots=True)
+class Topic:
+    """What a diagram is about."""
 
-    files: Mapping[str, Sequence[Path]]
-    origin: int | None
-    shifts: Mapping[str, int] = field(default_factory=dict[str, int])
+    nodes: set[str]
+    since_ns: int
+    """The time of its first operation or accused event."""
+    indices: set[int] = field(default_factory=set[int])
+    requests: set[str] = field(default_factory=set[str])
+    election: bool = False
+    round: int | None = None
+    """The round of heartbeats that must confirm a read."""
+    _seen: set[Hashable] = field(default_factory=set[Hashable])
+    _holders: set[str] = field(default_factory=set[str])
 
-    def time_ns(self, event: Mapping[str, Any]) -> int | None:
-        """Return the time in the run of an event as its node recorded it; None if that is unknown."""
-        mono, shift = JsonObject(event).whole("mono"), self.shifts.get(str(event.get("node"))) if self.shifts else 0
-        return None if mono is None or shift is None or self.origin is None else mono + shift - self.origin
+    def rank(self, event: Event) -> int | None:
+        """Return how little an event matters; None if not at all. Events must come in order: repetitions do not."""
+        word, node, mine = event.word, event.node, event.node in self.nodes
+        if event.request in self.requests:
+            return CAUSE
+        if word in ("send", "recv"):
+            return self._rank_message(event)
+        if word in TURNS:
+            return self._rank_turn(event)
+        if word == "append" and not self.indices.isdisjoint(event.indices):
+            self._holders.add(node)
+            return CAUSE
+        if word == "apply" and mine and not self.indices.isdisjoint(event.indices):
+            return WAY
+        if word == "commit" and self._reaches((word, node, event.place[0]), event.state.whole("commit")):
+            return WAY
+        if word == "persist" and mine and event.extra.get("what") == "meta":
+            return WAY if self.election else None
+        if word == "persist" and mine and self._reaches((word, node), next(iter(event.state.array("dur")), None)):
+            return SCENE
+        return FILLER if mine and word not in ("persist", "client_submit", "client_reply") else None
 
-    def between(self, start_ns: int, end_ns: int) -> list[Event]:
-        """Return the events of a period of the run, in order of time."""
-        if self.origin is None:
-            return []
-        events = events_between(self.files, self.origin + start_ns, self.origin + end_ns, self.shifts)
-        return [Event.of(event, event["mono"] - self.origin) for event in events]
+    def _rank_turn(self, event: Event) -> int | None:
+        word, mine, during = event.word, event.node in self.nodes, event.at_ns >= self.since_ns
+        end = event.extra.whole("to") if word == "truncate" else next(iter(event.extra.array("last")), None)
+        shortens = word in ("truncate", *STARTS) and isinstance(end, int) and end < max(self.indices, default=0)
+        if shortens and event.node in self._holders:
+            self._holders.remove(event.node)
+            return CAUSE
+        if word == "become_leader":
+            return (CAUSE if self._first(word) else WAY) if during else WAY if self.election else SCENE
+        if word in STARTS and event.place[0] <= 1:
+            return None
+        if word in LANDMARKS:
+            return WAY if mine and during and self._first((word, event.node)) else SCENE if mine else FILLER
+        return WAY if self.election and (mine or word == "vote_granted") else SCENE if mine and during else FILLER
+
+    def _rank_message(self, event: Event) -> int | None:
+        message = event.message
+        kind, link = message.text("type"), (event.word, message.text("from"), message.text("to"), message.text("term"))
+        mine = not self.nodes.isdisjoint(link[1:3])
+        if "matters" in message:  # the simulator of other Raft libraries does not know entries; it says what matters
+            if "vote" in kind.lower():
+                return WAY if self.election and mine else SCENE
+            return (SCENE if mine else FILLER) if message["matters"] else None
+        if kind in ELECTIONS:
+            if mine and self.election == (kind in VOTES):
+                return WAY
+            return SCENE if event.at_ns >= self.since_ns and kind[0] != "P" else FILLER
+        if carried := [index for index in self.indices if index in (sent_entries(message) or ())]:
+            return WAY if self._first((link, *carried)) else FILLER
+        if kind == "AER" and message.get("ok") and self._reaches(link, message.get("idx")):
+            return WAY
+        if self.round is not None and (message.whole("round") or 0) >= self.round and self._first((link, kind)):
+            return WAY
+        news = self._first((link, kind, *(message.text(name) for name in ("prev", "n", "commit", "idx", "ok"))))
+        return FILLER if mine and news else None
+
+    def _first(self, what: Hashable) -> bool:
+        known = what in self._seen
+        self._seen.add(what)
+        return not known
+
+    def _reaches(self, who: Hashable, index: object) -> bool:
+        """Return whether a commit, sync or acknowledgement is the first one to cover an entry of the topic."""
+        covered = [one for one in self.indices if isinstance(index, int) and index >= one]
+        return bool([one for one in covered if self._first((who, "reaches", one))])
 
 
-def around_operations(
-    traces: Traces, clients: Sequence[Mark], indices: set[int], keys: Sequence[Any] = ()
-) -> Diagram | None:
-    """Return the diagram of the entries at `indices` during the clients' operations on `keys`; None if it is empty."""
-    if not clients:
+def around_operations(traces: Traces, requests: Sequence[Request]) -> Diagram | None:
+    """Return the diagram of these operations and their log entries; None if the traces show nothing then."""
+    wrong = next((request.op for request in requests if request.wrong), None)
+    if wrong and wrong.value is None and wrong.return_ns is not None:  # what follows a wrong read is no cause
+        requests = [request for request in requests if request.op.call_ns <= wrong.return_ns]
+    times = [time for _, op, _ in requests for time in (op.call_ns, op.return_ns) if time is not None]
+    if not times:
         return None
-    start, end = min(mark.at_ns for mark in clients), max(mark.at_ns for mark in clients)
-    until = end + AROUND_NS // 10
-    marks = list(clients)
-    committed: set[tuple[str, int]] = set()
-    served = {mark.node for mark in clients}
-    for event in traces.between(start - AROUND_NS // 10, end + AROUND_NS):
-        if event.word == "read_served" and event.extra and event.extra.get("key") not in keys:
-            continue
-        if _concerns(event, indices, committed, served) and (event.word == "recv" or event.at_ns <= until):
-            marks.append(mark_of(event))
-    return _diagram(list(traces.files), _without_later_messages(marks, until))
+    events = traces.between(min(times) - AROUND_NS, max(times))
+    changes = [JsonObject(op.meta) for _, op, _ in requests if op.value is not None]
+    ids = request_ids(requests, events)
+    topic = Topic({str(op.node) for _, op, _ in requests}, min(times), requests=set(ids))
+    topic.indices = {index for meta in changes if (index := meta.whole("log_index")) and "term" in meta}
+    marks = [
+        named(mark_of(event, rank), event, ids)
+        for event in _without_echoes(events)
+        if event.word not in ("client_submit", "client_reply") and (rank := topic.rank(event)) is not None
+    ]
+    if not marks:
+        return None
+    return diagram_of(traces, [*marks, *client_marks(requests, events, ids)], topic.indices)
 
 
-def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]]) -> Diagram | None:
-    """Return the diagram of the last accused event's node, until it broke the rule; None if it is empty."""
+def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]], index: int | None = None) -> Diagram | None:
+    """Return the diagram that leads to the accused events; None if their time is unknown.
+
+    `index` is the log entry that the broken rule names.
+    """
     known = [Event.of(event, at_ns) for event in accused if (at_ns := traces.time_ns(event)) is not None]
+    known = sorted(known, key=lambda event: event.at_ns)[-MOST_ACCUSED:]
     if not known:
         return None
-    start, until = known[-1].at_ns - BEFORE_A_BREACH_NS, known[-1].at_ns + AROUND_NS // 30
-    names = {(event.node, event.place) for event in known}
-    accused_nodes = {event.node for event in known}
-    reads = any(event.word.startswith("read") or event.message.get("type") in ("RI", "RIR") for event in known)
-    known_up_to: dict[tuple[str, str], dict[Any, Any]] = {}
-    # An accused event before the drawn period stands alone.
-    marks = [replace(mark_of(event), kind="turn", accused=True, message="") for event in known if event.at_ns < start]
-    for event in traces.between(start, until + AROUND_NS):
-        if event.at_ns > until and event.word != "recv":  # after the breach, only arrivals of earlier messages matter
-            continue
-        mine, message = (event.node, event.place) in names, event.message
-        if not mine and not reads and _is_repeated_heartbeat(message, known_up_to):
-            continue
-        if not mine and (message.get("matters") is False or event.word in QUIET):
-            continue
-        if accused_nodes & ({message.text("from"), message.text("to")} if message else {event.node}):
-            marks.append(replace(mark_of(event), accused=mine))
-    return _diagram(list(traces.files), _without_later_messages(marks, until), keep_last=True)
+    topic, until_ns = _topic(known, index), known[-1].at_ns
+    scene = traces.between(known[0].at_ns - SCENE_NS, until_ns, [*TURNS, *topic.requests])
+    events = [event for event in scene if event.word in TURNS or event.request in topic.requests]
+    for event in known:
+        events += traces.between(event.at_ns - BEFORE_A_BREACH_NS, event.at_ns)
+    red = {_name(event): event for event in known}
+    events = sorted((red | {_name(event): event for event in events}).values(), key=lambda e: (e.at_ns, e.place))
+    causes = {_name(cause) for event in known for cause in _turn_before(event, events)}
+    ids = request_ids(open_requests(traces.history, events, topic.requests), events)
+    marks: list[Mark] = []
+    for event in _without_echoes(events, red):
+        rank = topic.rank(event)
+        rank = 0 if _name(event) in red else CAUSE if _name(event) in causes else rank
+        if event.at_ns == until_ns and event.node == known[-1].node and event.place > known[-1].place:
+            rank = rank if rank == 0 else None
+        if rank is not None:
+            marks.append(replace(named(mark_of(event, rank), event, ids), accused=rank == 0))
+    return diagram_of(traces, marks, topic.indices)
 
 
-def _without_later_messages(marks: Sequence[Mark], until_ns: int) -> list[Mark]:
-    """Return the marks without messages that were both sent and received after `until_ns`."""
-    sent = {mark.message for mark in marks if mark.kind == "send"}
-    return [mark for mark in marks if mark.at_ns <= until_ns or mark.kind != "recv" or mark.message in sent]
+def _name(event: Event) -> Hashable:
+    return event.node, event.at_ns, event.place, event.word, event.message.text("id")
 
 
-def _is_repeated_heartbeat(message: dict[str, Any], known: dict[tuple[str, str], dict[Any, Any]]) -> bool:
-    """Return whether a message is a heartbeat like the one before it, or the answer to one."""
-    kind, way = message.get("type"), (str(message.get("from")), str(message.get("to")))
-    if kind not in ("AE", "AER") or (kind == "AE" and message.get("n")):
-        return False
-    content = (kind, message.get("term"), message.get("commit"), message.get("idx"), message.get("ok"))
-    seen = known.setdefault(way, {})
-    return bool(seen.setdefault(content, message.get("id")) != message.get("id"))
+def _without_echoes(events: Sequence[Event], kept: Container[Hashable] = ()) -> list[Event]:
+    """Return the events without the new term and the vote for itself that belong to a node's change of role."""
+    changes = {(e.node, e.at_ns) for e in events if e.word in ("become_candidate", "become_follower")}
+
+    def echoes(event: Event) -> bool:
+        if event.word == "term_changed":
+            return (event.node, event.at_ns) in changes
+        return event.word == "vote_granted" and event.extra.get("to") == event.node
+
+    return [event for event in events if not echoes(event) or _name(event) in kept]
 
 
-def _diagram(nodes: Sequence[str], marks: list[Mark], *, keep_last: bool = False) -> Diagram | None:
-    """Return the diagram of at most `MOST_ROWS` rows: the last ones with `keep_last`, else the most important ones."""
-    marks = [mark for mark in marks if mark.node in nodes]
-    if not any(mark.kind != "client" for mark in marks):
-        return None
-    marks.sort(key=lambda mark: mark.at_ns)
-    arrived = first_arrivals(marks)
-    sent = {mark.message for mark in marks if mark.kind == "send" and mark.message}
-    # An arrow counts as one mark, that of its sending.
-    shown = [mark for mark in marks if mark.message not in sent or mark is not arrived.get(mark.message)]
-    shown = _join_lost(shown, arrived)
-    cost = [2 if mark.kind == "send" and mark.message in arrived else 1 for mark in shown]
-    order = (
-        range(len(shown) - 1, -1, -1) if keep_last else sorted(range(len(shown)), key=lambda k: (_rank(shown[k]), k))
-    )
-    kept, room = set[int](), MOST_ROWS
-    for place in sorted(order, key=lambda place: not shown[place].accused):  # accused marks come first
-        if cost[place] <= room:
-            room -= cost[place]
-            kept.add(place)
-        elif keep_last:
-            break
-    left_out = len(shown) - len(kept)
-    marks = [shown[place] for place in sorted(kept)]
-    marks += [arrived[mark.message] for mark in marks if mark.kind == "send" and mark.message in arrived]
-    marks = in_order(marks)
-    lanes = [node for node in nodes if any(node in (mark.node, mark.to, *mark.others) for mark in marks)]
-    return Diagram(lanes, marks, left_out, marks[0].at_ns if marks else 0)
+def _turn_before(accused: Event, events: Iterable[Event]) -> list[Event]:
+    """Return the message or request that the accused event answers, and what the node did in between."""
+    turn = [e for e in events if (e.node, e.at_ns) == (accused.node, accused.at_ns) and e.place < accused.place]
+    starts = [place for place, event in enumerate(turn) if event.word in ("recv", "client_submit", "persist")]
+    if accused.word in ("recv", "client_submit"):
+        return []
+    return [event for event in turn[max(starts, default=0) :] if event.word != "send"]
 
 
-def in_order(marks: Sequence[Mark]) -> list[Mark]:
-    """Return the marks by time. Marks of equal time keep their node's order, and a message is sent before it arrives.
-
-    A node gives all events of one turn the same time: by time alone, a commit could stand above the answers that
-    allowed it. Cost: n log n, and quadratic in the marks of equal time.
-    """
-    shown: list[Mark] = []
-    for _, same in groupby(sorted(marks, key=lambda mark: mark.at_ns), key=lambda mark: mark.at_ns):
-        waiting: dict[str, list[Mark]] = {}
-        for mark in same:
-            waiting.setdefault(mark.node, []).append(mark)
-        for queue in waiting.values():
-            queue.sort(key=lambda mark: mark.place)
-        while waiting:
-            leaving = {mark.message for queue in waiting.values() for mark in queue if mark.kind == "send"}
-            ready = (n for n, queue in waiting.items() if queue[0].kind != "recv" or queue[0].message not in leaving)
-            node = next(ready, next(iter(waiting)))
-            shown.append(waiting[node].pop(0))
-            if not waiting[node]:
-                del waiting[node]
-    return shown
-
-
-def _join_lost(marks: Sequence[Mark], arrived: Mapping[str, Mark]) -> list[Mark]:
-    """Return the marks with one mark for the same message to several nodes if none recorded its arrival."""
-    kept: list[Mark] = []
-    lost: dict[tuple[str, str], Mark] = {}
-    for mark in marks:
-        if mark.kind == "send" and mark.message not in arrived and not mark.accused:
-            first = lost.get((mark.node, mark.text))
-            if first is not None and mark.at_ns - first.at_ns <= AT_ONCE_NS:
-                first.others.append(mark.to)
-                continue
-            lost[mark.node, mark.text] = mark
-        kept.append(mark)
-    return kept
-
-
-def _rank(mark: Mark) -> int:
-    """Return the priority of a row; smaller is more important."""
-    order = ("client", "turn", "truncate", "read_served", "append", "commit", "send", "apply", "recv")
-    return order.index(mark.kind) if mark.kind in order else len(order)
-
-
-def _concerns(event: Event, wanted: set[int], committed: set[tuple[str, int]], served: set[str]) -> bool:
-    """Return whether an event concerns the entries `wanted` or the nodes that `served`; `committed` is updated."""
-    word, node = event.word, event.node
-    if word == "commit" and (reached := event.state.whole("commit")) is not None:
-        fresh = {(node, index) for index in wanted if reached >= index} - committed
-        committed |= fresh
-        return bool(fresh)
-    return (
-        word in TURNS
-        or (word in ("send", "recv") and _touches(event.message, wanted))
-        or (word in ("append", "apply") and not wanted.isdisjoint(event.indices))
-        or (word == "read_served" and node in served)
-    )
-
-
-def _touches(message: JsonObject, wanted: set[int]) -> bool:
-    """Return whether a message belongs to an election or carries one of the entries `wanted`.
-
-    The simulator of other Raft libraries does not know entries; it says itself which messages matter.
-    """
-    kind = message.get("type")
-    if kind in ELECTIONS or message.get("matters") is True:
-        return True
-    if kind == "AER":
-        return message.get("idx") in wanted or message.get("ok") is False
-    return any(index in (sent_entries(message) or ()) for index in wanted)
+def _topic(accused: Sequence[Event], index: int | None) -> Topic:
+    topic = Topic({event.node for event in accused}, accused[0].at_ns)
+    for event in accused:
+        message, extra = event.message, event.extra
+        topic.election |= event.word in VOTING or message.text("type") in VOTES
+        topic.requests |= {event.request} - {""}
+        topic.round = extra.whole("round") if event.word == "read_index" else topic.round
+        entries = [*event.indices[:1], *(sent_entries(message) or ())[-1:], message.whole("idx"), extra.whole("index")]
+        if event.word == "read_index" or message.text("type") == "RIR":  # the read is the topic, not its index
+            entries = []
+        elif event.word == "commit":
+            entries.append(event.state.whole("commit"))
+        elif event.word == "truncate" and (kept := extra.whole("to")) is not None:
+            entries.append(kept + 1)
+        topic.indices |= {entry for entry in entries if entry}
+    topic.indices = {index} if index else topic.indices
+    return topic

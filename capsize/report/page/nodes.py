@@ -184,7 +184,7 @@ def _from_timeline(lane: NodeLane, timeline: Timeline, last_us: int) -> None:
         ((fault.time_ns("inject") or fault.start_ns) // 1000,
          (fault.time_ns("heal") or 1000 * last_us) // 1000, "down", -1)
         for fault in timeline.faults.values()
-        if _ended(fault, lane.name)
+        if ended_process(fault, lane.name)
     ]
     statuses = [status for status in timeline.statuses if status.node == lane.name]
     if statuses:
@@ -201,7 +201,7 @@ def _from_timeline(lane: NodeLane, timeline: Timeline, last_us: int) -> None:
         lane.source = "recording"
 
 
-def _ended(fault: RecordedFault, node: str) -> bool:
+def ended_process(fault: RecordedFault, node: str) -> bool:
     """Return whether the fault ended the node's process: its probe saw that, or another tool recorded a kill."""
     if node not in fault.targets:
         return False

@@ -6,6 +6,8 @@ Over ssh, each host has its own clock. Messages between hosts give the shifts to
 
 from __future__ import annotations
 
+import json
+import mmap
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -18,6 +20,7 @@ from capsize.checker.invariants.trace import events_of
 from capsize.checker.origin import computed_origin_ns, one_clock, recorded_origin_ns
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_object
+from capsize.history.json_object import JsonObject
 
 MOST_APPLIED = 3_000
 """Applied entries read from each trace to find the origin."""
@@ -25,6 +28,8 @@ MOST_MESSAGES = 50_000
 """Messages read from each trace to compare clocks."""
 MOST_LINES = 20_000
 """Lines read from one trace file for one drawing."""
+MOST_SEARCHED = 1 << 24
+"""Bytes of a trace file in which the other end of a message is looked for."""
 _MONO = re.compile(rb'"mono":\s?(\d{1,19})\b')
 
 
@@ -144,17 +149,20 @@ def _applied(paths: Sequence[Path]) -> dict[tuple[int, int], int]:
 
 
 def events_between(
-    traces: Mapping[str, Sequence[Path]], start: int, end: int, shifts: Mapping[str, int] | None = None
-) -> list[dict[str, Any]]:
+    traces: Mapping[str, Sequence[Path]], start: int, end: int, shifts: Mapping[str, int] | None = None,
+    words: Iterable[str] = (),
+) -> list[dict[str, Any]]:  # fmt: skip
     """Return the events of all nodes from `start` to `end` (ns on the common clock), in order of time.
 
-    `shifts` converts each node's clock to the common one. Cost: logarithmic in the traces, linear in the period.
+    `shifts` converts each node's clock to the common one. With `words`, only lines that contain one of them are read.
+    Cost: logarithmic in the traces, linear in the period.
     """
+    wanted = re.compile("|".join(re.escape(json.dumps(word)) for word in words).encode())
     timed: list[tuple[int, int, dict[str, Any]]] = []
     for node, paths in traces.items():
         shift = (shifts or {}).get(node, 0)
         for path in paths:
-            for line in _lines_between(path, start - shift, end - shift):
+            for line in _lines_between(path, start - shift, end - shift, wanted):
                 for event in parse_events(line):
                     if isinstance(event.get("ev"), str):
                         event["node"] = str(event.get("node", node))
@@ -165,19 +173,44 @@ def events_between(
     return [event for _, _, event in timed]
 
 
-def _lines_between(path: Path, start: int, end: int) -> Iterator[bytes]:
+def _lines_between(path: Path, start: int, end: int, wanted: re.Pattern[bytes]) -> Iterator[bytes]:
+    left = MOST_LINES
     try:
         with path.open("rb") as file:
             file.seek(_first(file, start))
-            for _ in range(MOST_LINES):
+            while left:
                 line = file.readline(1 << 20)
                 at = _time(line)
                 if not line or (at is not None and at > end):
                     return
-                if at is not None and at >= start:
+                if at is not None and at >= start and wanted.search(line):
+                    left -= 1
                     yield line
     except OSError:
         return
+
+
+def message_event(paths: Sequence[Path], word: str, message: str, near: int) -> dict[str, Any] | None:
+    """Return the first event `word` ("send" or "recv") of a message in one node's trace; None if there is none.
+
+    `near` is the time of its other end on this node's clock; the search covers `MOST_SEARCHED` bytes on that side.
+    """
+    name = json.dumps(message).encode()
+    for path in paths:
+        try:
+            with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
+                middle = _first(file, near)
+                start = max(0, middle - (MOST_SEARCHED if word == "send" else MOST_SEARCHED >> 6))  # clocks differ
+                end = middle + (MOST_SEARCHED >> 6 if word == "send" else MOST_SEARCHED)
+                while (start := data.find(name, start, end)) >= 0:
+                    file.seek(data.rfind(b"\n", 0, start) + 1)
+                    for event in parse_events(file.readline(1 << 20)):
+                        if event.get("ev") == word and str(JsonObject.of(event.get("msg")).get("id")) == message:
+                            return event
+                    start = max(file.tell(), start + 1)
+        except (OSError, ValueError):  # an empty file cannot be mapped
+            continue
+    return None
 
 
 def _first(file: BinaryIO, start: int) -> int:

@@ -23,6 +23,7 @@ const anywhere = {
     nextAnomaly = (a + 1) % raw.anomalies.length;
     showAnomaly(a);
   },
+  '.': () => stepDiagram(1), ',': () => stepDiagram(-1),
   b: () => back(Math.max(view.anomaly, 0)),
   g: () => { document.getElementById('timeline').scrollIntoView(); board.focus({ preventScroll: true }); },
 };

@@ -1,0 +1,106 @@
+"""Which links were cut and which nodes were down or paused, at each time of a run.
+
+The simulator records exactly this, in its lines `outages`. For real nodes it comes from the probes of the faults: an
+outage lasts from the line `inject` to the line `heal`.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+
+from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import RecordedFault, Timeline
+from capsize.history.json_object import JsonObject
+from capsize.report.page.nodes import ended_process, natural
+from capsize.report.plain import visible
+
+Link = tuple[str, str]
+"""(sender, receiver)"""
+CHANGING = ("flapping", "swizzle")
+"""Faults that open and close links while they last, at times that are not recorded."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """What does not work from `since_ns` on. `exact`: the times are the simulator's own."""
+
+    since_ns: int = 0
+    cut: frozenset[Link] = frozenset()
+    down: frozenset[str] = frozenset()
+    paused: frozenset[str] = frozenset()
+    exact: bool = False
+
+
+def outages_of(timeline: Timeline) -> list[Outage]:
+    """Return one outage for each time at which something changed, in order of time."""
+    recorded = [(line.time_ns, JsonObject(line.value)) for line in timeline.lines("outages")]
+    outages = [
+        Outage(at_ns, _links(line), frozenset(line.texts("down")), frozenset(line.texts("paused")), exact=True)
+        for at_ns, line in sorted(recorded, key=lambda item: item[0])
+    ] or list(_from_probes(list(timeline.faults.values())))
+    return [list(same)[-1] for _, same in groupby(outages, key=lambda outage: outage.since_ns)]
+
+
+def outage_at(outages: Sequence[Outage], at_ns: int) -> Outage:
+    """Return the outage after all changes up to this time."""
+    place = bisect_right(outages, at_ns, key=lambda outage: outage.since_ns)
+    return outages[place - 1] if place else Outage()
+
+
+def _links(seen: JsonObject) -> frozenset[Link]:
+    dropped = seen.child("dropped")
+    return frozenset((sender, receiver) for receiver in dropped for sender in dropped.texts(receiver))
+
+
+def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
+    spans: list[tuple[Outage, int | None]] = []
+    for fault in faults:
+        start_ns, word = fault.time_ns("inject"), fault.plan.get("fault")
+        if fault.landed and start_ns is not None and word not in CHANGING:
+            down = frozenset(node for node in fault.targets if ended_process(fault, node))
+            paused = frozenset(fault.targets if word == "pause-process" else ())
+            if (cut := _links(JsonObject(fault.detail("probe")))) or down or paused:
+                spans.append((Outage(start_ns, cut, down, paused), fault.time_ns("heal")))
+    for at_ns in sorted({one.since_ns for one, _ in spans} | {end for _, end in spans if end is not None}):
+        active = [one for one, end in spans if one.since_ns <= at_ns and (end is None or at_ns < end)]
+        yield Outage(
+            at_ns, frozenset(link for one in active for link in one.cut),
+            frozenset(node for one in active for node in one.down),
+            frozenset(node for one in active for node in one.paused),
+        )  # fmt: skip
+
+
+def cut_text(cut: frozenset[Link]) -> str:
+    """Return cut links in words.
+
+    >>> cut_text(frozenset({("n1", "n2"), ("n2", "n1"), ("n2", "n3"), ("n3", "n2")}))
+    'n2 is cut off from n1 and n3'
+    >>> cut_text(frozenset({("n1", "n2"), ("n3", "n2")}))
+    'nothing gets from n1 and n3 to n2'
+    """
+    both = {link for link in cut if link[::-1] in cut}
+    parts: list[str] = []
+    while both:
+        one, other = max(_blocks(both), key=lambda block: (len(block[0]) * len(block[1]), len(block[1])))
+        both -= {link for a in one for b in other for link in ((a, b), (b, a))}
+        parts.append(f"{listed(one)} {'are' if one[1:] else 'is'} cut off from {listed(other)}")
+    one_way = _blocks({link for link in cut if link[::-1] not in cut})
+    if one_way:
+        parts.append("nothing gets " + ", or ".join(f"from {listed(frm)} to {listed(to)}" for frm, to in one_way))
+    return "; ".join(parts)
+
+
+def _blocks(links: set[Link]) -> list[tuple[list[str], list[str]]]:
+    """Return the links as groups of senders that have the same receivers."""
+    senders: dict[tuple[str, ...], list[str]] = {}
+    for sender in sorted({frm for frm, _ in links}, key=natural):
+        senders.setdefault(tuple(sorted((to for frm, to in links if frm == sender), key=natural)), []).append(sender)
+    return [(frm, list(to)) for to, frm in senders.items()]
+
+
+def listed(nodes: Iterable[str]) -> str:
+    """Return "n1, n2 and n10"."""
+    return joined([visible(node, 16) for node in sorted(nodes, key=natural)])

@@ -1,0 +1,61 @@
+"""What a run recorded about its nodes, on the clock of the run: the questions that a diagram asks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from capsize.checker.timeline import Timeline
+from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
+from capsize.report.page.knowledge import Knowledge
+from capsize.report.page.outages import Outage, outages_of
+from capsize.report.page.sequence import Event, Mark, mark_of
+from capsize.report.page.traces import events_between, message_event
+
+
+@dataclass(frozen=True)
+class Traces:
+    """The nodes' trace files. `shifts` bring their clocks to a common one, on which the run began at `origin`."""
+
+    files: Mapping[str, Sequence[Path]]
+    origin: int | None
+    shifts: Mapping[str, int] = field(default_factory=dict[str, int])
+    history: History = field(default_factory=lambda: History.of([]))
+
+    def time_ns(self, event: Mapping[str, Any]) -> int | None:
+        """Return the time in the run of an event as its node recorded it; None if that is unknown."""
+        mono, shift = JsonObject(event).whole("mono"), self.shifts.get(str(event.get("node"))) if self.shifts else 0
+        return None if mono is None or shift is None or self.origin is None else mono + shift - self.origin
+
+    def between(self, start_ns: int, end_ns: int, words: Iterable[str] = ()) -> list[Event]:
+        """Return the events of a period of the run, in order of time; with `words`, of the lines that have one."""
+        if self.origin is None:
+            return []
+        events = events_between(self.files, self.origin + start_ns, self.origin + end_ns, self.shifts, words)
+        return [Event.of(event, event["mono"] - self.origin) for event in events]
+
+    def other_end(self, mark: Mark) -> Mark | None:
+        """Return the first arrival of a message that is sent, or the sending of one that arrives; None if unknown."""
+        if not mark.message or mark.peer not in self.files:
+            return None
+        word, offset_ns = "recv" if mark.kind == "send" else "send", self._offset_ns(mark.peer)
+        event = message_event(self.files[mark.peer], word, mark.message, mark.at_ns - offset_ns)
+        if event is None:
+            return None
+        return mark_of(Event.of({**event, "node": mark.peer}, event["mono"] + offset_ns), mark.rank)
+
+    @cached_property
+    def knowledge(self) -> dict[str, Knowledge]:
+        """The states of each node."""
+        return {node: Knowledge(paths, self._offset_ns(node)) for node, paths in self.files.items()}
+
+    @cached_property
+    def outages(self) -> list[Outage]:
+        return outages_of(Timeline.of(self.history))
+
+    def _offset_ns(self, node: str) -> int:
+        return self.shifts.get(node, 0) - (self.origin or 0)

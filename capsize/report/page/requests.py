@@ -1,0 +1,129 @@
+"""The clients' operations in a diagram: which events of the traces belong to operation #N."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+import numpy as np
+
+from capsize.history.columns import History
+from capsize.history.operation import Operation
+from capsize.report.page.knowledge import LATEST
+from capsize.report.page.sequence import Event, Mark
+from capsize.report.plain import middle_out, value_text, visible, word_text
+
+MOST_OPEN = 200
+"""Operations that were called last before a request are compared with it."""
+
+
+class Request(NamedTuple):
+    """An operation with its name, such as "#93"; `wrong`: the anomaly accuses its answer."""
+
+    name: str
+    op: Operation
+    wrong: bool = False
+
+
+def request_ids(requests: Sequence[Request], events: Sequence[Event]) -> dict[str, Request]:
+    """Return the operations by the ids that the nodes gave them, also when they were sent again.
+
+    A trace does not have the number of an operation. So an id counts only if no other one fits: the node received the
+    request at the very time of the call, or gave the same answer between call and return.
+    """
+    submits = [event for event in events if event.word == "client_submit" and event.request]
+    replies = {event.request: event for event in events if event.word == "client_reply"}
+    ids: dict[str, Request] = {}
+    for request in requests:
+        op = request.op
+        alike = [event for event in submits if _asks_for(op, event)]
+        its = [event for event in alike if event.at_ns == op.call_ns]
+        if len(its) != 1:
+            its = [event for event in alike if _answers(op, replies.get(event.request))]
+        if len(its) == 1:
+            session = _session(its[0])
+            tries = [event for event in alike if event is its[0] or (session and _session(event) == session)]
+            ids |= {event.request: request for event in tries}
+    return ids
+
+
+def _asks_for(op: Operation, submit: Event) -> bool:
+    asked = submit.extra
+    same_value = "value" not in asked or value_text(asked["value"]) == value_text(op.value)
+    return (asked.get("f"), asked.get("key")) == (op.f, op.key) and same_value and submit.at_ns >= op.call_ns
+
+
+def _answers(op: Operation, reply: Event | None) -> bool:
+    if reply is None or op.outcome != "ok" or op.return_ns is None or reply.extra.get("outcome") != "ok":
+        return False
+    index = reply.extra.get("index")
+    return reply.node == op.node and reply.at_ns <= op.return_ns and op.meta.get("log_index", index) == index
+
+
+def _session(submit: Event) -> tuple[str, str] | None:
+    return (submit.extra.text("cid"), submit.extra.text("seq")) if submit.extra.get("cid") else None
+
+
+def open_requests(history: History, events: Sequence[Event], ids: Collection[str]) -> list[Request]:
+    """Return the operations that may be the requests with these ids."""
+    requests: dict[int, Request] = {}
+    for submit in (event for event in events if event.word == "client_submit" and event.request in ids):
+        for row in np.flatnonzero(history.columns.call_ns <= submit.at_ns)[-MOST_OPEN:].tolist():
+            op = history[row]
+            if _asks_for(op, submit) and op.call_ns >= events[0].at_ns:
+                requests[row] = Request(f"#{row}", op)
+    return list(requests.values())
+
+
+def named(mark: Mark, event: Event, ids: Mapping[str, Request]) -> Mark:
+    """Return the mark of an event with the name of the operation that it belongs to."""
+    request = ids.get(event.request)
+    if request is None:
+        return mark
+    name, kind = request.name, event.message.text("type")
+    if event.word == "client_submit":
+        return replace(mark, kind="client", text=f"receives {name}: {_asked(request)}")
+    if event.word == "client_reply":
+        return replace(mark, kind="client", text=mark.text.replace("its client", name))
+    if event.word == "read_served":
+        return replace(mark, text=mark.text.replace("a read", name))
+    if kind == "FW":
+        return replace(mark, text=f"forwarded {name}")
+    if kind == "FWR":
+        return replace(mark, text=mark.text.replace("forwarded answer", f"answer to {name}"))
+    return replace(mark, text=f"{mark.text} for {name}")
+
+
+def client_marks(requests: Sequence[Request], events: Sequence[Event], ids: Mapping[str, Request]) -> Iterator[Mark]:
+    """Yield where each operation reached a node, or else its call, and its answer."""
+    answered = {(op.node, op.return_ns): op.ret or 0 for _, op, _ in requests}
+    for request in requests:
+        name, op, node = request.name, request.op, str(request.op.node or "")
+        its = [event for event in events if ids.get(event.request) is request]
+        submits = [event for event in its if event.word == "client_submit"]
+        for event in submits:
+            text = f"receives {name} again" if event is not submits[0] else f"receives {name}: {_asked(request)}"
+            yield Mark(event.at_ns, event.node, "client", text, place=event.place)
+        if not submits:
+            place = (LATEST, op.call) if answered.get((op.node, op.call_ns), LATEST) < op.call else (0, 0)
+            yield Mark(op.call_ns, node, "client", f"{name} is called: {_asked(request)}", place=place)
+        if op.return_ns is not None:
+            replies = (e.place for e in its if (e.word, e.node, e.at_ns) == ("client_reply", node, op.return_ns))
+            place = next(replies, (LATEST, op.ret or 0))
+            yield Mark(op.return_ns, node, "client", _answer(request), accused=request.wrong, place=place)
+
+
+def _asked(request: Request) -> str:
+    op = request.op
+    words = visible(op.f, 20), word_text(op.key, 16), "" if op.value is None else value_text(op.value, 200)
+    return middle_out(" ".join(filter(None, words)), 32)
+
+
+def _answer(request: Request) -> str:
+    name, op = request.name, request.op
+    if op.outcome != "ok":
+        return f"{name} fails" if op.outcome == "fail" else f"{name} ends without a result"
+    if op.result is None and op.value is not None:
+        return f"{name} returns ok"
+    return f"{name} returns {middle_out(value_text(op.result, 200), 28)}"

@@ -1,0 +1,78 @@
+"""The data with which the page steps through a diagram (`templates/steps.js`): a sentence and every node's state."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Hashable, Mapping
+from typing import Any
+
+from capsize.report.page.knowledge import Entry, Known
+from capsize.report.page.outages import cut_text
+from capsize.report.page.sequence import ROLES
+from capsize.report.page.steps import Diagram, Step, sentence
+from capsize.report.plain import visible
+
+ABSENT, UNKNOWN, IN_SNAPSHOT = "", "?", "S"
+
+
+def step_data(diagram: Diagram) -> dict[str, Any]:
+    """Return the steps as JSON: time in µs, sentence, and places in `parts` of the cut links, columns and states."""
+    parts: dict[Hashable, int] = {}
+    hashes: dict[tuple[int, int], list[str]] = {}
+    for step in diagram.steps:
+        for entries in step.entries.values():
+            for index, entry in zip(step.columns, entries, strict=True):
+                if entry is not None and entry[1] and entry[1] not in hashes.setdefault((index, entry[0]), []):
+                    hashes[index, entry[0]].append(entry[1])
+    steps: list[list[Any]] = []
+    for number, step in enumerate(diagram.steps):
+        own = [cut_text(step.outage.cut), step.columns, *(_state(step, node, hashes) for node in diagram.nodes)]
+        places = [parts.setdefault(part, len(parts)) for part in own]
+        steps.append([step.at_ns // 1000, sentence(diagram.steps, number), *places])
+    nodes = [visible(node, 16) for node in diagram.nodes]
+    return {"nodes": nodes, "focus": diagram.focus, "indices": diagram.indices, "parts": list(parts), "steps": steps}
+
+
+def logs_key(diagram: Diagram, data: Mapping[str, Any]) -> str:
+    """Return how to read the logs in `data`, or what the traces lack."""
+    states = [known for step in diagram.steps for known in step.known.values()]
+    cells = "".join(data["parts"][place][-1] for step in data["steps"] for place in step[4:])
+    logs = any(known.last is not None for known in states)
+    keys = (
+        ("The nodes do not report their logs.", not logs),
+        ("A box is a log entry with its term, filled if the node counts it as committed.", logs),
+        ("A box is an entry that the node applied, with its term.", not logs and bool(cells.strip(","))),
+        ("Dashed: not on disk yet.", any(k.durable is not None and k.durable < (k.last or 0) for k in states)),
+        ("Hatched: in a snapshot.", IN_SNAPSHOT in cells),
+        ("?: not in the trace.", UNKNOWN in cells),
+        ("Letters tell different entries of one term apart.", "a" in cells),
+    )
+    return " ".join(text for text, needed in keys if needed)
+
+
+def as_attribute(data: Mapping[str, Any]) -> str:
+    """Return JSON that is safe between single quotes in HTML; the usual escapes would double its size."""
+    text = json.dumps(data, separators=(",", ":"), ensure_ascii=False)
+    return text.translate({ord(sign): f"\\u{ord(sign):04x}" for sign in "<>&'"})
+
+
+def _state(step: Step, node: str, hashes: Mapping[tuple[int, int], list[str]]) -> tuple[Any, ...]:
+    """Return outage, role, term, vote, commit index, last applied, last and last durable index, and the cells."""
+    known, role = step.known[node], step.role(node)
+    cells = (_cell(known, *column, hashes) for column in zip(step.columns, step.entries[node], strict=True))
+    return (
+        role if role in ("down", "paused") else "", ROLES.get(known.role) or visible(known.role, 12), known.term,
+        visible(known.vote, 16), known.commit, known.applied, known.last, known.durable, ",".join(cells),
+    )  # fmt: skip
+
+
+def _cell(known: Known, index: int, entry: Entry | None, hashes: Mapping[tuple[int, int], list[str]]) -> str:
+    """Return the term of an entry; different entries with the same index and term get a letter each."""
+    if index > ((known.applied or 0) if known.last is None else known.last):
+        return ABSENT
+    if index <= (known.base or 0):
+        return IN_SNAPSHOT + (str(known.base_term) if index == known.base and known.base_term is not None else "")
+    if entry is None:
+        return UNKNOWN
+    others = hashes.get((index, entry[0]), [])
+    return str(entry[0]) + (chr(ord("a") + others.index(entry[1]) % 26) if entry[1] and len(others) > 1 else "")
