@@ -53,7 +53,7 @@ STYLES = ("report.css", "scene.css", "messages.css", "timeline.css")
 SCRIPTS = (
     "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js", "plots.js",
     "cursor.js", "faults.js",
-    "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "keys.js", "main.js",
+    "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "steps.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
 """Damaged lines of a history that the notes list."""
@@ -104,7 +104,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     faults = fault_rows(history)
     nodes, origin, shifts = node_lanes(folder, run.facts, history, faults, notes)
     placed = [node.name for node in nodes if not shifts or node.name in shifts]
-    traces = Traces(trace_files(folder, run.facts, placed), origin, shifts)
+    traces = Traces(trace_files(folder, run.facts, placed), origin, shifts, history)
     anomalies = shown_anomalies(run.story.order, history, traces)
     shown_chapters = chapters(run.story, anomalies, MOST_EXPLAINED)
     opened = {place for chapter in shown_chapters for place in chapter.open}
