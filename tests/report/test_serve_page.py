@@ -231,3 +231,12 @@ def test_every_page_fits_every_width_and_both_themes(visit: Visit, path: str) ->
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
     page.reload()
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
+
+
+def test_the_index_has_one_line_a_run_and_the_result_is_its_widest_column(visit: Visit) -> None:
+    page = visit("/", 1280, 800)
+    assert all(row.bounding_box()["height"] < 36 for row in page.locator("table.runs tbody tr").all())
+    cells = page.locator("table.runs tr[data-state=invalid] td")
+    widths = {cell.get_attribute("data-label"): cell.bounding_box()["width"] for cell in cells.all()}
+    assert widths.pop("result") > 2 * max(widths.values())
+    page.screenshot(path="/tmp/screen/index.png")

@@ -192,10 +192,7 @@ def diagram_for(anomaly: Anomaly, bars: Sequence[Bar], traces: Traces) -> Diagra
     if anomaly.events:
         return before_a_breach(traces, anomaly.events, details.whole("index"))
     wrong = details.child("wrong").get("process"), details.child("wrong").get("call_ns")
-    return around_operations(traces, [
-        Request(f"({bar.number})" if bar.row is None else f"#{bar.row}", op, (op.process, op.call_ns) == wrong)
-        for bar in bars for op in [bar.op]
-    ])  # fmt: skip
+    return around_operations(traces, [Request(b.name, b.op, (b.op.process, b.op.call_ns) == wrong) for b in bars])
 
 
 def _draw_messages(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], traces: Traces, name: str) -> None:

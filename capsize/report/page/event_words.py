@@ -36,14 +36,10 @@ def event_text(recorded: JsonObject) -> str:
         return f"syncs its log up to {durable}"
     if word in ("recover", "boot") and "term" in event.state:
         return f"{'restarts' if event.place[0] > 1 else 'starts'} in term {word_text(event.state['term'], 20)}"
-    if word == "client_submit" and extra.get("f"):
-        return f"receives a client's {word_text(extra['f'], 40)}"
     if word == "read_index" and "index" in extra:
         return f"accepts a read at index {word_text(extra['index'], 20)}{' under its lease' * bool(extra.get('lease'))}"
     text = mark_of(event).text
-    if word == "client_reply" and extra.get("outcome"):
-        text += f" “{word_text(extra['outcome'], 20)}”" + "".join(f" for {_of(entry)}" for entry in entries[:1])
-    elif word in ("append", "apply") and entries:
+    if word in ("append", "apply") and entries:
         text = f"{text.partition(' ')[0]} {' to '.join(dict.fromkeys(map(_of, (entries[0], entries[-1]))))}"
         if word == "apply" and len(entries) == 1 and entries[0].get("cid"):
             text += f": request {word_text(entries[0].get('seq'), 20)} of client {word_text(entries[0]['cid'], 40)}"
@@ -55,8 +51,8 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
     state, kind = recorded.child("st"), f"{recorded.text('ev')} {recorded.child('msg').text('type')}".strip()
     facts: list[str] = []
     own, sent = state.whole("term"), recorded.child("msg").whole("term")
-    if recorded.get("ev") == "recv" and own is not None and sent is not None and sent < own:
-        facts.append(f"the message is of an older term than its own, {own}")
+    if recorded.get("ev") == "recv" and own is not None and sent is not None and sent != own:
+        facts.append(f"the message is of {'an older' if sent < own else 'a newer'} term than its own, {own}")
     for field in fields or MATTERS.get(kind, ()):
         value = state.get(field)
         if field == "last" and state.array(field)[:1] == [0]:

@@ -32,6 +32,7 @@ from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.file_terms import in_file_times, use_file_terms
+from capsize.report.page.imported import time_text
 from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
@@ -61,7 +62,7 @@ MOST_PROBLEMS = 5
 MOST_EXPLAINED = 50
 """Anomalies on the page; the others are in verdict.json."""
 
-MOST_ALIKE = 3
+MOST_ALIKE = 2
 """Folded anomalies of one name and cause that have their whole proof; further ones have their first sentence."""
 LONGEST_ISSUE = 200_000
 
@@ -140,11 +141,12 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
         summary=_summary(folder, run, history, faults, anomalies),
-        opening=lines_under_the_headline(run),
+        opening=lines_under_the_headline(run, history, anomalies),
         scene=scene,
         network=network,
         differences=differences,
         parts_of=parts_of,
+        time_text=partial(time_text, history),
         issue=several_lines(issue, LONGEST_ISSUE, widest=LONGEST_ISSUE),
         axes=_axes(run),
         most_alike=MOST_ALIKE,

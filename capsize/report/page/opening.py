@@ -13,6 +13,7 @@ from capsize.report.page.accounts import accounts, banking_text
 from capsize.report.page.bands import bands
 from capsize.report.page.difference import Difference, difference
 from capsize.report.page.faults import FaultRow
+from capsize.report.page.file_terms import in_file_times
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene import Lane, scene
@@ -33,7 +34,7 @@ class Line(NamedTuple):
     sentence: list[Part]
 
 
-def lines_under_the_headline(run: StoredRun) -> list[Line]:
+def lines_under_the_headline(run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly]) -> list[Line]:
     """Return the cause or the effect that the headline lacks, the run's other problems, and reasons for doubt."""
     story = run.story
     if not story.chapters:
@@ -46,7 +47,8 @@ def lines_under_the_headline(run: StoredRun) -> list[Line]:
                   for why in reasons_of(run.verdict, Axis(axis))[:1]]  # fmt: skip
         lines = [("Seen", story.sentence), *(("Why unknown", why) for why in doubts[:1] if run.word == "unknown")]
     lines.append(("Note", suspect_client(run.verdict, run.facts)))
-    return [Line(label, parts_of(visible(sentence, 600))) for label, sentence in lines if sentence]
+    texts = [(label, in_file_times(visible(sentence, 600), history, anomalies)) for label, sentence in lines]
+    return [Line(label, parts_of(text)) for label, text in texts if text]
 
 
 def _cause_and_effect(story: Story, verdict: Verdict) -> list[tuple[str, str]]:
@@ -96,4 +98,4 @@ def small_timeline(
         str(band["text"]) for band in bands(faults, last_us)
         if band["name"] == "network" and any(band["start"] <= at <= band["end"] for at in times)
     )  # fmt: skip
-    return scene(steps, nodes, faults, last_us), next(network, "")
+    return scene(steps, nodes, faults, traces.outages, last_us), next(network, "")

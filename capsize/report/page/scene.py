@@ -5,15 +5,16 @@ x is in percent of a lane. The order of all times is exact, their distances are 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple
 
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
+from capsize.report.page.outages import Outage
+from capsize.report.page.scene_bands import Band, faults_of, outages_of_node, roles_of
 from capsize.report.page.scene_steps import Step
-from capsize.report.plain import visible
 
 MARGIN = 13.0
 """Percent at each side, for the roles just before the first step and just after the last one."""
@@ -21,22 +22,6 @@ WIDEST = 6.0
 """Percent for a short gap, at most: a few steps stand at the left, and leave room for their words."""
 MOST_STEPS, MOST_LANES, MOST_FAULT_ROWS = 14, 7, 2
 KINDS = ("breach", "proof", "context")
-CUTS = {"isolate": "cut off", "deaf": "cut off: cannot receive", "mute": "cut off: cannot send"}
-"""What a partition of this shape does to each of its targets."""
-ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")
-"""Parts of the names of faults that end a process at once."""
-
-
-class Band(NamedTuple):
-    """A role, a downtime or a fault of a node, in microseconds of the run; `short` is for a narrow band."""
-
-    start_us: int
-    end_us: int
-    kind: str
-    text: str
-    short: str = ""
-    x: float = 0.0
-    width: float = 0.0
 
 
 class Placed(NamedTuple):
@@ -55,20 +40,29 @@ class Lane:
     steps: list[Placed]
 
 
-def scene(steps: Iterable[Step], nodes: Sequence[NodeLane], faults: Sequence[FaultRow], last_us: int) -> list[Lane]:
+def scene(
+    steps: Iterable[Step], nodes: Sequence[NodeLane], faults: Sequence[FaultRow], outages: Sequence[Outage],
+    last_us: int,
+) -> list[Lane]:  # fmt: skip
     """Return the lanes; none if no step has a node, or if no role or fault of any node is known."""
-    known = {node.name for node in nodes}
+    known = [node.name for node in nodes]
     chosen = _most_telling(step for step in steps if step.node in known)
     if not chosen:
         return []
     moments = sorted({at_ns // 1000 for step in chosen for at_ns in (step.bar.times if step.bar else [step.at_ns])})
     first, last = moments[0], moments[-1]
+    stated = any(outage.cut or outage.paused for outage in outages)
     lanes: list[Lane] = []
     for node in nodes:
         its = [step for step in chosen if step.node == node.name]
         hits = [fault for fault in faults if fault.landed and node.name in fault.targets]
-        roles = [band for band in _roles(node, hits, last_us) if band.start_us <= last and band.end_us >= first]
-        bands = [band for band in _faults(hits, its, roles, last_us) if band.start_us <= last and band.end_us >= first]
+        roles, bands = (
+            [band for band in row if band.start_us <= last and band.end_us >= first]
+            for row in (
+                roles_of(node, hits, outages, last_us),
+                [*outages_of_node(node.name, known, outages, last_us), *faults_of(hits, its, stated, last_us)],
+            )
+        )
         if its or len(nodes) <= MOST_LANES or any(band.kind == "leader" for band in roles):
             lanes.append(Lane(node.name, roles, _in_rows(bands), [Placed(step, 0, 0) for step in its]))
     every = [band for lane in lanes for row in (lane.roles, *lane.faults) for band in row]
@@ -85,49 +79,6 @@ def _most_telling(steps: Iterable[Step]) -> list[Step]:
         once.setdefault((step.node, step.at_ns, step.place, step.text), step)
     kept = list(once.values())[:MOST_STEPS]
     return sorted(kept, key=lambda step: (step.at_ns, step.place == (0, 0), step.place))
-
-
-def _roles(node: NodeLane, hits: Sequence[FaultRow], last_us: int) -> list[Band]:
-    bands: list[Band] = []
-    for start, end, role, term in node.spans:
-        if role == "down":
-            during = [fault for fault in hits if fault.start_us <= end and _end(fault, last_us) > start]
-            ending = [fault for fault in during if any(word in fault.name for word in ENDINGS)]
-            # The trace only shows when the node last did something; the fault knows when it died.
-            if bands and during and (struck := min(fault.start_us for fault in during)) > start == bands[-1].end_us:
-                bands[-1], start = bands[-1]._replace(end_us=struck), struck
-            names = ", ".join(dict.fromkeys(fault.name for fault in ending))
-            text = f"down: {names}" if names else "down"
-            if bands and bands[-1].end_us == start and bands[-1].text == text:  # it ended as soon as it had started
-                start = bands.pop().start_us
-            bands.append(Band(start, end, "down", text, "down"))
-        elif role != "unknown" and (end > start or role == "leader"):
-            of_term = term >= 0
-            text, short = role + f", term {term}" * of_term, role[0].upper() + str(term) * of_term
-            bands.append(Band(start, end, role.removeprefix("pre-"), text, short))
-    return bands
-
-
-def _faults(hits: Sequence[FaultRow], steps: Sequence[Step], roles: Sequence[Band], last_us: int) -> Iterator[Band]:
-    """Yield the partitions and pauses of a node, and then its other faults if they were active at one of its steps."""
-    others: list[Band] = []
-    for fault in hits:
-        start, end, shape = fault.start_us, _end(fault, last_us), str(fault.plan.get("shape"))
-        if "partition" in fault.name or "pause-process" in fault.name:
-            named = f"{fault.name}: {visible(shape, 20)}" if "shape" in fault.plan else fault.name
-            text = CUTS.get(shape, named) if "partition" in fault.name else "paused"
-            yield Band(start, end, "cut", text, text.partition(":")[0])
-        elif fault.plan.get("fault") == "messages" or any(fault.name in band.text for band in roles):
-            continue
-        elif any(start <= step.at_ns // 1000 <= end for step in steps):
-            rate = fault.plan.get("rate") if fault.name == "time-rate" else None
-            text = f"time-rate × {rate:g}" if isinstance(rate, int | float) else fault.name
-            others.append(Band(start, end, "fault", text, fault.name))
-    yield from others
-
-
-def _end(fault: FaultRow, last_us: int) -> int:
-    return last_us if fault.healed_us is None else fault.healed_us
 
 
 def _in_rows(bands: Iterable[Band]) -> list[list[Band]]:

@@ -12,7 +12,8 @@ from capsize.history.verdict import Anomaly
 from capsize.report.page.event_words import event_facts, event_text
 from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.traces import MOST_LINES, events_between
+from capsize.report.page.outages import outage_at
+from capsize.report.page.traces import MOST_LINES, events_between, message_event
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import duration, visible
 
@@ -92,7 +93,9 @@ def _crash(anomaly: Anomaly, trail: _Trail) -> Iterator[Step]:
     if at_s is None:
         return
     node, at_ns = visible(details.text("node")), round(at_s * 1e9)
-    yield Step(node, at_ns, "breach", "has stopped by itself")
+    outage = outage_at(trail.outages, at_ns - 1_000_000)  # the sentence's time is rounded
+    starting = outage.exact and node in outage.down
+    yield Step(node, at_ns, "breach", "cannot start again: it stops at once" if starting else "has stopped by itself")
     end = JsonObject({"node": node, "at": at_ns, "inc": LATEST})
     for word in ("persist", None):
         if event := trail.before(end, lambda event, word=word: word in (None, event["ev"])):
@@ -214,7 +217,7 @@ class _Trail:
     """Finds events near another one in the traces. Each has its time of the run under "at"."""
 
     def __init__(self, traces: Traces) -> None:
-        self._traces = traces
+        self._traces, self.outages = traces, traces.outages
 
     def of(self, node: str, start_ns: int, end_ns: int) -> list[JsonObject]:
         files, origin = self._traces.files.get(node), self._traces.origin
@@ -239,8 +242,10 @@ class _Trail:
         return next((other for other in near if _place(other) > _place(event) and wanted(other)), None)
 
     def sending(self, arrival: JsonObject) -> JsonObject | None:
-        message = arrival.child("msg")
-        sender = JsonObject({"node": message.text("from"), "at": arrival["at"], "inc": LATEST})
-        if not message.text("id"):
+        """Return the event in which the message of an arrival was sent."""
+        sender, name = map(arrival.child("msg").text, ("from", "id"))
+        if not name or sender not in self._traces.files:
             return None
-        return self.before(sender, lambda e: e["ev"] == "send" and e.child("msg").get("id") == message["id"])
+        offset_ns = self._traces.shifts.get(sender, 0) - (self._traces.origin or 0)
+        event = message_event(self._traces.files[sender], "send", name, arrival["at"] - offset_ns)
+        return None if event is None else JsonObject({**event, "node": sender, "at": event["mono"] + offset_ns})

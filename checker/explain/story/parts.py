@@ -79,7 +79,7 @@ def hash_names(anomaly: Anomaly) -> dict[str, str]:
 
 
 def in_plain_words(sentence: str, anomaly: Anomaly) -> str:
-    """Return a sentence about a broken rule without the rule, and with letters for hashes: only their equality counts.
+    """Return a sentence about a broken rule without the rule and the ids of reads, and with letters for hashes.
 
     >>> because = "n1 applied entry 5 (0xa1); n2 had applied entry 5 (0xb2)."
     >>> in_plain_words(because, Anomaly("x", (because,), details={"invariant": "I10"}))
@@ -89,4 +89,7 @@ def in_plain_words(sentence: str, anomaly: Anomaly) -> str:
     for digest, letter in names.items():
         sentence = sentence.replace(f" ({digest})", f" (content {letter})" if len(names) > 1 else "")
         sentence = re.sub(rf"\b{digest}\b", letter, sentence)
+    for event in map(JsonObject, anomaly.events):
+        if request := event.child("x").text("rid") or event.child("msg").text("rid"):
+            sentence = sentence.replace(f" read {request} ", " a read ")
     return without_rule(sentence)

@@ -1,0 +1,111 @@
+"""The bands on a node's lane of the small timeline: its roles and downtimes, and the faults that hit it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import groupby, pairwise
+from typing import NamedTuple
+
+from capsize.report.page.faults import FaultRow
+from capsize.report.page.nodes import NodeLane
+from capsize.report.page.outages import Link, Outage, listed
+from capsize.report.page.scene_steps import Step
+
+ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")
+"""Parts of the names of faults that end a process at once."""
+
+
+class Band(NamedTuple):
+    """A role, a downtime or a fault of a node, in microseconds of the run; `short` is for a narrow band."""
+
+    start_us: int
+    end_us: int
+    kind: str
+    text: str
+    short: str = ""
+    x: float = 0.0
+    width: float = 0.0
+
+
+def roles_of(node: NodeLane, hits: Sequence[FaultRow], outages: Sequence[Outage], last_us: int) -> list[Band]:
+    """Return a node's roles and downtimes. A trace only shows when it last did something; outages know when it died."""
+    downs = [(start, end) for start, end, _ in _periods(outages, lambda o: "down" * (node.name in o.down), last_us)]
+    exact = any(outage.exact for outage in outages)
+    bands: list[Band] = []
+    for start, end, role, term in node.spans:
+        if role == "down":
+            died = min((max(start, since) for since, until in downs if since <= end and until > start), default=None)
+            died = (end if exact else start) if died is None else died
+            if bands and bands[-1].end_us == start and bands[-1].kind != "down":
+                bands[-1] = bands[-1]._replace(end_us=died)
+            downs += [] if exact else [(died, end)]
+        elif role != "unknown" and (end > start or role == "leader"):
+            text, short = role + f", term {term}" * (term >= 0), role[0].upper() + str(term) * (term >= 0)
+            bands.append(Band(start, end, role.removeprefix("pre-"), text, short))
+    for start, end in _joined(downs):
+        bands = [part for band in bands for part in _outside(band, start, end)]
+        during = (fault.name for fault in hits if fault.start_us <= end and _end(fault, last_us) > start)
+        names = ", ".join(dict.fromkeys(name for name in during if any(word in name for word in ENDINGS)))
+        bands.append(Band(start, end, "down", f"down: {names}" if names else "down", "down"))
+    return sorted(bands)
+
+
+def _joined(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    joined: list[tuple[int, int]] = []
+    for start, end in sorted(periods):
+        if joined and start <= joined[-1][1]:
+            start, end = joined[-1][0], max(joined.pop()[1], end)
+        joined.append((start, end))
+    return joined
+
+
+def _outside(band: Band, start_us: int, end_us: int) -> list[Band]:
+    if band.end_us <= start_us or band.start_us >= end_us:
+        return [band]
+    parts = band._replace(end_us=start_us), band._replace(start_us=end_us)
+    return [part for part in parts if part.start_us < part.end_us]
+
+
+def _periods(outages: Sequence[Outage], words: Callable[[Outage], str], last_us: int) -> Iterator[tuple[int, int, str]]:
+    """Yield the periods in which `words` says the same about the outages, unless that is ""."""
+    changes = [(next(same).since_ns // 1000, text) for text, same in groupby(outages, key=words)]
+    yield from ((start, end, text) for (start, text), (end, _) in pairwise([*changes, (last_us, "")]) if text)
+
+
+def outages_of_node(node: str, nodes: Sequence[str], outages: Sequence[Outage], last_us: int) -> Iterator[Band]:
+    """Yield the periods in which a node was cut off or paused."""
+    for start, end, text in _periods(outages, lambda outage: _cut_text(node, nodes, outage.cut), last_us):
+        yield Band(start, end, "cut", text, "cut off")
+    for start, end, text in _periods(outages, lambda outage: "paused" * (node in outage.paused), last_us):
+        yield Band(start, end, "cut", text, text)
+
+
+def _cut_text(node: str, nodes: Sequence[str], cut: frozenset[Link]) -> str:
+    """Return how a node is cut off. If some nodes have no majority any more, only they count as cut off."""
+    lost = {name: [other for other in nodes if {(name, other), (other, name)} & cut] for name in nodes}
+    worst = [name for name in nodes if 2 * len(lost[name]) >= len(nodes)]
+    if not lost[node] or (worst and node not in worst):
+        return ""
+    deaf, mute = ([other for other in nodes if (node, other)[::way] in cut] for way in (-1, 1))
+    if deaf == mute:
+        return f"cut off from {listed(deaf)}"
+    ways = [f"hears nothing from {listed(deaf)}"] if deaf else []
+    return f"cut off: {'; '.join([*ways, f'cannot reach {listed(mute)}'] if mute else ways)}"
+
+
+def faults_of(hits: Sequence[FaultRow], steps: Sequence[Step], outages: bool, last_us: int) -> Iterator[Band]:
+    """Yield a node's faults that were active at one of its steps. Without `outages`, also partitions and pauses."""
+    for fault in hits:
+        start, end, word = fault.start_us, _end(fault, last_us), fault.plan.get("fault") or fault.name
+        if "partition" in str(word) or word == "pause-process":
+            yield from [] if outages else [Band(start, end, "cut", fault.name, fault.name)]
+        elif word == "messages" or any(ending in fault.name for ending in ENDINGS):
+            continue
+        elif any(start <= step.at_ns // 1000 <= end for step in steps):
+            rate = fault.plan.get("rate") if word == "time-rate" else None
+            text = f"{fault.name} × {rate:g}" if isinstance(rate, int | float) else fault.name
+            yield Band(start, end, "fault", text, fault.name)
+
+
+def _end(fault: FaultRow, last_us: int) -> int:
+    return last_us if fault.healed_us is None else fault.healed_us
