@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
+from capsize.report.page.drawings import Drawings
 from capsize.report.page.imported import has_lines, is_imported, own_times, time_text
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import seconds
@@ -17,11 +18,12 @@ WIDEST_TICK = 12
 """Characters; longer times take the room of two ticks."""
 
 
-def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly]) -> None:
+def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings: Sequence[Drawings]) -> None:
     """Rewrite the anomalies of an imported history in place. Those of a run stay as they are."""
     if not is_imported(history):
         return
-    for anomaly in anomalies:
+    for anomaly, drawn in zip(anomalies, drawings, strict=True):
+        drawn.reasons = [(kind, in_file_times(why, history, [anomaly])) for kind, why in drawn.reasons]
         for bar in anomaly.bars:
             bar.line = f"line {history.first_lines[bar.row]}" if has_lines(history) and bar.row is not None else ""
         named: set[str] = set()

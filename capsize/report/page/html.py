@@ -46,8 +46,8 @@ DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
 STYLES = ("report.css", "messages.css", "timeline.css")
 SCRIPTS = (
-    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js", "plots.js",
-    "cursor.js", "faults.js",
+    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js",
+    "plots.js", "cursor.js", "faults.js",
     "details.js", "orders.js", "filters.js", "pointer.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
@@ -103,7 +103,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     rows = chosen(history, anomalies, notes)
     opened = {place for chapter in shown_chapters for place in chapter.open}
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
-    use_file_terms(history, anomalies)
+    use_file_terms(history, anomalies, drawings)
     orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     unavailable = tried(
         lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"

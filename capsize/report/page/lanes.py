@@ -43,7 +43,12 @@ def lay_out(history: History, nodes: Iterable[str], proof: Collection[int] = ())
     for row, time_ns in history.gave_up.items():
         ends[row] = max(ends[row], time_ns)
     own = _own_lanes(history, node_of_row, calls, ends)
-    places = list(zip(node_of_row, own or _shared_lanes(node_of_row, calls, ends, proof), strict=True))
+    if own is None:  # keep room for the stub that `data.js` draws of an operation without any end
+        stub_ns = (history.last_ns - calls[0]) // 100
+        for row in set(np.flatnonzero(columns.ret < 0).tolist()).difference(history.gave_up):
+            ends[row] += stub_ns
+    numbered = _shared_lanes(node_of_row, calls, ends, proof) if own is None else own
+    places = list(zip(node_of_row, numbered, strict=True))
     order = {node: position for position, node in enumerate(nodes)}
     lanes = sorted(set(places), key=lambda lane: (order.get(lane[0], len(order)), natural(lane[0]), lane))
     numbers = {lane: number for number, lane in enumerate(lanes)}

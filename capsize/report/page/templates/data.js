@@ -47,7 +47,7 @@ for (let i = 0; raw.file && i < N; i++) {               // a file may count sing
   if (ops.took_us[i] >= 0) ops.took_us[i] = Math.max(0, ops.took_us[i] + (ops.end_rest_ns[i] - ops.call_rest_ns[i]) / 1000);
 }
 
-// The bar of an operation ends with its answer; without an answer, it ends at the next operation of its lane.
+// The bar of an operation ends with its answer; without an answer, it ends at the client's next operation. In a shared lane it is a stub.
 ops.end_us = new Float64Array(N);
 ops.category = new Uint8Array(N);                      // 0 write ok, 1 read ok, 2 fail, 3 info
 const laneRows = raw.lanes.map(() => []);
@@ -60,7 +60,7 @@ for (const rows of laneRows) {
   for (let j = 0; j < rows.length; j++) {
     const i = rows[j];
     const limit = j + 1 < rows.length ? ops.call_us[rows[j + 1]] : END;
-    const end = ops.took_us[i] < 0 ? limit : ops.call_us[i] + ops.took_us[i];
+    const end = ops.took_us[i] >= 0 ? ops.call_us[i] + ops.took_us[i] : raw.shared_lanes ? ops.call_us[i] + LENGTH / 100 : limit;
     ops.end_us[i] = Math.max(ops.call_us[i], Math.min(end, Math.max(limit, ops.call_us[i])));
   }
 }

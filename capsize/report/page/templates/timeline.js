@@ -4,7 +4,7 @@ const NODE = 31;                                        // 3..20 the role, 21..2
 const LANE = 17;
 const AXIS = raw.phases.length ? 34 : 22;
 const BAND = 17;
-const ROOM = 500;                                       // for all rows; beyond it, the last shared lanes of a node are thin
+const ROOM = 620;                                       // for the board; beyond it, the last shared lanes of a node are thin
 const rows = [];                                        // {kind: 'node' | 'lane', node, lane, y, h}
 const rowOfLane = [];
 const laneOf = (i) => rowOfLane[ops.lane[i]];
@@ -35,14 +35,14 @@ function laneHeights(counts, room) {                    // how many lanes of a n
 function layOut() {
   for (const band of bands) {
     band.lane = bandLanes.findIndex((busy) => busy <= band.start);
-    if (band.lane < 0) band.lane = bandLanes.length < 5 ? bandLanes.push(0) - 1 : bandLanes.indexOf(Math.min(...bandLanes));
+    if (band.lane < 0) band.lane = bandLanes.length < 8 ? bandLanes.push(0) - 1 : bandLanes.indexOf(Math.min(...bandLanes));
     bandLanes[band.lane] = Math.max(bandLanes[band.lane], band.end + LENGTH * 0.02);
   }
   bands.forEach((band, k) => { band.next = bands.find((other, j) => j > k && other.lane === band.lane)?.start ?? Infinity; });
   const known = raw.nodes.filter((node) => node.spans.length || node.commits.length);
   const names = [...new Set([...raw.nodes.map((node) => node.name), ...raw.lanes])]
     .filter((name) => raw.lanes.includes(name) || known.some((node) => node.name === name));
-  const [full, thin] = laneHeights(names.map((name) => raw.lanes.filter((owner) => owner === name).length), ROOM - names.length * (NODE + 5));
+  const [full, thin] = laneHeights(names.map((name) => raw.lanes.filter((owner) => owner === name).length), ROOM - headHeight() - names.length * (NODE + 5));
   let y = headHeight() + 4;
   const add = (row) => { rows.push({ ...row, y, shaded: shadedPeriods(row.name) }); y += row.h; return rows.at(-1); };
   for (const name of names) {
