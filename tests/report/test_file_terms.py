@@ -27,6 +27,7 @@ def test_dates_stay_times_of_day_and_operations_name_their_lines(tmp_path: Path)
 def test_nanoseconds_within_one_millisecond_stay_apart(tmp_path: Path) -> None:
     times = [1766311200123456000 + step for step in range(6)]
     text = page_text(tmp_path / "log.csv", STALE.format(*times))
+    assert f"Client p0 read 1 at {times[5]}," in text
     assert f"called at {times[2]}, answered at {times[3]})" in text
     assert f"#0 was answered at {times[1]}, before #1 was called at {times[2]}." in text
     assert re.findall(r"\d\.\d{3} s\b", text) == []

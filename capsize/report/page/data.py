@@ -98,7 +98,7 @@ def page_data(
         "timed": history.timed,
         "key_orders": key_orders,
         "first_us": _first_us(history, faults),
-        "last_us": history.last_ns // 1000,
+        "last_us": history.last_ns / 1000 if is_imported(history) else history.last_ns // 1000,
         "nodes": [
             {"name": n.name, "spans": n.spans, "commits": n.commits, "marks": n.marks, "source": n.source}
             for n in nodes
@@ -118,11 +118,11 @@ def page_data(
     }  # fmt: skip
 
 
-def _first_us(history: History, faults: list[FaultRow]) -> int:
+def _first_us(history: History, faults: list[FaultRow]) -> float:
     """Return where the axis begins: a run at 0, an imported file at its first event."""
     if not is_imported(history) or not len(history):
         return 0
-    return min([int(history.columns.call_ns.min()) // 1000, *(fault.start_us for fault in faults)])
+    return min([int(history.columns.call_ns.min()) / 1000, *(fault.start_us for fault in faults)])
 
 
 def _accused(anomaly: ShownAnomaly) -> int:

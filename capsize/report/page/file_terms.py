@@ -60,14 +60,24 @@ def _with_times(sentence: Sequence[Part], bars: Sequence[Bar], history: History)
         if part.kind == "operation" and part.text.startswith("#"):
             row = part.target
         elif part.kind in ("time", "operation") and part.text.endswith(" s"):
-            events = [(time, bar) for bar in bars for time in bar.times if seconds(time) == part.text]
-            # Several may share a millisecond: "#5, called at …" says which one is meant.
-            called, answered = before.endswith("called at "), before.endswith("answered at ")
-            meant = [(time, bar) for time, bar in events if str(bar.row) == row and (called or answered)]
-            meant = [(time, bar) for time, bar in meant if time == (bar.op.call_ns if called else bar.op.return_ns)]
-            parts[place] = _time_part(part, meant or events, history)
+            parts[place] = _time_part(part, _meant(part, before, row, bars), history)
         before = part.text
     return parts
+
+
+def _meant(part: Part, before: str, row: str, bars: Sequence[Bar]) -> list[tuple[int, Bar]]:
+    """Return the calls and answers that a time may stand for; `row` is the operation that was named last.
+
+    Several may share a millisecond. "#5, called at …" and "Client p2 read 1 at …" say which one is meant.
+    """
+    events = [(time, bar) for bar in bars for time in bar.times if seconds(time) == part.text]
+    calls = [(time, bar) for time, bar in events if time == bar.op.call_ns]
+    answers = [(time, bar) for time, bar in events if time == bar.op.return_ns]
+    if before.endswith(("called at ", "answered at ")):
+        meant = [event for event in (calls if before.endswith("called at ") else answers) if str(event[1].row) == row]
+    else:
+        meant = [event for event in answers if before.startswith(f"Client p{event[1].op.process} ")]
+    return meant or events
 
 
 def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) -> Part:

@@ -10,7 +10,7 @@ import numpy as np
 from capsize.history.columns import History, Ints
 from capsize.history.file_times import FileTimes
 from capsize.history.store import HISTORY
-from capsize.report.plain import seconds, visible
+from capsize.report.plain import duration, seconds, visible
 
 SHORTEST_IN_SECONDS_NS = 10**9
 """Nanoseconds read better as seconds, unless the history is shorter than this."""
@@ -39,6 +39,14 @@ def time_text(history: History, time_ns: int) -> str:
     """Return a time of `history` as the page writes it."""
     times = own_times(history)
     return seconds(time_ns) if times is None else times.text(time_ns)
+
+
+def length_text(history: History) -> str:
+    """Return how long a history lasts; "" if it has no times, or their unit is a guess."""
+    if not is_imported(history) or not len(history):
+        return f"{history.last_ns / 1e9:.1f} s"
+    measured = history.timed and not history.assumed_unit
+    return duration(history.last_ns - int(history.columns.call_ns.min())) if measured else ""
 
 
 def file_data(history: History) -> dict[str, Any] | None:

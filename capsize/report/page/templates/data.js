@@ -4,13 +4,16 @@ const N = raw.count;
 const OUTCOME = ['ok', 'fail', 'info'];
 const READS = new Set(['read', 'get', 'watch', 'replay']);
 const BEGIN = raw.first_us;
-const END = Math.max(raw.last_us + (raw.file ? 1 : 0), BEGIN + 1);
+const END = raw.last_us > BEGIN ? raw.last_us : BEGIN + 1;
 const LENGTH = END - BEGIN;
 const WHOLE = [BEGIN - LENGTH * 0.01, END + LENGTH * 0.01];
 
-const segmenter = Intl.Segmenter && new Intl.Segmenter();
+const thousands = (number) => String(number).replace(/\B(?=(\d{3})+$)/g, ',');
+
+let segmenter;                                          // made when needed: Intl is slow to load
 function letters(text) {                                // as a reader counts them: an emoji of several characters is one
   if (/^[ -~·→]*$/.test(text)) return text.split('');
+  segmenter ??= Intl.Segmenter && new Intl.Segmenter();
   return segmenter ? Array.from(segmenter.segment(text), (part) => part.segment) : [...text];
 }
 

@@ -40,9 +40,8 @@ function selectFault(number, options = {}) {
 }
 
 function failures(all, failed) {
-  const number = (n) => n.toLocaleString('en');
   const whom = `operation${all === 1 ? '' : 's'}${raw.sampled ? ' that are drawn' : ''}`;
-  const title = el('h4', all ? `${failed.length ? number(failed.length) : 'None'} of the ${number(all)} ${whom} during it failed or stayed unknown` : 'No operation ran during it');
+  const title = el('h4', all ? `${failed.length ? thousands(failed.length) : 'None'} of the ${thousands(all)} ${whom} during it failed or stayed unknown` : 'No operation ran during it');
   const kinds = new Map();
   for (const i of failed) {
     const kind = `${OUTCOME[ops.outcome[i]]}${ops.node[i] < 0 ? '' : ` on ${brief(word(ops.node[i]))}`}${ops.error[i] < 0 ? '' : `: ${brief(word(ops.error[i]), 60)}`}`;
@@ -51,14 +50,14 @@ function failures(all, failed) {
   }
   const list = el('ul', undefined, 'failed');
   const sorted = [...kinds].sort((a, b) => b[1].length - a[1].length);
-  const groups = sorted.slice(0, MOST_NAMED).map(([kind, rows]) => [`${number(rows.length)} × ${kind} `, rows]);
+  const groups = sorted.slice(0, MOST_NAMED).map(([kind, rows]) => [`${thousands(rows.length)} × ${kind} `, rows]);
   if (sorted.length > MOST_NAMED) groups.push(['other errors ', sorted.slice(MOST_NAMED).flatMap(([, rows]) => rows)]);
   for (const [text, rows] of groups) {
     const item = el('li', text);
     const name = (from, to) => {
       const links = rows.slice(from, to).map((i) => Object.assign(el('a', nameOf(i), 'jump'), { href: `#op-${ops.index[i]}` }));
       for (const link of links) item.append(link, ' ');
-      if (to < rows.length) item.append(button(`${number(rows.length - to)} more`, (event) => { event.target.remove(); name(to, to + 200).focus(); }));
+      if (to < rows.length) item.append(button(`${thousands(rows.length - to)} more`, (event) => { event.target.remove(); name(to, to + 200).focus(); }));
       return links[0];
     };
     name(0, 6);

@@ -20,7 +20,7 @@ function applyFilters() {
     if (keep) view.shown++;
   }
   view.filtered = view.shown !== N;
-  shownCount.textContent = view.filtered ? `${view.shown.toLocaleString('en')} of ${N.toLocaleString('en')} operations shown` : `${N.toLocaleString('en')} operations`;
+  shownCount.textContent = view.filtered ? `${thousands(view.shown)} of ${thousands(N)} operations shown` : `${thousands(N)} operations`;
   document.getElementById('clear').disabled = !view.filtered && !form.search.value;
   density = null;
   quantiles = null;
@@ -51,7 +51,7 @@ function search() {
       if (isIn(values, ops.argument[i]) || isIn(values, ops.result[i]) || isIn(pair, ops.argument[i]) || isIn(words, ops.key[i]) || isIn(words, ops.error[i]) || isIn(words, ops.f[i])) view.matches.push(i);
     }
   }
-  found.textContent = text === '' ? '' : view.matches.length ? `${view.matches.length.toLocaleString('en')} found; Enter goes to the next` : 'nothing found';
+  found.textContent = text === '' ? '' : view.matches.length ? `${thousands(view.matches.length)} found; Enter goes to the next` : 'nothing found';
   document.getElementById('clear').disabled = !view.filtered && text === '';
   redraw();
 }
@@ -64,7 +64,7 @@ function nextMatch(direction) {
     view.match = near < 0 ? 0 : near;
   } else view.match = (view.match + direction + count) % count;
   select(view.matches[view.match]);
-  found.textContent = `${(view.match + 1).toLocaleString('en')} of ${count.toLocaleString('en')}`;
+  found.textContent = `${thousands(view.match + 1)} of ${thousands(count)}`;
 }
 
 form.addEventListener('submit', (event) => { event.preventDefault(); nextMatch(1); });

@@ -120,7 +120,7 @@ function paintRate() {
   const most = Math.max(1, ...counts[0], ...counts[1], ...counts[2]);
   const perSecond = 1e6 / span;
   pen.fillStyle = ink.muted;
-  pen.fillText(`${(most * perSecond).toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 3 })}/s`, 4, 7);
+  pen.fillText(`${thousands(Number((most * perSecond).toPrecision(2)))}/s`, 4, 7);
   pen.fillText('0', 4, bottom - 3);
   [[0, ink.ok, []], [1, ink.fail, [2, 2]], [2, ink.info, [6, 3]]].forEach(([o, colour, dash]) => {
     pen.strokeStyle = colour;

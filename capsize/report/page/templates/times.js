@@ -60,7 +60,8 @@ function ticks(from, to, most) {                        // [time, text] at round
   const shift = file?.own ? Number(BigInt(file.zero_ns) % BigInt(Math.round(step * 1000))) / 1000 : 0;
   const list = [];
   for (let k = Math.ceil((from + shift) / step), t; (t = k * step - shift) <= to && list.length < 99; k++) {
-    if (t >= Math.min(BEGIN, 0)) list.push([t, time(t, digits)]);
+    const text = time(t, digits);
+    if (t >= Math.min(BEGIN, 0) && text !== list.at(-1)?.[1]) list.push([t, text]);
   }
   return list;
 }
