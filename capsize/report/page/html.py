@@ -28,6 +28,7 @@ from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.file_terms import in_file_times, use_file_terms
+from capsize.report.page.imported import length_text
 from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
@@ -186,7 +187,7 @@ def _summary(
     system, workload, seed = (word_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     tried = [fault for fault in faults if fault.state != "skipped"]
     facts = [counted(anomalies, run.story) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
-    facts += [count(len(history), "operation"), f"{history.last_ns / 1e9:.1f} s"]
+    facts += [count(len(history), "operation"), length_text(history)]
     recorded = sum(fault.state == RECORDED for fault in tried)
     landed = f"faults landed {sum(fault.landed for fault in tried)}/{len(tried)}"
     facts += [count(recorded, "fault") + " recorded" if recorded else landed] if faults else ["no faults"]
