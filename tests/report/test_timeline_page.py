@@ -120,7 +120,8 @@ def test_a_tooltip_goes_when_the_selection_moves(reports: dict[str, Path], open_
     page.mouse.move(*page.evaluate("row => capsize.pointOf(row)", row))
     assert page.locator("#tooltip").inner_text().startswith(page.locator("#details h3").inner_text())
     assert page.locator("#tooltip").inner_text().startswith(f"#{row} ")
-    page.keyboard.press("n")
+    page.keyboard.press("k")
+    assert page.evaluate("capsize.view.selected") < row
     assert not page.locator("#tooltip").is_visible()
 
 

@@ -5,6 +5,7 @@ Checkers write times as seconds, to the millisecond. The operations of the anoma
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 
 from capsize.checker.explain.story.parts import Part, parts_of
@@ -14,6 +15,7 @@ from capsize.report.page.imported import has_lines, is_imported, own_times, time
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import seconds
 
+_READ = re.compile(r"Client p\d+ (?:on \S+ )?read ")
 WIDEST_TICK = 12
 """Characters; longer times take the room of two ticks."""
 
@@ -77,6 +79,8 @@ def _meant(part: Part, before: str, row: str, bars: Sequence[Bar]) -> list[tuple
         meant = [event for event in (calls if before.endswith("called at ") else answers) if str(event[1].row) == row]
     else:
         meant = [event for event in answers if before.startswith(f"Client p{event[1].op.process} ")]
+        if _READ.match(before):
+            meant = [event for event in meant if event[1].op.f in ("read", "get")] or meant
     return meant or events
 
 

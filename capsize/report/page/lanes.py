@@ -48,7 +48,7 @@ def lay_out(history: History, nodes: Iterable[str], proof: Collection[int] = ())
         for row in set(np.flatnonzero(columns.ret < 0).tolist()).difference(history.gave_up):
             ends[row] += stub_ns
     numbered = _shared_lanes(node_of_row, calls, ends, proof) if own is None else own
-    places = list(zip(node_of_row, numbered, strict=True))
+    places: list[tuple[str, int]] = list(zip(node_of_row, numbered, strict=True))
     order = {node: position for position, node in enumerate(nodes)}
     lanes = sorted(set(places), key=lambda lane: (order.get(lane[0], len(order)), natural(lane[0]), lane))
     numbers = {lane: number for number, lane in enumerate(lanes)}
