@@ -32,7 +32,7 @@ from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.file_terms import in_file_times, use_file_terms
-from capsize.report.page.imported import time_text
+from capsize.report.page.imported import length_text, time_text
 from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.messages import Traces
@@ -52,8 +52,8 @@ DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
 STYLES = ("report.css", "scene.css", "messages.css", "timeline.css")
 SCRIPTS = (
-    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js", "plots.js",
-    "cursor.js", "faults.js",
+    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js",
+    "plots.js", "cursor.js", "faults.js",
     "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "steps.js", "keys.js", "main.js",
 )  # fmt: skip
 MOST_PROBLEMS = 5
@@ -116,7 +116,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     }
     rows = chosen(history, anomalies, notes)
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
-    use_file_terms(history, anomalies)
+    use_file_terms(history, anomalies, drawings)
     orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     unavailable = tried(
         lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"
@@ -208,7 +208,7 @@ def _summary(
     system, workload, seed = (word_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     tried = [fault for fault in faults if fault.state != "skipped"]
     facts = [counted(anomalies, run.story) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
-    facts += [count(len(history), "operation"), f"{history.last_ns / 1e9:.1f} s"]
+    facts += [count(len(history), "operation"), length_text(history)]
     no_faults = [] if "history" in settings else ["no faults"]
     recorded = sum(fault.state == RECORDED for fault in tried)
     landed = f"faults landed {sum(fault.landed for fault in tried)}/{len(tried)}"

@@ -4,13 +4,16 @@ const N = raw.count;
 const OUTCOME = ['ok', 'fail', 'info'];
 const READS = new Set(['read', 'get', 'watch', 'replay']);
 const BEGIN = raw.first_us;
-const END = Math.max(raw.last_us + (raw.file ? 1 : 0), BEGIN + 1);
+const END = raw.last_us > BEGIN ? raw.last_us : BEGIN + 1;
 const LENGTH = END - BEGIN;
 const WHOLE = [BEGIN - LENGTH * 0.01, END + LENGTH * 0.01];
 
-const segmenter = Intl.Segmenter && new Intl.Segmenter();
+const thousands = (number) => String(number).replace(/\B(?=(\d{3})+$)/g, ',');
+
+let segmenter;                                          // made when needed: Intl is slow to load
 function letters(text) {                                // as a reader counts them: an emoji of several characters is one
   if (/^[ -~·→]*$/.test(text)) return text.split('');
+  segmenter ??= Intl.Segmenter && new Intl.Segmenter();
   return segmenter ? Array.from(segmenter.segment(text), (part) => part.segment) : [...text];
 }
 
@@ -47,7 +50,7 @@ for (let i = 0; raw.file && i < N; i++) {               // a file may count sing
   if (ops.took_us[i] >= 0) ops.took_us[i] = Math.max(0, ops.took_us[i] + (ops.end_rest_ns[i] - ops.call_rest_ns[i]) / 1000);
 }
 
-// The bar of an operation ends with its answer; without an answer, it ends at the next operation of its lane.
+// The bar of an operation ends with its answer; without an answer, it ends at the client's next operation. In a shared lane it is a stub.
 ops.end_us = new Float64Array(N);
 ops.category = new Uint8Array(N);                      // 0 write ok, 1 read ok, 2 fail, 3 info
 const laneRows = raw.lanes.map(() => []);
@@ -60,7 +63,7 @@ for (const rows of laneRows) {
   for (let j = 0; j < rows.length; j++) {
     const i = rows[j];
     const limit = j + 1 < rows.length ? ops.call_us[rows[j + 1]] : END;
-    const end = ops.took_us[i] < 0 ? limit : ops.call_us[i] + ops.took_us[i];
+    const end = ops.took_us[i] >= 0 ? ops.call_us[i] + ops.took_us[i] : raw.shared_lanes ? ops.call_us[i] + LENGTH / 100 : limit;
     ops.end_us[i] = Math.max(ops.call_us[i], Math.min(end, Math.max(limit, ops.call_us[i])));
   }
 }
