@@ -16,6 +16,7 @@ from capsize.checker.origin import one_clock
 from capsize.checker.status import Status
 from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.traces import host_shifts, origin_ns, read_changes, trace_files
 from capsize.report.plain import count, visible
@@ -81,7 +82,7 @@ def node_lanes(
         if origin is not None and name in shifts:
             own = origin - shifts[name]
         if own is not None:
-            _read_trace(paths, lanes[name], own, history.last_ns // 1000, notes)
+            _read_trace(paths, lanes[name], own, history.last_ns // 1000, notes, _stops_us(history, name))
         elif origin is not None:
             notes.append(f"{name}'s trace is not shown: neither a message nor an answer places its clock.")
     if not one_clock(run) and not shifts:  # times of several clocks cannot be compared
@@ -108,7 +109,15 @@ def _names(folder: Path, run: dict[str, Any], history: History, faults: list[Fau
     return [*names, *sorted(others - set(names), key=natural)]
 
 
-def _read_trace(paths: list[Path], lane: NodeLane, origin: int, last_us: int, notes: list[str]) -> None:
+def _stops_us(history: History, node: str) -> list[int] | None:
+    """Return the times at which the simulator noted that the node is down; None if the run has no such notes."""
+    lines = Timeline.of(history).lines("outages")
+    return [line.time_ns // 1000 for line in lines if node in JsonObject(line.value).texts("down")] if lines else None
+
+
+def _read_trace(
+    paths: list[Path], lane: NodeLane, origin: int, last_us: int, notes: list[str], stops_us: list[int] | None
+) -> None:
     broken = 0
     state: dict[str, Any] = {}
     now = 0
@@ -125,6 +134,7 @@ def _read_trace(paths: list[Path], lane: NodeLane, origin: int, last_us: int, no
         word = str(event.get("ev"))
         if word in ("recover", "boot"):
             if opened is not None:
+                before = next((at for at in stops_us or () if before <= at <= now), before)  # it may have been idle
                 lane.spans.append((opened[0], before, opened[1], opened[2]))
                 lane.spans.append((before, now, "down", opened[2]))
             opened, state = None, {}
@@ -144,9 +154,10 @@ def _read_trace(paths: list[Path], lane: NodeLane, origin: int, last_us: int, no
             lane.marks.append((now, word, _mark_text(word, event, state)))
     if opened is not None:
         ended = last_us if last_us - now < SILENT_US else now
+        ended = ended if stops_us is None else next((at for at in stops_us if at >= now), last_us)
         lane.spans.append((opened[0], max(ended, now), opened[1], opened[2]))
         if ended != last_us:
-            lane.spans.append((now, last_us, "down", opened[2]))
+            lane.spans.append((ended, last_us, "down", opened[2]))
     if len(lane.commits) > MOST_POINTS:
         step = len(lane.commits) / MOST_POINTS
         lane.commits = [lane.commits[int(i * step)] for i in range(MOST_POINTS)] + lane.commits[-1:]
