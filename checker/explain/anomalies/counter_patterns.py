@@ -141,6 +141,10 @@ def _explain(case: Case, initial: int, increments: Increments, counting: Sequenc
     else:
         anomaly = "lost-increment" if later is None or end.f not in READS else "stale-read"
         first = f"{opening}, but {origin} and the changes {since} make at least {bound}."
+    surely = [op for op in counting if op in increments.surely]
+    acknowledged = [op for op in (start, *surely) if op is not None and _amount(op) != 0 and op.outcome == "ok"]
+    if anomaly == "stale-read" and not too_much and acknowledged and case.is_gone(acknowledged[-1], end):
+        anomaly = "lost-increment"  # no node had it any more, so the answer was not merely old
     because = [first]
     if start is not None:
         because += [*case.steps(start, end), case.before(start, end)]
@@ -148,7 +152,6 @@ def _explain(case: Case, initial: int, increments: Increments, counting: Sequenc
         because += case.steps(end)
     if end.f not in READS:
         because.append(f"{case.number(end)} made it {_after(end)}, so it found {at_end}.")
-    surely = [op for op in counting if op in increments.surely]
     maybe = [op for op in counting if op not in increments.surely]
     if surely:
         because.append(f"{since.capitalize()}, {_amounts(surely)} certainly took effect: {case.several(surely)}.")
@@ -161,9 +164,8 @@ def _explain(case: Case, initial: int, increments: Increments, counting: Sequenc
         because.append(f"{fate}: {case.describe(later)}.")
     if not counting:
         because.append(f"No change {since} can explain the difference.")
-    if not too_much:
-        acknowledged = [op for op in (start, *surely) if op is not None and _amount(op) != 0 and op.outcome == "ok"]
-        because += case.fate(acknowledged[-1], end.return_ns) if acknowledged else []
+    if not too_much and acknowledged:
+        because += case.fate(acknowledged[-1], end.return_ns)
     wrong = (behind or end) if anomaly == "stale-read" and only_grows else None
     return Match(anomaly, because, *_proof(initial, increments, counting), beside, wrong)
 
