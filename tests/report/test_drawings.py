@@ -1,4 +1,4 @@
-"""What is drawn of an anomaly: how far its operations can be ordered, the cycle of reasons, the messages around it."""
+"""What is drawn of an anomaly: how far its operations can be ordered, and the cycle of reasons."""
 
 from __future__ import annotations
 
@@ -22,8 +22,6 @@ from capsize.history.verdict import Anomaly
 from capsize.report.page.cycle import OVER, READ, START, TIME, shortest_cycle
 from capsize.report.page.drawings import Drawings, _draw_orders
 from capsize.report.page.meaning import MEANINGS, meaning_of
-from capsize.report.page.messages import Traces, around_operations, before_a_breach, in_order
-from capsize.report.page.sequence import Mark, as_svg
 from capsize.report.page.traces import events_between
 from capsize.report.page.witness import Bar
 from capsize.report.page.witness import place as place_bars
@@ -230,7 +228,7 @@ def test_write_skew_over_three_transactions_is_a_cycle() -> None:
     assert sorted((arrow.before, arrow.after, arrow.kind) for arrow in cycle) == [(0, 1, OVER), (1, 0, OVER)]
 
 
-# -- messages ----------------------------------------------------------------------------------------------------------
+# -- traces ------------------------------------------------------------------------------------------------------------
 
 
 def trace(folder: Path, node: str, events: Sequence[dict[str, Any]]) -> list[Path]:
@@ -239,10 +237,6 @@ def trace(folder: Path, node: str, events: Sequence[dict[str, Any]]) -> list[Pat
     lines = [json.dumps({"v": 1, "node": node, "inc": 1, "lc": n, **event}) for n, event in enumerate(events)]
     path.write_text("\n".join(lines) + "\n")
     return [path]
-
-
-def append(index: int, *, sender: str = "n1", to: str = "n2", name: str) -> dict[str, Any]:
-    return {"type": "AE", "id": name, "from": sender, "to": to, "term": 1, "prev": [index - 1, 1], "n": 1, "commit": 0}
 
 
 def test_a_window_of_a_large_trace_is_found_exactly(tmp_path: Path) -> None:
@@ -260,107 +254,6 @@ def test_broken_lines_in_a_trace_are_stepped_over(tmp_path: Path) -> None:
     path.write_bytes(b"{\n\xff\xfe\n" + good.encode() + b'\n{"mono": 51\n' + b'{"mono": 52, "ev": 7}\n')
     assert [event["mono"] for event in events_between({"n1": [path]}, 0, 100)] == [50]
     assert events_between({"n1": [tmp_path / "missing"]}, 0, 100) == []
-
-
-def test_an_arrow_for_what_arrived_and_a_cross_for_what_did_not(tmp_path: Path) -> None:
-    files = {
-        "n1": trace(tmp_path, "n1", [
-            {"mono": 100, "ev": "append", "e": [{"i": 5, "t": 1}]},
-            {"mono": 110, "ev": "send", "msg": append(5, name="a")},
-            {"mono": 111, "ev": "send", "msg": append(5, to="n3", name="b")},
-            {"mono": 112, "ev": "send", "msg": append(900, to="n3", name="else")},
-        ]),
-        "n2": trace(tmp_path, "n2", [{"mono": 150, "ev": "recv", "msg": append(5, name="a")}]),
-        "n3": trace(tmp_path, "n3", [{"mono": 10, "ev": "recover"}]),
-    }  # fmt: skip
-    clients = [Mark(90, "n1", "client", "p1 asks"), Mark(200, "n1", "client", "p1 is told")]
-    diagram = around_operations(Traces(files, 0), clients, {5})
-    assert diagram is not None
-    assert [mark.kind for mark in diagram.marks] == ["turn", "client", "append", "send", "send", "recv", "client"]
-    svg = as_svg(diagram, "x")
-    assert svg.count("marker-end") == 1
-    assert svg.count("no arrival recorded") == 1
-    assert "900" not in svg
-
-
-def test_the_arrow_of_a_doubled_message_ends_above_its_effect(tmp_path: Path) -> None:
-    arrival = {"ev": "recv", "msg": append(5, name="a")}
-    files = {
-        "n1": trace(tmp_path, "n1", [{"mono": 110, "ev": "send", "msg": append(5, name="a")}]),
-        "n2": trace(tmp_path, "n2", [
-            {"mono": 120, **arrival}, {"mono": 130, "ev": "append", "e": [{"i": 5, "t": 1}]}, {"mono": 150, **arrival},
-        ]),
-    }  # fmt: skip
-    diagram = around_operations(Traces(files, 0), [Mark(90, "n1", "client", "?"), Mark(200, "n1", "client", "!")], {5})
-    assert [mark.kind for mark in diagram.marks] == ["client", "send", "recv", "append", "recv", "client"]
-    svg = as_svg(diagram, "x")
-    assert int(re.search(r'y2="(\d+)" class="arrow"', svg)[1]) < int(re.search(r'y="(\d+)"[^>]*>appends', svg)[1])
-    assert svg.count(" again<") == 1
-
-
-def test_no_row_of_the_picture_is_empty(tmp_path: Path) -> None:
-    """What arrives while its sending is not shown is told; what is sent and arrives after the breach is left out."""
-    accused = {"node": "n1", "inc": 1, "lc": 2, "mono": 200_000_120, "ev": "commit", "st": {"commit": 5}}
-    files = {
-        "n1": trace(tmp_path, "n1", [
-            {"mono": 200_000_100, "ev": "recv", "msg": {**append(5, name="early"), "from": "n2", "to": "n1"}},
-            {"mono": 200_000_120, "ev": "commit", "st": {"commit": 5}},
-            {"mono": 206_000_000, "ev": "send", "msg": append(6, name="late")},
-        ]),
-        "n2": trace(tmp_path, "n2", [
-            {"mono": 100, "ev": "send", "msg": {**append(5, name="early"), "from": "n2", "to": "n1"}},
-            {"mono": 207_000_000, "ev": "recv", "msg": append(6, name="late")},
-        ]),
-    }  # fmt: skip
-    diagram = before_a_breach(Traces(files, 0), [accused])
-    assert diagram is not None
-    assert [mark.kind for mark in diagram.marks] == ["recv", "commit"]
-    assert "receives AppendEntries 5" in as_svg(diagram, "x")
-
-
-def test_what_the_accused_node_did_is_drawn_up_to_the_breach(tmp_path: Path) -> None:
-    accused = {"node": "n1", "inc": 1, "lc": 2, "mono": 120, "ev": "commit", "st": {"commit": 5}}
-    files = {
-        "n1": trace(tmp_path, "n1", [
-            {"mono": 100, "ev": "append", "e": [{"i": 5, "t": 1}]},
-            {"mono": 110, "ev": "send", "msg": append(5, name="a")},
-            {"mono": 120, "ev": "commit", "st": {"commit": 5}},
-            {"mono": 90_000_000, "ev": "become_leader", "st": {"term": 9}},
-        ]),
-        "n2": trace(tmp_path, "n2", [{"mono": 115, "ev": "apply", "e": [{"i": 4}]}]),
-    }  # fmt: skip
-    diagram = before_a_breach(Traces(files, 0), [accused])
-    assert diagram is not None
-    assert [mark.text for mark in diagram.marks if mark.accused] == ["commits up to 5"]
-    assert {mark.node for mark in diagram.marks} == {"n1"}
-    assert "term 9" not in as_svg(diagram, "x")
-
-
-def test_of_one_instant_causes_stand_above_what_they_allowed() -> None:
-    """A node stamps all that it did in one turn alike; two nodes may even share the instant."""
-    commit = Mark(5, "n2", "commit", "commits up to 1", place=(1, 9))
-    apply = Mark(5, "n2", "apply", "applies 1", place=(1, 10))
-    answers = [Mark(5, "n2", "recv", f"has up to 1 ({node})", message=f"{node}.7", place=(1, 7)) for node in ("n4",)]
-    late = Mark(5, "n2", "recv", "has up to 1 (n5)", message="n5.7", place=(1, 8))
-    sent = Mark(5, "n5", "send", "has up to 1", message="n5.7", to="n2", place=(1, 3))
-    before = Mark(4, "n4", "send", "has up to 1", message="n4.7", to="n2", place=(1, 3))
-    told = in_order([commit, apply, sent, before, late, *answers])
-    assert told[0] is before
-    assert [mark for mark in told if mark.node == "n2"] == [*answers, late, commit, apply]
-    assert told.index(sent) < told.index(late)
-
-
-def test_a_long_exchange_is_cut_to_what_tells_most_and_says_so(tmp_path: Path) -> None:
-    sent = [{"mono": 100 + k, "ev": "send", "msg": append(5, name=f"m{k}")} for k in range(200)]
-    got = [{"mono": 100_000 + k, "ev": "recv", "msg": append(5, name=f"m{k}")} for k in range(200)]
-    files = {"n1": trace(tmp_path, "n1", sent), "n2": trace(tmp_path, "n2", got)}
-    clients = [Mark(90, "n1", "client", "p1 asks"), Mark(300, "n1", "client", "p1 is told")]
-    diagram = around_operations(Traces(files, 0), clients, {5})
-    assert diagram is not None
-    assert diagram.left_out > 150
-    assert sum(mark.kind == "client" for mark in diagram.marks) == 2
-    svg = as_svg(diagram, "x")
-    assert svg.count("marker-end") == sum(mark.kind == "send" for mark in diagram.marks)
 
 
 # -- names -------------------------------------------------------------------------------------------------------------

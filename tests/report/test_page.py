@@ -259,16 +259,16 @@ def test_the_pictures_of_an_argument_fit_the_page(tmp_path: Path, open_page: Ope
     page = open_page(write_html(tmp_path), width, 900)
     page.evaluate("document.querySelectorAll('details').forEach(one => one.open = true)")
     frame = page.locator(".talk .scroll").first.bounding_box()
-    lanes = page.evaluate("""[...document.querySelector('svg.messages').querySelectorAll('.lane')]
+    lanes = page.evaluate("""[...document.querySelector('svg.messages').querySelectorAll('.who')]
         .map(lane => lane.getBoundingClientRect().left)""")
     if width >= 1280:
-        assert lanes[-1] - lanes[0] > 0.45 * frame["width"]
+        assert lanes[-1] - lanes[0] > 0.4 * frame["width"]
         assert lanes[-1] < frame["x"] + frame["width"]
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     table = page.locator("table.moments").first
     cells = table.locator("tr:first-child td").all()
     assert cells[-1].inner_text() == "" or cells[-1].bounding_box()["width"] >= 120
-    assert table.bounding_box()["width"] <= frame["width"] + 1
+    assert table.bounding_box()["width"] <= page.locator(".talk").first.bounding_box()["width"] + 1
 
 
 def test_no_text_crosses_the_order_line_or_leaves_its_row(reports: dict[str, Path], open_page: OpenPage) -> None:

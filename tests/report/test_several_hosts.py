@@ -46,7 +46,7 @@ def test_the_nodes_events_and_messages_are_drawn_as_on_one_clock(tmp_path: Path)
     assert len(moments(several)) == len(moments(one))
     assert max(abs(a - b) for a, b in zip(moments(one), moments(several), strict=True)) < 0.1
     assert several.count("Messages between the nodes") == one.count("Messages between the nodes") > 0
-    assert several.count('marker-end="url(#tip)"') > 0.8 * one.count('marker-end="url(#tip)"')
+    assert several.count('marker-end="url(#tip') > 0.8 * one.count('marker-end="url(#tip')
 
 
 @pytest.mark.slow

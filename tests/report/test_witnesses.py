@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import replace
 from functools import cache
@@ -13,12 +14,18 @@ import simulated
 from directed import SCENARIOS, play
 from simulated import first_run, keep, keep_simulation
 from truth import broken_rule, problems
+from truth_of_pictures import diagrams, traces_of, untrue_in_diagram, untrue_in_lanes, untrue_in_name
+from watched import Watched, watched
 
 from capsize.checker.invariants.trace import TraceEvent
 from capsize.history.columns import History
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
+from capsize.report.page.diagram.requests import Request
+from capsize.report.page.messages import Traces, around_operations
+from capsize.report.page.nodes import node_lanes
+from capsize.report.page.traces import read_events
 
 PLAYED = {
     "read.leader_local": "two_halves_and_a_bridge",
@@ -116,14 +123,77 @@ def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: 
     check(followed(bug, tmp_path))
 
 
+def false_statements(bug: str, seed: int, folder: Path) -> list[str]:
+    """Return what the sentences and the diagrams of a run's report state, and the simulator contradicts."""
+    outcome = watched([bug], seed)
+    if not outcome.verdict.anomalies:
+        return []
+    verdict, false = keep(outcome, folder), []
+    for anomaly in (one for one in verdict["anomalies"] if one["operations"] and one["details"].get("proven_by")):
+        false += problems(anomaly, outcome.history, outcome.recorded) + untrue_in_name(anomaly, outcome.run)
+    traces = traces_of(outcome, folder)
+    return false + [text for made in diagrams(verdict, traces) for text in untrue_in_diagram(made, outcome.run, traces)]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", [mutant.name for mutant in catalogue()])
 def test_what_is_stated_about_any_mutant_is_true(bug: str, tmp_path: Path) -> None:
     for seed in (1, 2):
-        outcome = simulated.simulated([bug], seed)
-        anomalies = keep(outcome, tmp_path)["anomalies"] if outcome.verdict.anomalies else []
-        for anomaly in (one for one in anomalies if one["operations"] and one["details"].get("proven_by")):
-            assert problems(anomaly, outcome.history, outcome.recorded) == [], (seed, anomaly["because"])
+        assert false_statements(bug, seed, tmp_path) == [], seed
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (2, 3, 4))])
+def test_what_is_stated_about_the_sound_raft_is_true(seed: int, tmp_path: Path) -> None:
+    """Its report has no anomaly and so no diagram; those of some operations must be true all the same."""
+    outcome = watched([], seed)
+    assert keep(outcome, tmp_path)["anomalies"] == []
+    traces = traces_of(outcome, tmp_path)
+    lanes, _, _ = node_lanes(tmp_path, json.loads((tmp_path / "run.json").read_text()), traces.history, [], [])
+    assert all(lane.spans for lane in lanes)
+    assert untrue_in_lanes(lanes, outcome.run) == []
+    assert untrue_around_operations(outcome, traces) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
+def test_the_diagrams_of_a_library_without_a_trace_are_true(seed: int, tmp_path: Path) -> None:
+    outcome = watched([], seed, traces=False)
+    keep(outcome, tmp_path)
+    assert untrue_around_operations(outcome, traces_of(outcome, tmp_path)) == []
+
+
+def untrue_around_operations(outcome: Watched, traces: Traces) -> list[str]:
+    requests = [Request(f"#{row}", op) for row, op in enumerate(traces.history)]
+    drawn = [around_operations(traces, requests[row : row + 10 : 9]) for row in range(0, len(requests), 25)]
+    assert len(list(filter(None, drawn))) > len(drawn) / 2
+    return [text for made in drawn if made for text in untrue_in_diagram(made, outcome.run, traces)]
+
+
+def last_message_event(paths: list[Path], word: str, message: str, near: int) -> dict[str, Any] | None:
+    return ([None] + [event for event in read_events(paths, word) if event["msg"]["id"] == message])[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "where", "fault", "noticed"),
+    [
+        ("quorum.minority", "checker.explain.context._digest", lambda *_: None, "when it was acknowledged.*it was on"),
+        ("read.follower_local", "simulator.run.in_true_time", lambda events, _: events, "happened at|no arrival of"),
+        (
+            "read.follower_local",
+            "report.page.diagram.recording.message_event",
+            last_message_event,
+            "arrived at|not after",
+        ),
+        ("reply.before_commit", "checker.explain.anomalies.case.Case.is_gone", lambda *_: False, "is a lost write"),
+    ],
+    ids=["entries without their hash", "drifting clocks", "the last arrival", "the fate of a write is not asked"],
+)
+def test_a_fault_in_the_explanations_is_noticed(
+    bug: str, where: str, fault: Any, noticed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(f"capsize.{where}", fault)
+    assert any(re.search(noticed, text) for text in false_statements(bug, 1, tmp_path))
 
 
 def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: Path) -> None:

@@ -83,3 +83,19 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     assert "The members since 0.900 s were n1, n2 and n3." in text
     assert "No fault" not in text
     assert text.count("The system did not answer again") == 1, "one anomaly, not two"
+
+
+def test_a_run_records_which_links_are_cut_and_which_nodes_do_not_run() -> None:
+    steps = [
+        {"at_s": 0.1, "duration_s": 0.3, "fault": {"fault": "partition", "target": "n1", "shape": "deaf"}},
+        {"at_s": 0.2, "duration_s": 0.5, "fault": {"fault": "pause-process", "target": "n2"}},
+        {"at_s": 0.3, "duration_s": 0.2, "fault": {"fault": "kill", "target": "n2"}},
+    ]
+    schedule = parse(json.dumps({"steps": steps}), where="test")
+    settings = Settings(1, 3, 1.0, {"mistake": ""}, Load(2, 20.0), schedule=schedule)
+    (run,) = SideBySide(Primary).carry_out([lambda handle: Run(settings, ABOUT, handle=handle)])
+    cut = {"dropped": {"n1": ["n2", "n3"]}}
+    assert [(line["time_ns"] / 1e9, line["value"]) for line in run.history().faults if line["f"] == "outages"] == [
+        (0.1, cut), (0.2, {**cut, "paused": ["n2"]}), (0.3, {**cut, "down": ["n2"]}),
+        (0.4, {"down": ["n2"]}), (0.5, {}),
+    ]  # fmt: skip

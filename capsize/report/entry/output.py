@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from capsize.report.entry.trace import PHASES, EntryTrace
-from capsize.report.page.lanes import as_svg
+from capsize.report.page.diagram.steps import Diagram, Step, connect
+from capsize.report.page.diagram.svg import as_svg
 from capsize.report.page.sequence import Mark
-from capsize.report.page.steps import Diagram, Step, connect
 from capsize.report.templates import templates
 
 

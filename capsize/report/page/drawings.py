@@ -22,11 +22,11 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
-from capsize.report.page.lanes import as_svg, lanes_key
+from capsize.report.page.diagram.requests import Request
+from capsize.report.page.diagram.stepping import as_attribute, logs_key, step_data
+from capsize.report.page.diagram.steps import Diagram
+from capsize.report.page.diagram.svg import as_svg, lanes_key
 from capsize.report.page.messages import Traces, around_operations, before_a_breach
-from capsize.report.page.requests import Request
-from capsize.report.page.stepping import as_attribute, logs_key, step_data
-from capsize.report.page.steps import Diagram
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import visible
 

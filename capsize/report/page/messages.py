@@ -11,12 +11,12 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.page.diagram import CAUSE, FILLER, SCENE, WAY, diagram_of
-from capsize.report.page.knowledge import STARTS
-from capsize.report.page.recording import Traces
-from capsize.report.page.requests import Request, client_marks, named, open_requests, request_ids
+from capsize.report.page.diagram.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
+from capsize.report.page.diagram.knowledge import STARTS
+from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.diagram.requests import Request, client_marks, named, open_requests, request_ids
+from capsize.report.page.diagram.steps import Diagram
 from capsize.report.page.sequence import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
-from capsize.report.page.steps import Diagram
 
 __all__ = ["Traces", "around_operations", "before_a_breach"]
 

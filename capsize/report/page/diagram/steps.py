@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 
-from capsize.report.page.knowledge import Entry, Known
-from capsize.report.page.outages import Outage, listed
+from capsize.report.page.diagram.knowledge import Entry, Known
+from capsize.report.page.diagram.outages import Outage, listed
 from capsize.report.page.sequence import Mark
 from capsize.report.plain import duration, visible
 
@@ -137,8 +137,10 @@ def _continues(step: Step, mark: Mark) -> bool:
     if not (worded := step.worded):
         return True
     last = worded[-1]
-    if last.kind == "send":
-        return (mark.kind, mark.text) == ("send", last.text) and mark.accused == last.accused
+    if any(one.kind == "send" for one in worded):
+        if mark.kind == "turn":  # a core behind a driver reports its new role after the messages that it sent in it
+            return last.kind == "send" and not (mark.accused or last.accused)
+        return (mark.kind, mark.text, mark.accused) == ("send", last.text, last.accused)
     if _arrives(mark) or _arrives(last) or mark.accused or last.accused:
         return False
     return sum(len(one.text) + 3 for one in worded) + len(mark.text) <= LONGEST

@@ -9,10 +9,10 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import groupby, pairwise
 
-from capsize.report.page.knowledge import Known
-from capsize.report.page.outages import Link
+from capsize.report.page.diagram.knowledge import Known
+from capsize.report.page.diagram.outages import Link
+from capsize.report.page.diagram.steps import OUTAGE, Diagram, Flight, Step, label
 from capsize.report.page.sequence import ROLES
-from capsize.report.page.steps import OUTAGE, Diagram, Flight, Step, label
 from capsize.report.plain import visible
 
 ROW, NUMBERED_ROW, TOP, LEFT = 23, 34, 58, 50

@@ -6,10 +6,10 @@ import json
 from collections.abc import Hashable, Mapping
 from typing import Any
 
-from capsize.report.page.knowledge import Entry, Known
-from capsize.report.page.outages import cut_text
+from capsize.report.page.diagram.knowledge import Entry, Known
+from capsize.report.page.diagram.outages import cut_text
+from capsize.report.page.diagram.steps import Diagram, Step, sentence
 from capsize.report.page.sequence import ROLES
-from capsize.report.page.steps import Diagram, Step, sentence
 from capsize.report.plain import visible
 
 ABSENT, UNKNOWN, IN_SNAPSHOT = "", "?", "S"

@@ -11,8 +11,8 @@ from typing import Any
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.report.page.knowledge import Knowledge
-from capsize.report.page.outages import Outage, outages_of
+from capsize.report.page.diagram.knowledge import Knowledge
+from capsize.report.page.diagram.outages import Outage, outages_of
 from capsize.report.page.sequence import Event, Mark, mark_of
 from capsize.report.page.traces import events_between, message_event
 

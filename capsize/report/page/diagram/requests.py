@@ -10,7 +10,7 @@ import numpy as np
 
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.page.knowledge import LATEST
+from capsize.report.page.diagram.knowledge import LATEST
 from capsize.report.page.sequence import Event, Mark
 from capsize.report.plain import middle_out, value_text, visible, word_text
 

@@ -1,0 +1,88 @@
+"""The diagram of messages in a browser: stepping through it, in light and dark, on a phone and in print."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from simulated import keep
+from watched import watched
+
+from capsize.report.page.html import write_html
+
+pytestmark = [pytest.mark.slow, pytest.mark.browser]
+OpenPage = Callable[..., Any]
+CONTRAST = """(node) => {
+  const light = (colour) => colour.match(/[\\d.]+/g).slice(0, 3).map((part) => (part / 255) ** 2.2)
+    .reduce((sum, part, k) => sum + part * [0.2126, 0.7152, 0.0722][k], 0.05);
+  const fill = (selector) => getComputedStyle(node.querySelector(selector)).fill;
+  const [a, b] = ['.accused .event-text', '.row.wrong'].map(fill).map(light);
+  return Math.max(a / b, b / a);
+}"""
+OUTSIDE = """(node) => {
+  const frame = node.querySelector('.scroll').getBoundingClientRect();
+  return [...node.querySelectorAll('svg text')].filter((text) => {
+    const box = text.getBoundingClientRect();
+    return box.width && (box.left < frame.left - 1 || box.right > frame.right + 1);
+  }).map((text) => text.textContent);
+}"""
+
+
+@pytest.fixture(scope="module")
+def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A follower answers a read before it knows that the write which it had forwarded is committed."""
+    folder = tmp_path_factory.mktemp("stale")
+    keep(watched(["read.follower_local"], 1), folder)
+    return write_html(folder)
+
+
+def boxes(figure: Any, node: int) -> list[tuple[str, bool]]:
+    """Return the term of each entry of a node, and whether it is shown as committed."""
+    cells = figure.locator(".logs tbody").nth(node).locator(".entry")
+    return [tuple(cell) for cell in cells.evaluate_all("all => all.map(c => [c.textContent, c.matches('.committed')])")]
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_page: OpenPage, scheme: str) -> None:
+    page = open_page(report, 1280, 800, color_scheme=scheme)
+    figure = page.locator(".stepper").first
+    steps = json.loads(figure.get_attribute("data-steps"))["steps"]
+    assert figure.locator(".told.wrong").inner_text() == "n3: #315 returns 2."
+    assert figure.evaluate(CONTRAST) > 4.5
+    assert (boxes(figure, 1)[-1], boxes(figure, 2)[-1]) == (("4", True), ("4", False)), "the whole cause"
+    for number in reversed(range(len(steps) - 1)):
+        page.keyboard.press(",")
+        assert figure.locator(".told").inner_text() == steps[number][1]
+        assert figure.locator(".row.here").get_attribute("data-step") == str(number + 1)
+        assert page.evaluate("capsize.view.cursor") == steps[number][0]
+    assert figure.locator(".told").inner_text().startswith("n3 receives #314: incr c2 1; sends “forwarded #314” to n2")
+    entries = len(boxes(figure, 1))
+    page.keyboard.press(",")
+    scrolled = page.evaluate("scrollY")
+    page.keyboard.press(".")
+    assert figure.locator(".place").inner_text().startswith(f"Step 2 of {len(steps)}")
+    assert len(boxes(figure, 1)) == entries + 1, "the leader has appended it"
+    assert page.evaluate("scrollY") == scrolled
+    assert page.evaluate("capsize.view.t0 < capsize.view.cursor && capsize.view.cursor < capsize.view.t1")
+    figure.get_by_label("Next step").click()
+    assert page.evaluate("capsize.view.cursor") == steps[2][0]
+    figure.locator("[data-step='5']").click()
+    page.keyboard.press("ArrowDown")
+    assert figure.locator(".told").inner_text() == steps[5][1]
+    page.keyboard.press("End")
+    figure.locator(".told a").click()
+    assert page.url.endswith("#op-315")
+
+
+@pytest.mark.parametrize(("width", "media"), [(360, "screen"), (800, "screen"), (1280, "screen"), (720, "print")])
+def test_no_words_leave_the_diagram(report: Path, open_page: OpenPage, width: int, media: str) -> None:
+    page = open_page(report, width, 800)
+    page.emulate_media(media=media)
+    figure = page.locator(".stepper").first
+    assert figure.evaluate(OUTSIDE) == []
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    assert figure.locator(".logs").is_visible()
+    assert figure.get_by_label("Next step").is_visible() == (media == "screen")
