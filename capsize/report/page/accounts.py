@@ -86,8 +86,8 @@ def _ends_before(one: Operation, other: Operation) -> bool:
 
 
 def _bank(op: Operation) -> Value:
-    key: Any = transaction_parts(op.value)[0][1] if is_own(op) else (op.key,)
-    return key[0]
+    account = transaction_parts(op.value)[0][1] if is_own(op) else None
+    return account[0] if isinstance(account, tuple) else op.key
 
 
 def _of_bank(read: Operation, history: History, rows: Iterable[int]) -> tuple[list[Read], list[Transfer]]:

@@ -19,8 +19,8 @@ from capsize.report.page.bands import bands
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.imported import file_columns, file_data, is_imported
+from capsize.report.page.lanes import lay_out
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.timeline_lanes import lay_out
 from capsize.report.page.witness import ShownAnomaly
 from capsize.report.plain import LONGEST, value_text, visible, word_text
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
@@ -96,8 +97,7 @@ def _elements(reads: Sequence[_Read], bars: Sequence[Bar], *, is_set: bool) -> D
     if len(reads) == 2:
         telling += [value for a, b in (reads, reads[::-1]) for value in _not_in(a.elements, b.elements)[:1]]
     for read in reads:
-        seen: set[Value] = set()
-        telling += [value for value in read.elements if value in seen or seen.add(value)][:1]
+        telling += [value for value, number in Counter(read.elements).most_common(1) if number > 1]
     values = list(dict.fromkeys(telling or [value for value, _ in added]))[:2]
     if not values or not reads:
         return None

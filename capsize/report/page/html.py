@@ -29,13 +29,13 @@ from capsize.history.verdict import Anomaly
 from capsize.report.issue import issue_of_page
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
+from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.file_terms import in_file_times, use_file_terms
 from capsize.report.page.imported import length_text, time_text
 from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
-from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import node_lanes
 from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline
 from capsize.report.page.sources import TEMPLATES, joined_sources

@@ -11,10 +11,10 @@ from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.accounts import accounts, banking_text
 from capsize.report.page.bands import bands
+from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.difference import Difference, difference
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.file_terms import in_file_times
-from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene import Lane, scene
 from capsize.report.page.scene_steps import STOPPED, steps_of

@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple
 
+from capsize.report.page.diagram.outages import Outage
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.outages import Outage
 from capsize.report.page.scene_bands import Band, faults_of, outages_of_node, roles_of
 from capsize.report.page.scene_steps import Step
 

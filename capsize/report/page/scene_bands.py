@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
+from capsize.report.page.diagram.outages import Link, Outage, listed
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.outages import Link, Outage, listed
 from capsize.report.page.scene_steps import Step
 
 ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")

@@ -9,10 +9,10 @@ from typing import Any, Literal
 from capsize.checker.explain.story.parts import hash_names, parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
+from capsize.report.page.diagram.outages import outage_at
+from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_facts, event_text
-from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.outages import outage_at
 from capsize.report.page.traces import MOST_LINES, events_between, message_event
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import duration, visible
@@ -97,10 +97,8 @@ def _crash(anomaly: Anomaly, trail: _Trail) -> Iterator[Step]:
     starting = outage.exact and node in outage.down
     yield Step(node, at_ns, "breach", "cannot start again: it stops at once" if starting else "has stopped by itself")
     end = JsonObject({"node": node, "at": at_ns, "inc": LATEST})
-    for word in ("persist", None):
-        if event := trail.before(end, lambda event, word=word: word in (None, event["ev"])):
-            facts = "its last sync before that" if word else "its last event before that"
-            yield replace(_step(event, "context"), facts=facts)
+    last = {"sync": trail.before(end, lambda event: event["ev"] == "persist"), "event": trail.before(end, bool)}
+    yield from (replace(_step(e, "context"), facts=f"its last {word} before that") for word, e in last.items() if e)
 
 
 def _at_the_end(nodes: Sequence[NodeLane], trail: _Trail) -> Iterator[Step]:

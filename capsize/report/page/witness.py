@@ -15,8 +15,8 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_text
-from capsize.report.page.messages import Traces
 from capsize.report.page.nodes import ROLES
 from capsize.report.page.sequence import Event
 from capsize.report.plain import middle_out, seconds, several_lines, value_text, visible, word_text
