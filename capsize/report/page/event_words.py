@@ -51,7 +51,8 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
     state, kind = recorded.child("st"), f"{recorded.text('ev')} {recorded.child('msg').text('type')}".strip()
     facts: list[str] = []
     own, sent = state.whole("term"), recorded.child("msg").whole("term")
-    if recorded.get("ev") == "recv" and own is not None and sent is not None and sent != own:
+    proposed = kind == "recv PV" or (kind == "recv PVR" and recorded.child("msg").get("granted"))  # not yet a term
+    if kind.startswith("recv") and not proposed and own is not None and sent is not None and sent != own:
         facts.append(f"the message is of {'an older' if sent < own else 'a newer'} term than its own, {own}")
     for field in fields or MATTERS.get(kind, ()):
         value = state.get(field)

@@ -133,7 +133,7 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
         text = word
     else:
         text = f"{word} {_brief(value, 60)}"
-    if word == "cas" or (value is not None and result is None):
+    if word == "cas" or (result is None and (value is not None or word in ("acquire", "release"))):
         return text if outcome != "info" else f"{text} ?"
     if outcome == "ok":
         return f"{text} → {_brief(result, 60)}"
