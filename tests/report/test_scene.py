@@ -24,7 +24,7 @@ EVENTS = {
     "becomes follower": "become_follower", "becomes": "become_candidate", "restarts": "recover", "starts": "recover",
     "syncs": "persist", "applies": "apply", "appends": "append", "commits": "commit", "truncate": "truncate",
     "accepts a read": "read_index", "serves": "read_served", "answers": "client_reply", "stops": "stop",
-    "votes": "vote_granted",
+    "votes": "vote_granted", "installs": "snapshot_installed",
 }  # fmt: skip
 CLAIMS = {
     r"its log ends at entry (\d+) of term (\d+)": lambda event: event.state.last,
@@ -137,6 +137,11 @@ def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path:
     assert len(page.encode()) < 340_000
 
 
+@pytest.fixture(scope="module")
+def true_page(tmp_path_factory: pytest.TempPathFactory) -> str:
+    return page_of("log.no_prev_check", tmp_path_factory.mktemp("true"))
+
+
 @pytest.mark.parametrize(
     ("said", "instead"),
     [
@@ -149,9 +154,18 @@ def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path:
         (r'">#(\d+)</a> <b>', r'">#1</a> <b>'),
     ],
 )
-def test_a_false_role_fact_or_place_is_noticed(said: str, instead: str, tmp_path: Path) -> None:
-    page = re.sub(said, instead, page_of("log.no_prev_check", tmp_path))
+def test_a_false_role_fact_or_place_is_noticed(said: str, instead: str, true_page: str) -> None:
+    page = re.sub(said, instead, true_page)
     assert untrue(page, run_of("log.no_prev_check")) != []
+
+
+@pytest.mark.slow
+def test_a_follower_that_keeps_conflicting_entries_is_seen_to(tmp_path: Path) -> None:
+    run = simulated(["log.never_truncate"], 13)
+    keep(replace(run, history=run.run.history()), tmp_path)
+    page = render(tmp_path)
+    assert re.search(r"✗ appends entry \d+ of term \d+: it keeps its own entries \d+ to \d+", first_screen(page))
+    assert untrue(page, run) == []
 
 
 def test_only_the_side_without_a_majority_counts_as_cut_off() -> None:

@@ -150,7 +150,7 @@ def test_a_run_leads_to_its_report_and_back(visit: Visit) -> None:
     assert "lost-write" in page.locator("main").inner_text()
     page.click("text=Open the report")
     page.wait_for_function("() => document.body?.dataset.ready !== undefined")
-    page.locator(".anomaly .lead a.jump, .anomaly .because a.jump").first.click()
+    page.locator(".anomaly .breach a.jump").first.click()
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")
@@ -239,4 +239,3 @@ def test_the_index_has_one_line_a_run_and_the_result_is_its_widest_column(visit:
     cells = page.locator("table.runs tr[data-state=invalid] td")
     widths = {cell.get_attribute("data-label"): cell.bounding_box()["width"] for cell in cells.all()}
     assert widths.pop("result") > 2 * max(widths.values())
-    page.screenshot(path="/tmp/screen/index.png")

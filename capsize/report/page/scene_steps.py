@@ -13,6 +13,7 @@ from capsize.report.page.diagram.outages import outage_at
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_facts, event_text
 from capsize.report.page.nodes import NodeLane
+from capsize.report.page.sequence import sent_entries
 from capsize.report.page.traces import MOST_LINES, events_between, message_event
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import duration, visible
@@ -122,8 +123,8 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: _Trail) ->
             yield _step(sent, "context")
             late = f"{duration(event['at'] - sent['at'])} under way" * (event["at"] - sent["at"] >= LATE_NS)
             step = replace(step, facts=", ".join(filter(None, (late, step.facts))))
-        if event is breach and any(_accepts_an_old_term(breach, earlier) for earlier in context):
-            step = replace(step, text=f"{step.text}: it accepts the message of an older term")
+        if event is breach:
+            step = replace(step, text=step.text + "".join(_reaction(breach, earlier) for earlier in context))
         if anomaly.name == "state-machines-differ" and event.text("h") in letters:
             facts = filter(None, (f"state hash {letters[event['h']]}", *_effect(event, trail)))
             step = replace(step, facts="; ".join(facts))
@@ -131,12 +132,18 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: _Trail) ->
     yield from _copies(JsonObject(anomaly.details), breach)
 
 
-def _accepts_an_old_term(reply: JsonObject, arrival: JsonObject) -> bool:
-    """Return whether `reply` accepts the AppendEntries of `arrival`, although that has an older term."""
-    answer, asked = reply.child("msg"), arrival.child("msg")
-    if (asked.get("type"), answer.get("type"), answer.get("ok")) != ("AE", "AER", True):
-        return False
-    return asked.get("from") == answer.get("to") and 0 < (asked.whole("term") or 0) < (answer.whole("term") or 0)
+def _reaction(breach: JsonObject, arrival: JsonObject) -> str:
+    """Return what the breach made of the AppendEntries that had just arrived, if a reader could miss that."""
+    answer, asked = breach.child("msg"), arrival.child("msg")
+    if asked.get("type") != "AE":
+        return ""
+    accepted = answer.get("type") == "AER" and answer.get("ok") and asked.get("from") == answer.get("to")
+    if accepted and 0 < (asked.whole("term") or 0) < (answer.whole("term") or 0):
+        return ": it accepts the message of an older term"
+    sent, appended = sent_entries(asked), [entry.whole("i") for entry in breach.children("e")]
+    if breach["ev"] == "append" and sent and appended and appended[0] in sent[1:]:
+        return f": it keeps its own entries {sent[0]} to {(appended[0] or 0) - 1} in place of the message's"
+    return ""
 
 
 def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: _Trail) -> Iterator[JsonObject]:
