@@ -134,9 +134,9 @@ def test_a_request_gets_no_number_if_another_one_fits_as_well(tmp_path: Path) ->
     assert request_ids(write(), traces(tmp_path, n1=[*submits, *replies]).between(0, 30 * MS)) == {}
 
 
-def test_a_long_exchange_is_cut_to_what_tells_most_and_says_so(tmp_path: Path) -> None:
+def test_a_long_exchange_is_cut_to_what_matters_most(tmp_path: Path) -> None:
     diagram = around_operations(traces(tmp_path, n1=[append(10 + k, 5) for k in range(200)]), write(ret=300))
-    assert (len(diagram.steps), diagram.left_out) == (20, 182)
+    assert len(diagram.steps) == 20
     assert sum(mark.kind == "client" for mark in diagram.marks) == 2
 
 

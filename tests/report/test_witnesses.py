@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -135,7 +137,16 @@ def false_statements(bug: str, seed: int, folder: Path) -> list[str]:
     return false + [text for made in diagrams(verdict, traces) for text in untrue_in_diagram(made, outcome.run, traces)]
 
 
+@pytest.fixture
+def no_collector() -> Iterator[None]:
+    """A run makes many objects that live until its end; looking at them again and again takes a fifth of the time."""
+    gc.disable()
+    yield
+    gc.enable()
+
+
 @pytest.mark.slow
+@pytest.mark.usefixtures("no_collector")
 @pytest.mark.parametrize("bug", [mutant.name for mutant in catalogue()])
 def test_what_is_stated_about_any_mutant_is_true(bug: str, tmp_path: Path) -> None:
     for seed in (1, 2):

@@ -118,7 +118,12 @@ def _of_words(step: Step, run: WatchedRun, traces: Traces) -> Iterator[str]:
         real = run.delivered[mark.node, mark.message]
         if mark.kind == "recv" and mark.at_ns not in (real[1:] if mark.again else real[:1]):
             yield f"{mark.text!r} arrived at {real}"
-        if named := re.search(r"#(\d+)( is called| returns| fails)?", mark.text):
+        if mark.kind == "append":
+            for op in (traces.history[int(row)] for row in re.findall(r"#(\d+)", mark.text)):
+                first = int(re.search(r"\d+", mark.text)[0])
+                new = {run.calls.get(state.entry(index).client) for index in range(first, state.last + 1)}
+                yield from [f"{mark.text!r} has no entry of that operation"] * ((op.process, op.call_ns) not in new)
+        elif named := re.search(r"#(\d+)( is called| returns| fails)?", mark.text):
             op = traces.history[int(named[1])]
             if named[2] and mark.at_ns != (op.call_ns if named[2] == " is called" else op.return_ns):
                 yield f"{mark.text!r} at another time: {op}"
@@ -239,7 +244,7 @@ def untrue_in_name(anomaly: dict[str, Any], run: WatchedRun) -> list[str]:
     wrong = anomaly["details"].get("wrong") or {}
     if anomaly["name"] != "stale-read" or wrong.get("return_ns") is None:
         return []
-    states = [run.states(node, wrong["return_ns"])[-1] for node in run.inside]
+    states = [run.states(node.name, wrong["return_ns"])[-1] for node in run.nodes.values()]
     ids = {call: name for name, call in run.calls.items()}
     before = [op for op in anomaly["operations"] if op["outcome"] == "ok" and op["return_ns"] <= wrong["call_ns"]]
     changes = [op for op in before if op["value"] is not None and op["meta"].get("log_index")]

@@ -71,7 +71,6 @@ class Drawings:
     cycle: str = ""
     reasons: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
     messages: str = ""
-    messages_left_out: int = 0
     steps: str = ""
     """The data for stepping through the messages."""
     messages_key: str = ""
@@ -202,6 +201,6 @@ def _draw_messages(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], traces
     diagram = diagram_for(anomaly, bars, traces)
     if diagram is not None:
         data = step_data(diagram)
-        made.steps, made.messages_left_out = as_attribute(data), diagram.left_out
+        made.steps = as_attribute(data)
         made.messages_key, made.logs_key = lanes_key(diagram), logs_key(diagram, data)
         made.messages = as_svg(diagram, f"Messages between the nodes around {visible(anomaly.name, 80)}", name=name)

@@ -13,15 +13,25 @@ from typing import Any
 from capsize.history.json_object import JsonObject
 from capsize.report.page.diagram.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
 from capsize.report.page.diagram.knowledge import STARTS
+from capsize.report.page.diagram.outages import listed
 from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.diagram.requests import Request, client_marks, named, open_requests, request_ids
+from capsize.report.page.diagram.requests import (
+    Request,
+    appended,
+    client_marks,
+    named,
+    open_requests,
+    request_ids,
+    sessions_of,
+)
 from capsize.report.page.diagram.steps import Diagram
 from capsize.report.page.sequence import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
 
 __all__ = ["Traces", "around_operations", "before_a_breach"]
 
 AROUND_NS = 3_000_000
-BEFORE_A_BREACH_NS = 150_000_000
+NEAR_NS = 60_000_000
+"""All events are read this long before and after one of the anomaly's own, or twice as long before a broken rule."""
 SCENE_NS = 1_000_000_000
 """How long before a broken rule changes of roles and restarts are of interest."""
 MOST_ACCUSED = 4
@@ -122,16 +132,24 @@ def around_operations(traces: Traces, requests: Sequence[Request]) -> Diagram | 
     times = [time for _, op, _ in requests for time in (op.call_ns, op.return_ns) if time is not None]
     if not times:
         return None
-    events = traces.between(min(times) - AROUND_NS, max(times))
-    changes = [JsonObject(op.meta) for _, op, _ in requests if op.value is not None]
+    start_ns, end_ns = min(times) - AROUND_NS, max(times)
+    events = traces.between(start_ns, end_ns, [*TURNS, "append", "client_submit", "client_reply"])
     ids = request_ids(requests, events)
+    sessions, marks = sessions_of(ids, events), list[Mark]()
+    changes = [JsonObject(op.meta) for _, op, _ in requests if op.value is not None]
     topic = Topic({str(op.node) for _, op, _ in requests}, min(times), requests=set(ids))
     topic.indices = {index for meta in changes if (index := meta.whole("log_index")) and "term" in meta}
-    marks = [
-        named(mark_of(event, rank), event, ids)
-        for event in _without_echoes(events)
-        if event.word not in ("client_submit", "client_reply") and (rank := topic.rank(event)) is not None
-    ]
+    topic.indices |= {index for event in events for index in appended(event, sessions)}  # also of unanswered writes
+    times += [event.at_ns for event in events if event.word == "append" and not topic.indices.isdisjoint(event.indices)]
+    events += traces.between(start_ns, end_ns, ids) if ids else []
+    for first_ns, last_ns in _periods(times):
+        events += traces.between(max(start_ns, first_ns), min(end_ns, last_ns))
+    events = _each_once(events)
+    for event in _without_echoes(events):
+        if event.word not in ("client_submit", "client_reply") and (rank := topic.rank(event)) is not None:
+            marks.append(named(mark_of(event, rank), event, ids))
+            if names := appended(event, sessions):
+                marks[-1].text += f" ({'with ' * (len(event.entries) > 1)}{listed(set(names.values()))})"
     if not marks:
         return None
     return diagram_of(traces, [*marks, *client_marks(requests, events, ids)], topic.indices)
@@ -149,10 +167,10 @@ def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]], index:
     topic, until_ns = _topic(known, index), known[-1].at_ns
     scene = traces.between(known[0].at_ns - SCENE_NS, until_ns, [*TURNS, *topic.requests])
     events = [event for event in scene if event.word in TURNS or event.request in topic.requests]
-    for event in known:
-        events += traces.between(event.at_ns - BEFORE_A_BREACH_NS, event.at_ns)
-    red = {_name(event): event for event in known}
-    events = sorted((red | {_name(event): event for event in events}).values(), key=lambda e: (e.at_ns, e.place))
+    for first_ns, last_ns in _periods([event.at_ns - NEAR_NS for event in known]):
+        events += traces.between(first_ns, last_ns)
+    red = set(map(_name, known))
+    events = _each_once([*known, *events])
     causes = {_name(cause) for event in known for cause in _turn_before(event, events)}
     ids = request_ids(open_requests(traces.history, events, topic.requests), events)
     marks: list[Mark] = []
@@ -164,6 +182,19 @@ def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]], index:
         if rank is not None:
             marks.append(replace(named(mark_of(event, rank), event, ids), accused=rank == 0))
     return diagram_of(traces, marks, topic.indices)
+
+
+def _periods(times: Iterable[int]) -> list[tuple[int, int]]:
+    """Return the periods around these times, joined where they overlap."""
+    periods: list[tuple[int, int]] = []
+    for at_ns in sorted(times):
+        joins = periods and periods[-1][1] >= at_ns - NEAR_NS
+        periods.append((periods.pop()[0] if joins else at_ns - NEAR_NS, at_ns + NEAR_NS))
+    return periods
+
+
+def _each_once(events: Iterable[Event]) -> list[Event]:
+    return sorted({_name(event): event for event in events}.values(), key=lambda event: (event.at_ns, event.place))
 
 
 def _name(event: Event) -> Hashable:

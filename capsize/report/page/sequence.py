@@ -46,8 +46,12 @@ class Event:
     state: JsonObject
     message: JsonObject
     extra: JsonObject
-    indices: list[int | None]
-    """Of the log entries that it names."""
+    entries: list[JsonObject]
+    """The log entries that it names."""
+
+    @property
+    def indices(self) -> list[int | None]:
+        return [entry.whole("i") for entry in self.entries]
 
     @property
     def request(self) -> str:
@@ -59,8 +63,7 @@ class Event:
         event = JsonObject(recorded)
         return cls(
             at_ns, event.text("node"), event.text("ev"), (event.whole("inc") or 0, event.whole("lc") or 0),
-            event.child("st"), event.child("msg"), event.child("x"),
-            [entry.whole("i") for entry in event.children("e")],
+            event.child("st"), event.child("msg"), event.child("x"), event.children("e"),
         )  # fmt: skip
 
 

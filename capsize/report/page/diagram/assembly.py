@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import count, pairwise
 from math import ceil
 
 from capsize.report.page.diagram.knowledge import LATEST, Known
@@ -35,7 +35,8 @@ def diagram_of(traces: Traces, marks: Sequence[Mark], indices: Collection[int]) 
     likely = sorted(marks, key=importance)[: len(anchors) + MOST_MARKS]
     steps = steps_of(in_order(_with_senders(traces, likely)))
     kept: set[int] = set()
-    for (rank, _), number in sorted((min(map(importance, step.worded)), n) for n, step in enumerate(steps)):
+    ranked = (min(importance(mark) for mark in step.marks if mark.kind != ARRIVAL) for step in steps)
+    for (rank, _), number in sorted(zip(ranked, count())):
         if not rank or len(kept) < MOST_STEPS[rank]:
             kept.add(number)
     steps = _with_outages([steps[number] for number in sorted(kept)], traces.outages, centres[-1])
@@ -44,11 +45,7 @@ def diagram_of(traces: Traces, marks: Sequence[Mark], indices: Collection[int]) 
     connect(steps, [*filter(None, firsts), *(mark for mark in shown if mark.kind == "recv")])
     involved = {node for mark in shown for node in (mark.node, mark.peer)}
     nodes = [node for node in traces.files if node in involved or len(traces.files) <= MOST_LANES]
-    sent = {mark.message for mark in shown if mark.kind == "send"}
-    drawn = {id(mark) for mark in shown}
-    left_out = sum(mark.rank < FILLER and mark.kind != "recv" and id(mark) not in drawn and mark.message not in sent
-                   for mark in marks)  # fmt: skip
-    diagram = Diagram(nodes, steps, left_out, tuple(sorted(indices)[-3:]))
+    diagram = Diagram(nodes, steps, tuple(sorted(indices)[-3:]))
     _add_knowledge(diagram, traces)
     _add_terms(steps)
     diagram.nodes = _sides_together(diagram)

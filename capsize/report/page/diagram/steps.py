@@ -78,7 +78,6 @@ class Diagram:
 
     nodes: list[str]
     steps: list[Step]
-    left_out: int = 0
     indices: tuple[int, ...] = ()
     leader: str = ""
 

@@ -187,7 +187,7 @@ class Lanes:
                     more = "" if term is None else f'<tspan class="wide">, term</tspan> {term}'
                     yield f'<text x="{x}" y="29" class="role {_style(role)}">{words}{more}</text>'
                 else:
-                    own = step.node == node or (step.marks[0].kind == OUTAGE and role in ("down", "paused"))
+                    own = node == (step.marks[0].peer if step.marks[0].kind == OUTAGE else step.node)
                     yield _badge(x, self.y(number - (0 if own else 0.5)), role, term)
             before = now
 

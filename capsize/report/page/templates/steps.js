@@ -43,7 +43,7 @@ const steppers = [...document.querySelectorAll('.talk [data-steps]')].map((figur
       const known = Object.assign(make('td', 'known', ...facts(state, stateOf(previous, node))), { colSpan: head.length + 1 });
       const cells = columns.flatMap((index, k) => gap(cell(state, index, state.cells[k]), k));
       const who = Object.assign(make('th', 'node', name), { rowSpan: 2, scope: 'rowgroup' });
-      return make('tbody', state.outage, make('tr', '', who, known), make('tr', 'log', ...cells, make('td', 'rest')));
+      return make('tbody', state.outage === 'down' ? 'lost' : '', make('tr', '', who, known), make('tr', 'log', ...cells, make('td', 'rest')));
     });
     return [...(columns.length ? [make('thead', '', make('tr', '', make('th', 'node', 'index'), ...head, make('td', 'rest')))] : []), ...bodies];
   }
