@@ -13,9 +13,11 @@ from __future__ import annotations
 
 import heapq
 import random
+from bisect import bisect_right, insort
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Any
 
 from capsize.checker.invariants.causality import SOME_APPLIED
@@ -118,6 +120,8 @@ class Run:
         noted = record and not about.traces
         self.messages: dict[tuple[int, int, Any], Mapping[str, Any]] | None = {} if noted else None
         """With `record`: all messages, for the report."""
+        self._due: dict[tuple[int, int, Any], list[tuple[int, Mapping[str, Any]]]] = {}
+        """Those that are on their way, with their times: messages with equal data differ in nothing else."""
         self._queue: list[tuple[int, int, Callable[[Any], Any], Any]] = []
         self._order = self._sent = 0
         self._letters: dict[int, list[Any]] = {}
@@ -424,6 +428,9 @@ class Run:
         together, letters = self._together_us, self._letters
         at = (self.now + delay) // together * together + together
         slot = at * NODES_MOST + to
+        if self.messages is not None:
+            key = frm, to, _key(data)
+            insort(self._due.setdefault(key, []), (at, self.messages[key]), key=itemgetter(0))
         if slot in letters:
             letters[slot] += (frm, data)
         elif to in self.nodes:
@@ -557,8 +564,11 @@ class Run:
     def _note_arrivals(self, node: SimulatedNode, letters: Sequence[Any]) -> None:
         assert self.messages is not None
         node.for_client = False
-        for frm, data in zip(letters[::2], letters[1::2], strict=True):
-            message = self.messages[frm, node.number, _key(data)]
+        arrived: list[Mapping[str, Any]] = []
+        for frm, data in zip(letters[-2::-2], letters[::-2], strict=True):  # the latest first: earlier ones may be lost
+            due = self._due[frm, node.number, _key(data)]
+            arrived.append(due.pop(bisect_right(due, self.now, key=itemgetter(0)) - 1)[1])
+        for message in reversed(arrived):
             node.for_client = node.for_client or message["matters"]
             self.note(node, "recv", node.state, msg=message)
 

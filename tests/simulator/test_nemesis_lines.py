@@ -99,3 +99,20 @@ def test_a_run_records_which_links_are_cut_and_which_nodes_do_not_run() -> None:
         (0.1, cut), (0.2, {**cut, "paused": ["n2"]}), (0.3, {**cut, "down": ["n2"]}),
         (0.4, {"down": ["n2"]}), (0.5, {}),
     ]  # fmt: skip
+
+
+class Repeating(Primary):
+    """Node 1 sends the same data three times when it starts."""
+
+    def _answer(self, number: int, now: int, word: str, *given: Any) -> dict[str, Any]:
+        if word == "message" and "same" in given:
+            return {}
+        answer = super()._answer(number, now, word, *given)
+        return {"do": [["send", 2, "same", "Hello"]] * 3} if word == "boot" and given[0]["name"] == 1 else answer
+
+
+def test_each_of_several_messages_with_equal_data_is_recorded_as_arrived() -> None:
+    settings = Settings(1, 3, 0.2, {"mistake": ""}, Load(0, 20.0))
+    (run,) = SideBySide(Repeating).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    hellos = [(fact.ev, fact.msg["id"]) for fact in run.facts if fact.msg.get("type") == "Hello"]
+    assert hellos == [(word, name) for word in ("send", "recv") for name in "123"]
