@@ -84,5 +84,5 @@ def test_no_words_leave_the_diagram(report: Path, open_page: OpenPage, width: in
     figure = page.locator(".stepper").first
     assert figure.evaluate(OUTSIDE) == []
     assert page.evaluate("document.documentElement.scrollWidth") <= width
-    assert figure.locator(".logs").is_visible()
+    assert figure.locator(".logs").bounding_box()["width"] <= figure.locator(".moment").bounding_box()["width"] + 1
     assert figure.get_by_label("Next step").is_visible() == (media == "screen")

@@ -191,7 +191,7 @@ def last_message_event(paths: list[Path], word: str, message: str, near: int) ->
         ("quorum.minority", "checker.explain.context._digest", lambda *_: None, "when it was acknowledged.*it was on"),
         ("read.follower_local", "simulator.run.in_true_time", lambda events, _: events, "happened at|no arrival of"),
         (
-            "read.follower_local",
+            "dedup.none",
             "report.page.diagram.recording.message_event",
             last_message_event,
             "arrived at|not after",

@@ -17,7 +17,7 @@ CAUSE, WAY, SCENE, FILLER = 1, 2, 3, 4
 """Ranks: what led to the anomaly; how its entries travelled; what else changed; other traffic."""
 MOST_STEPS = {CAUSE: 20, WAY: 20, SCENE: 13, FILLER: 8}
 """Steps of a rank are added until the diagram has so many."""
-MOST_MARKS, MOST_OUTAGES, MOST_LANES, COLUMNS = 120, 4, 7, 10
+MOST_MARKS, MOST_OUTAGES, MOST_LANES, COLUMNS = 120, 4, 7, 9
 
 
 def diagram_of(traces: Traces, marks: Sequence[Mark], indices: Collection[int]) -> Diagram | None:
@@ -84,18 +84,20 @@ def _with_outages(steps: list[Step], outages: Sequence[Outage], centre_ns: int) 
 
     Within one instant, what breaks comes after the nodes' events, and what is healed before them.
     """
+    for step in steps:
+        before, outage = outage_at(outages, step.at_ns - 1), outage_at(outages, step.at_ns)
+        step.outage = before if _breaks(before, outage) else outage
     involved = {mark.node for step in steps for mark in step.marks if mark.rank <= CAUSE}
     changes: list[tuple[int, int, Step]] = []
     for before, outage in pairwise([Outage(), *outages]):
         at_ns, side = outage.since_ns, 1 if _breaks(before, outage) else -1
-        parts = list(_changes(before, outage, involved))
+        rows = (*steps, *(step for *_, step in changes))
+        above = max((step for step in rows if step.at_ns <= at_ns), key=lambda step: step.at_ns, default=steps[0])
+        parts = list(_changes(before, outage, involved - above.outage.down))  # not "goes down" on a lane that is down
         if parts and (steps[0].at_ns, 0) < (at_ns, side) < (steps[-1].at_ns, 0):
             node = parts[0][1] if len(parts) == 1 else ""
             mark = Mark(at_ns, "", OUTAGE, "; ".join(text for text, _ in parts), peer=node)
             changes.append((at_ns, side, Step([mark], outage=outage)))
-    for step in steps:
-        before, outage = outage_at(outages, step.at_ns - 1), outage_at(outages, step.at_ns)
-        step.outage = before if _breaks(before, outage) else outage
     changes = sorted(changes, key=lambda change: abs(change[0] - centre_ns))[:MOST_OUTAGES]
     return [step for *_, step in sorted([*changes, *((s.at_ns, 0, s) for s in steps)], key=lambda row: row[:2])]
 

@@ -178,7 +178,7 @@ class Lanes:
 
     def roles(self, node: str) -> Iterator[str]:
         """Yield the role and term at the top of a lane, and a badge wherever they change."""
-        x, before = self.x(self._number[node]), None
+        x, before, taken = self.x(self._number[node]), None, -1
         for number, step in enumerate(self._steps):
             role, term = now = _standing(step, node)
             if now != before and role:
@@ -188,6 +188,8 @@ class Lanes:
                     yield f'<text x="{x}" y="29" class="role {_style(role)}">{words}{more}</text>'
                 else:
                     own = node == (step.marks[0].peer if step.marks[0].kind == OUTAGE else step.node)
+                    own = own or taken == number - 1  # no room between the rows
+                    taken = number if own else -1
                     yield _badge(x, self.y(number - (0 if own else 0.5)), role, term)
             before = now
 
