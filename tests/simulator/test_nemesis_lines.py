@@ -75,7 +75,7 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     folder = tmp_path / "run"
     simulated_run.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], folder, schedule=schedule)
     write_html(folder)
-    page = (folder / "report.html").read_text().partition("<script")[0]
+    page = (folder / "report.html").read_text().partition('id="issue"')[0]
     text = " ".join(re.sub(r"<[^>]+>", "", page).split())
     assert "faults landed 3/3 · 1 skipped" in text
     assert "The last fault was slow-disk of n3, from 0.800 s, healed at 2.000 s" in text
