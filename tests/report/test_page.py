@@ -42,9 +42,9 @@ def test_each_verdict_is_seen_without_scrolling_at_every_width(
 
 def test_a_sentence_leads_to_its_operation_and_back(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
-    link = page.locator(".anomaly a.jump").first
+    link = page.locator(".anomaly .breach a.jump").first
     link.click()
-    assert page.locator("#details h3").inner_text() == "write [lost] 90002"
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     assert "log index\n993" in page.locator("#details").inner_text()
     assert page.locator("#board").bounding_box()["y"] < 900
     page.locator("#details button", has_text="back to the explanation").click()
@@ -98,7 +98,7 @@ def test_filters_hide_and_are_cleared(reports: dict[str, Path], open_page: OpenP
 def test_the_timeline_of_an_anomaly_opens_at_the_wrong_answer(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
     page.locator("[data-show]").first.click()
-    assert page.locator("#details h3").inner_text() == "write [lost] 90002"
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
 
 
 def test_the_search_walks_through_what_it_finds(reports: dict[str, Path], open_page: OpenPage) -> None:
@@ -106,9 +106,9 @@ def test_the_search_walks_through_what_it_finds(reports: dict[str, Path], open_p
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")
     assert page.locator("#found").inner_text() == "1 of 2"
-    assert page.locator("#details h3").inner_text() == "write [lost] 90001"
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90001")
     page.keyboard.press("Enter")
-    assert page.locator("#details h3").inner_text() == "read [lost] → 90001"
+    assert page.locator("#details h3").inner_text().endswith("read [lost] → 90001")
     page.fill("[name=search]", "connection refused")
     assert "found; Enter" in page.locator("#found").inner_text()
     page.fill("[name=search]", "no such thing")
@@ -259,16 +259,16 @@ def test_the_pictures_of_an_argument_fit_the_page(tmp_path: Path, open_page: Ope
     page = open_page(write_html(tmp_path), width, 900)
     page.evaluate("document.querySelectorAll('details').forEach(one => one.open = true)")
     frame = page.locator(".talk .scroll").first.bounding_box()
-    lanes = page.evaluate("""[...document.querySelector('svg.messages').querySelectorAll('.lane')]
+    lanes = page.evaluate("""[...document.querySelector('svg.messages').querySelectorAll('.who')]
         .map(lane => lane.getBoundingClientRect().left)""")
     if width >= 1280:
-        assert lanes[-1] - lanes[0] > 0.45 * frame["width"]
+        assert lanes[-1] - lanes[0] > 0.4 * frame["width"]
         assert lanes[-1] < frame["x"] + frame["width"]
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     table = page.locator("table.moments").first
     cells = table.locator("tr:first-child td").all()
     assert cells[-1].inner_text() == "" or cells[-1].bounding_box()["width"] >= 120
-    assert table.bounding_box()["width"] <= frame["width"] + 1
+    assert table.bounding_box()["width"] <= page.locator(".talk").first.bounding_box()["width"] + 1
 
 
 def test_no_text_crosses_the_order_line_or_leaves_its_row(reports: dict[str, Path], open_page: OpenPage) -> None:

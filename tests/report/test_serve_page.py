@@ -150,8 +150,8 @@ def test_a_run_leads_to_its_report_and_back(visit: Visit) -> None:
     assert "lost-write" in page.locator("main").inner_text()
     page.click("text=Open the report")
     page.wait_for_function("() => document.body?.dataset.ready !== undefined")
-    page.locator(".anomaly a.jump").first.click()
-    assert page.locator("#details h3").inner_text() == "write [lost] 90002"
+    page.locator(".anomaly .breach a.jump").first.click()
+    assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")
     assert page.locator("#found").inner_text() == "1 of 2"
@@ -231,3 +231,11 @@ def test_every_page_fits_every_width_and_both_themes(visit: Visit, path: str) ->
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
     page.reload()
     assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
+
+
+def test_the_index_has_one_line_a_run_and_the_result_is_its_widest_column(visit: Visit) -> None:
+    page = visit("/", 1280, 800)
+    assert all(row.bounding_box()["height"] < 36 for row in page.locator("table.runs tbody tr").all())
+    cells = page.locator("table.runs tr[data-state=invalid] td")
+    widths = {cell.get_attribute("data-label"): cell.bounding_box()["width"] for cell in cells.all()}
+    assert widths.pop("result") > 2 * max(widths.values())

@@ -1,0 +1,101 @@
+"""The first screen: the sentences under the verdict, and the pictures that each anomaly begins with."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from capsize.checker.explain.story import Chapter, Story, first_sentence
+from capsize.checker.explain.story.parts import Part, parts_of
+from capsize.history.columns import History
+from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.report.page.accounts import accounts, banking_text
+from capsize.report.page.bands import bands
+from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.difference import Difference, difference
+from capsize.report.page.faults import FaultRow
+from capsize.report.page.file_terms import in_file_times
+from capsize.report.page.nodes import NodeLane
+from capsize.report.page.scene import Lane, scene
+from capsize.report.page.scene_steps import STOPPED, steps_of
+from capsize.report.page.witness import ShownAnomaly, add_operations
+from capsize.report.plain import visible
+from capsize.report.stored import StoredRun
+from capsize.report.text import reasons_of, suspect_client
+
+SUFFERED = "What a client suffered"
+NOTHING_SEEN = "No wrong answer was found in this run; only the nodes' own events show the bug."
+MOST_OTHERS = 2
+"""Other problems of the run that are named under the verdict."""
+
+
+class Line(NamedTuple):
+    label: str
+    sentence: list[Part]
+
+
+def lines_under_the_headline(run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly]) -> list[Line]:
+    """Return the cause or the effect that the headline lacks, the run's other problems, and reasons for doubt."""
+    story = run.story
+    if not story.chapters:
+        return []
+    lines = _cause_and_effect(story, run.verdict)
+    others = [_in_full(chapter) for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
+    lines += [("Also", sentence) for sentence in others[:MOST_OTHERS]]
+    if run.word != "invalid":
+        doubts = [why for axis, its in run.verdict.axes.items() if its.valid is not True
+                  for why in reasons_of(run.verdict, Axis(axis))[:1]]  # fmt: skip
+        lines = [("Seen", story.sentence), *(("Why unknown", why) for why in doubts[:1] if run.word == "unknown")]
+    lines.append(("Note", suspect_client(run.verdict, run.facts)))
+    texts = [(label, in_file_times(visible(sentence, 600), history, anomalies)) for label, sentence in lines]
+    return [Line(label, parts_of(text)) for label, text in texts if text]
+
+
+def _cause_and_effect(story: Story, verdict: Verdict) -> list[tuple[str, str]]:
+    chapter = story.chapters[0]
+    lines: list[tuple[str, str]] = []
+    if story.effect is not None:
+        lines.append(("It can follow from this", _in_full(chapter)))
+    if chapter.lead.operations or chapter.lead.name in STOPPED or (story.effect and story.effect.operations):
+        return lines  # the headline is about clients
+    seen = chapter.seen or next((anomaly for anomaly in story.order if anomaly.operations), None)
+    liveness = verdict.axes.get(Axis.LIVENESS)
+    if seen is not None:
+        lines.append((SUFFERED + ", perhaps for another reason" * (chapter.seen is None), first_sentence(seen)))
+    elif liveness is not None and liveness.valid is False:
+        lines += [(SUFFERED, why) for why in liveness.because[:1]]
+    elif "invariant" in chapter.lead.details:
+        lines.append((SUFFERED, NOTHING_SEEN))
+    return lines
+
+
+def _in_full(chapter: Chapter) -> str:
+    """Return a chapter's sentence; for a broken rule, also its first case."""
+    case = first_sentence(chapter.lead)
+    is_general = "invariant" in chapter.lead.details and case != chapter.sentence
+    return f"{chapter.sentence} First: {case}" if is_general else chapter.sentence
+
+
+def difference_of(anomaly: ShownAnomaly, history: History) -> Difference | None:
+    """Return the anomaly's table. The operations that a bank's table names are added to the anomaly."""
+    if anomaly.name not in ("wrong-total", "negative-balance"):
+        return difference(anomaly)
+    table, rows = accounts(anomaly, history) or (None, [])
+    add_operations(anomaly, {row: history[row] for row in rows})
+    for bar in anomaly.bars:
+        bar.label = banking_text(bar.op)
+    return table
+
+
+def small_timeline(
+    opened: Sequence[tuple[Anomaly, ShownAnomaly]], nodes: Sequence[NodeLane], faults: Sequence[FaultRow],
+    traces: Traces, last_us: int,
+) -> tuple[list[Lane], str]:  # fmt: skip
+    """Return the lanes of these anomalies together, and what happened to messages meanwhile."""
+    steps = [step for anomaly, shown in opened for step in steps_of(anomaly, shown, nodes, traces)]
+    times = [step.at_ns // 1000 for step in steps if step.kind == "breach"]
+    network = (
+        str(band["text"]) for band in bands(faults, last_us)
+        if band["name"] == "network" and any(band["start"] <= at <= band["end"] for at in times)
+    )  # fmt: skip
+    return scene(steps, nodes, faults, traces.outages, last_us), next(network, "")

@@ -1,0 +1,120 @@
+"""The small timeline on the first screen: a lane for each node, with its roles, its faults and the steps of the proof.
+
+x is in percent of a lane. The order of all times is exact, their distances are not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from typing import NamedTuple
+
+from capsize.report.page.diagram.outages import Outage
+from capsize.report.page.faults import FaultRow
+from capsize.report.page.nodes import NodeLane
+from capsize.report.page.scene_bands import Band, faults_of, outages_of_node, roles_of
+from capsize.report.page.scene_steps import Step
+
+MARGIN = 13.0
+"""Percent at each side, for the roles just before the first step and just after the last one."""
+WIDEST = 6.0
+"""Percent for a short gap, at most: a few steps stand at the left, and leave room for their words."""
+MOST_STEPS, MOST_LANES, MOST_FAULT_ROWS = 14, 7, 2
+KINDS = ("breach", "proof", "context")
+
+
+class Placed(NamedTuple):
+    step: Step
+    x: float
+    width: float
+
+
+@dataclass(frozen=True, slots=True)
+class Lane:
+    """`faults` are rows of bands that do not overlap; `steps` are in order of time."""
+
+    node: str
+    roles: list[Band]
+    faults: list[list[Band]]
+    steps: list[Placed]
+
+
+def scene(
+    steps: Iterable[Step], nodes: Sequence[NodeLane], faults: Sequence[FaultRow], outages: Sequence[Outage],
+    last_us: int,
+) -> list[Lane]:  # fmt: skip
+    """Return the lanes; none if no step has a node, or if no role or fault of any node is known."""
+    known = [node.name for node in nodes]
+    chosen = _most_telling(step for step in steps if step.node in known)
+    if not chosen:
+        return []
+    moments = sorted({at_ns // 1000 for step in chosen for at_ns in (step.bar.times if step.bar else [step.at_ns])})
+    first, last = moments[0], moments[-1]
+    stated = any(outage.cut or outage.paused for outage in outages)
+    lanes: list[Lane] = []
+    for node in nodes:
+        its = [step for step in chosen if step.node == node.name]
+        hits = [fault for fault in faults if fault.landed and node.name in fault.targets]
+        roles, bands = (
+            [band for band in row if band.start_us <= last and band.end_us >= first]
+            for row in (
+                roles_of(node, hits, outages, last_us),
+                [*outages_of_node(node.name, known, outages, last_us), *faults_of(hits, its, stated, last_us)],
+            )
+        )
+        if its or len(nodes) <= MOST_LANES or any(band.kind == "leader" for band in roles):
+            lanes.append(Lane(node.name, roles, _in_rows(bands), [Placed(step, 0, 0) for step in its]))
+    every = [band for lane in lanes for row in (lane.roles, *lane.faults) for band in row]
+    if not every:
+        return []
+    places = _places(moments, {at for band in every for at in band[:2] if first < at < last})
+    return [_placed(lane, places) for lane in lanes]
+
+
+def _most_telling(steps: Iterable[Step]) -> list[Step]:
+    """Return each step once, in order of time; of too many, context is left out first."""
+    once: dict[object, Step] = {}
+    for step in sorted(steps, key=lambda step: KINDS.index(step.kind)):
+        once.setdefault((step.node, step.at_ns, step.place, step.text), step)
+    kept = list(once.values())[:MOST_STEPS]
+    return sorted(kept, key=lambda step: (step.at_ns, step.place == (0, 0), step.place))
+
+
+def _in_rows(bands: Iterable[Band]) -> list[list[Band]]:
+    rows: list[list[Band]] = [[] for _ in range(MOST_FAULT_ROWS)]
+    for band in bands:
+        free = (row for row in rows if all(band.end_us <= o.start_us or o.end_us <= band.start_us for o in row))
+        next(free, list[Band]()).append(band)
+    return [row for row in rows if row]
+
+
+def _places(moments: Sequence[int], changes: set[int]) -> dict[int, float]:
+    """Return the x of the steps' moments, and of the changes of roles and faults between them."""
+    times, weights = [moments[0]], [0.0]
+    for start, end in pairwise(moments):
+        inside = [*sorted(at for at in changes if start < at < end), end]
+        shares = [(after - before) ** 0.5 for before, after in pairwise([start, *inside])]
+        room = min(len(str((end - start) // 100)) / 2 + 1.5 * (len(inside) - 1), 12)
+        for at, share in zip(inside, shares, strict=True):
+            times.append(at)
+            weights.append(weights[-1] + room * share / sum(shares))
+    scale = min((100 - 2 * MARGIN) / (weights[-1] or 1), WIDEST)
+    return {at: MARGIN + scale * weight for at, weight in zip(times, weights, strict=True)}
+
+
+def _placed(lane: Lane, places: dict[int, float]) -> Lane:
+    first = min(places)
+
+    def x(at_us: int | None) -> float:
+        return 100.0 if at_us is None else places.get(at_us, 0.0 if at_us < first else 100.0)
+
+    def row(bands: Sequence[Band]) -> list[Band]:
+        return [band._replace(x=x(band.start_us), width=x(band.end_us) - x(band.start_us)) for band in bands]
+
+    steps: list[Placed] = []
+    for step, _, _ in lane.steps:
+        end_ns = step.bar.op.return_ns if step.bar else step.at_ns
+        left = x(step.at_ns // 1000)
+        steps.append(Placed(step, left, x(None if end_ns is None else end_ns // 1000) - left))
+    return replace(lane, roles=row(lane.roles), faults=[row(bands) for bands in lane.faults], steps=steps)
