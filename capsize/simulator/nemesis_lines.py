@@ -89,13 +89,13 @@ class NemesisLines:
     def end(self, nodes: Iterable[SimulatedNode]) -> None:
         """Note what each running node reported last."""
         for node in nodes:
+            if node.up:  # a report takes a trace that ends early for a node that is down
+                self._run.note(node, "status", node.state)
             if node.up and node.role is not None:
                 known = {"role": node.role, "term": node.state.term, "applied_index": node.last_applied}
                 line = {word: value for word, value in known.items() if value is not None}
                 at_ns = self._run.now * 1000
                 self.note("status", {"node": node.name, **line, "seen": 1, "call_ns": at_ns, "return_ns": at_ns})
-                if not node.unheard:
-                    self._run.note(node, "status", node.state)
         if self._wanted:
             self.note("members", {"wanted": self._wanted})
         self.note("phase", {"phase": "done"})
