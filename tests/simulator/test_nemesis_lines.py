@@ -83,3 +83,21 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     assert "The members since 0.900 s were n1, n2 and n3." in text
     assert "No fault" not in text
     assert text.count("The system did not answer again") == 1, "one anomaly, not two"
+
+
+class Alone(Primary):
+    """No node sends or answers anything. Node 1 elects itself, node 2 is a learner, node 3 reports no role."""
+
+    def _answer(self, number: int, now: int, word: str, *given: Any) -> dict[str, Any]:
+        if word == "boot" and number % 64 < 3:
+            return {"state": {"role": "learner", "term": 0}, **({"wake": 1000} if number % 64 == 1 else {})}
+        return {"state": {"role": "leader", "term": 1}} if word == "tick" else {}
+
+
+def test_a_node_that_runs_until_the_end_is_not_reported_as_down_however_silent_it_is(tmp_path: Path) -> None:
+    settings = Settings(1, 3, 0.5, load=Load(2, 10.0))
+    (run,) = SideBySide(Alone).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    simulated_run.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], tmp_path / "run")
+    write_html(tmp_path / "run")
+    page = (tmp_path / "run" / "report.html").read_text()
+    assert "At the end, n1 was leader in term 1; n2 was learner in term 0; n3 was unknown in term 0." in page

@@ -20,7 +20,7 @@ from capsize.report.page.faults import FaultRow
 from capsize.report.page.traces import host_shifts, origin_ns, read_changes, trace_files
 from capsize.report.plain import count, visible
 
-ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate"}
+ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
 MOST_EVENTS = 3_000_000
 MOST_POINTS = 4_000
 SILENT_US = 1_500_000
