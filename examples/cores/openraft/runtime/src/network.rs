@@ -1,0 +1,102 @@
+//! openraft's calls between nodes, as messages of the simulator.
+
+use crate::host::{Body, Host, decode};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
+use openraft::network::RPCOption;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use openraft::storage::{RaftStateMachine, Snapshot};
+use openraft::{Raft, RaftNetworkFactory, RaftNetworkV2, RaftTypeConfig, alias};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::value::to_raw_value;
+use std::marker::PhantomData;
+use std::rc::Rc;
+
+/// The kinds of calls. The answer to `Vote` is a `VoteReply`.
+pub(crate) const CALLS: [&str; 5] = ["Append", "PreVote", "Snapshot", "TransferLeader", "Vote"];
+
+/// The network for `Raft::new`. `S` is the `SnapshotData` of the state machine; a snapshot travels as one message.
+pub struct Network<S>(Rc<Host>, PhantomData<S>);
+pub struct Peer<S>(Rc<Host>, u64, PhantomData<S>);
+
+impl<S> Network<S> {
+    pub fn new(host: Rc<Host>) -> Self {
+        Self(host, PhantomData)
+    }
+}
+
+impl<C: RaftTypeConfig<NodeId = u64>, S: Serialize + 'static> RaftNetworkFactory<C> for Network<S> {
+    type Network = Peer<S>;
+    async fn new_client(&mut self, target: u64, _: &C::Node) -> Peer<S> {
+        Peer(self.0.clone(), target, PhantomData)
+    }
+}
+
+impl<S> Peer<S> {
+    async fn call<C: RaftTypeConfig, A: DeserializeOwned>(
+        &self,
+        kind: &str,
+        request: &impl Serialize,
+        option: RPCOption,
+    ) -> Result<A, NetworkError<C>> {
+        let answer = self.0.call(self.1, kind, request, option.soft_ttl()).await;
+        let answer = answer.ok_or_else(|| NetworkError::from_string("no answer"))?;
+        Ok(decode(answer.get().as_bytes()))
+    }
+}
+
+impl<C: RaftTypeConfig, S: Serialize + 'static> RaftNetworkV2<C> for Peer<S> {
+    type SnapshotData = S;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<C>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
+        Ok(self.call("Append", &request, option).await?)
+    }
+    async fn vote(&mut self, request: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        Ok(self.call("Vote", &request, option).await?)
+    }
+    async fn pre_vote(&mut self, request: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        Ok(self.call("PreVote", &request, option).await?)
+    }
+    async fn full_snapshot(
+        &mut self,
+        vote: C::Vote,
+        snapshot: alias::SnapshotOf<C, S>,
+        _: impl Future<Output = ReplicationClosed> + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
+        Ok(self.call("Snapshot", &(vote, snapshot.meta, snapshot.snapshot), option).await?)
+    }
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<C>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
+        Ok(self.call("TransferLeader", &request, option).await?)
+    }
+}
+
+/// Carries out a call from another node. Returns the answer, or `None` if the library has stopped.
+pub(crate) async fn carry_out<C, M>(raft: &Raft<C, M>, kind: &str, request: &[u8]) -> Option<Body>
+where
+    C: RaftTypeConfig,
+    M: RaftStateMachine<C, SnapshotData: DeserializeOwned>,
+{
+    let answer = match kind {
+        "Append" => to_raw_value(&raft.append_entries(decode(request)).await.ok()?),
+        "Vote" => to_raw_value(&raft.vote(decode(request)).await.ok()?),
+        "PreVote" => to_raw_value(&raft.pre_vote(decode(request)).await.ok()?),
+        "TransferLeader" => to_raw_value(&raft.handle_transfer_leader(decode(request)).await.ok()?),
+        "Snapshot" => {
+            let (vote, meta, snapshot) = decode(request);
+            to_raw_value(&raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await.ok()?)
+        }
+        _ => panic!("unknown kind of call {kind}"),
+    };
+    Some(answer.unwrap())
+}
