@@ -17,6 +17,7 @@ import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol
 
@@ -55,6 +56,8 @@ class About:
     """Places in its code that it reports, so that faults can strike there."""
     traces: bool = False
     """Whether its answers have `facts`, the complete trace of the node. Only a core in this process can do that."""
+    fresh_numbers: bool = False
+    """Whether a removed member must never return under its old number."""
 
 
 class CoreDied(Exception):
@@ -88,7 +91,7 @@ class Driver:
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (closed by `close`)
         try:
             self._process = subprocess.Popen(
-                shlex.split(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr, bufsize=0
+                _words(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr, bufsize=0
             )
         except (OSError, ValueError, IndexError) as error:
             self._stderr.close()
@@ -185,6 +188,16 @@ class Driver:
         self.close()
 
 
+def _words(command: str) -> list[str]:
+    """Return the words of the command that starts a driver; for a module in WebAssembly, those of its host."""
+    words = shlex.split(command)
+    if len(words) == 1 and words[0].lower().endswith(".wasm"):
+        from capsize.simulator.wasm.compiled import host_command
+
+        return host_command(Path(words[0]))
+    return words
+
+
 def about_from(data: Any) -> About:
     """Return a core's answer to `hello`. Raises AdapterError with the mistake."""
     if not isinstance(data, dict) or data.get("protocol") != PROTOCOL:
@@ -206,7 +219,11 @@ def about_from(data: Any) -> About:
         raise AdapterError(f"drift must be a share from 0 to 1; got {_short(drift)}")
     kinds = tuple(str(kind) for kind in data.get("kinds", ()))
     places = tuple(str(place) for place in data.get("places", ()))
-    return About(str(data.get("name") or "core"), tuple(requests), settings, tuple(accepts), kinds, drift, places)
+    fresh = data.get("fresh_numbers", False)
+    if not isinstance(fresh, bool):
+        raise AdapterError(f"fresh_numbers must be true or false; got {_short(fresh)}")
+    name = str(data.get("name") or "core")
+    return About(name, tuple(requests), settings, tuple(accepts), kinds, drift, places, fresh_numbers=fresh)
 
 
 def _short(data: object) -> str:
