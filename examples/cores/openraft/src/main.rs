@@ -25,8 +25,10 @@ fn main() {
         "settings": {
             "pre_vote": [false, true],
             "snapshot_every": [0, 20, 100],
-            "heartbeat_ms": [150],
-            "election_ms": [450],
+            "entries_at_once": [8, 300],
+            // openraft gives up a call after 3/4 of a heartbeat: that must cover the slowest network and disk.
+            "heartbeat_ms": [120],
+            "election_ms": [150],
             // Each of these lets a fault of the library show: see README.md.
             "leader_restore": [false],
             "transfer_to_any": [false],
@@ -62,14 +64,14 @@ impl Application for Server {
         match f.as_str() {
             "read" => match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
                 Ok(_) => Reply::Ok(self.machine.get(&key)),
-                Err(_) => Reply::Fail,
+                Err(error) => Reply::fail(error),
             },
             "members" => self.change_voters(serde_json::from_value(value).unwrap()).await,
             "transfer" => self.transfer(value.as_u64().unwrap()).await,
-            "snapshot" => self.raft.trigger().snapshot().await.map_or(Reply::Fail, |()| Reply::Ok(Value::Null)),
+            "snapshot" => self.raft.trigger().snapshot().await.map_or_else(Reply::fail, |()| Reply::Ok(Value::Null)),
             _ => match self.raft.client_write(Command { f, key, value }).await {
                 Ok(response) => Reply::Ok(response.data),
-                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Reply::Fail, // it is in no log
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(error))) => Reply::fail(error),
                 Err(_) => Reply::Info, // even after `LogEntryDiscarded`, another leader may commit it
             },
         }
@@ -81,22 +83,22 @@ impl Server {
     async fn change_voters(&self, wanted: BTreeSet<u64>) -> Reply {
         let voters: BTreeSet<u64> = self.raft.voter_ids().collect();
         for &new in wanted.difference(&voters) {
-            if self.raft.add_learner(new, EmptyNode {}, true).await.is_err() {
-                return Reply::Fail;
+            if let Err(error) = self.raft.add_learner(new, EmptyNode {}, true).await {
+                return Reply::fail(error);
             }
         }
         match self.raft.change_membership(wanted, false).await {
             Ok(_) => Reply::Ok(Value::Null),
-            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(_))) => Reply::Fail,
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => Reply::fail(error),
             Err(_) => Reply::Info, // the first of its two steps may have happened
         }
     }
 
     async fn transfer(&self, to: u64) -> Reply {
         if !self.transfer_to_any && !self.raft.voter_ids().any(|voter| voter == to) {
-            return Reply::Fail;
+            return Reply::fail(format!("node {to} is not a voter"));
         }
-        self.raft.trigger().transfer_leader(to).await.map_or(Reply::Fail, |()| Reply::Ok(Value::Null))
+        self.raft.trigger().transfer_leader(to).await.map_or_else(Reply::fail, |()| Reply::Ok(Value::Null))
     }
 }
 
@@ -108,6 +110,7 @@ fn config(settings: &Value) -> Arc<Config> {
         election_timeout_min: election,
         election_timeout_max: 2 * election,
         snapshot_policy: if every > 0 { SnapshotPolicy::LogsSinceLast(every) } else { SnapshotPolicy::Never },
+        max_payload_entries: number("entries_at_once"),
         max_in_snapshot_log_to_keep: every / 2,
         enable_pre_vote: Some(settings["pre_vote"] == true),
         enable_leader_restore: Some(settings["leader_restore"] == true),

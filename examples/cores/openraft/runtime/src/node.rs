@@ -57,12 +57,20 @@ pub struct Request {
     pub value: Value,
 }
 
+/// The answer to a client.
 pub enum Reply {
     Ok(Value),
-    /// The request certainly did not happen, and never will.
-    Fail,
+    /// The request certainly did not happen, and never will. capsize shows the reason if a kind always fails.
+    Fail(String),
     /// The outcome is unknown.
     Info,
+}
+
+impl Reply {
+    /// Returns `Fail` with this reason.
+    pub fn fail(reason: impl ToString) -> Self {
+        Self::Fail(reason.to_string())
+    }
 }
 
 /// Answers the simulator until it ends. `hello` needs `name` and `requests`, and may have `settings`.
@@ -147,11 +155,11 @@ impl<A: Application> Core for Node<A> {
         Runtime::spawn(async move {
             let reply = match application {
                 Some(application) => application.request(request).await,
-                None => Reply::Fail,
+                None => Reply::fail("the node is starting"),
             };
             let (outcome, result) = match reply {
                 Reply::Ok(result) => ("ok", result),
-                Reply::Fail => ("fail", Value::Null),
+                Reply::Fail(reason) => ("fail", reason.into()),
                 Reply::Info => ("info", Value::Null),
             };
             host.out.borrow_mut().reply(&id, outcome, &result.to_string());
