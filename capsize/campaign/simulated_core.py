@@ -163,7 +163,7 @@ class SimulatedCore:
         seconds = sum(result.seconds for result in results)
         return replace(shown, drawn=trial.name, seconds=seconds, situations=())
 
-    @uncollected()
+    @uncollected(leaves_cycles=True)
     def carry_out_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
         """Simulate trials side by side, and judge them."""
         began, results = time.monotonic(), dict[int, TrialResult]()

@@ -8,14 +8,19 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def uncollected() -> Generator[None, None, None]:
-    """Switch the search for garbage cycles off during the `with` block, or during a decorated function."""
+def uncollected(*, leaves_cycles: bool = False) -> Generator[None, None, None]:
+    """Switch the search for garbage cycles off during the `with` block, or during a decorated function.
+
+    With `leaves_cycles`, the new objects are searched once at the end. Otherwise their cycles may never be freed.
+    """
     was_on = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
         if was_on:
+            if leaves_cycles:
+                gc.collect(0)
             if not gc.get_freeze_count():
                 gc.freeze()
                 gc.unfreeze()  # the new objects count as old ones, so that they are not searched at once

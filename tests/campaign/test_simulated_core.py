@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import shlex
 import sys
@@ -13,6 +14,7 @@ from capsize.campaign.simulated_core import SimulatedCore, close, simulated_core
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import AdapterError, UsageError
+from capsize.simulator.run import Run
 
 PROGRAM = shlex.join([sys.executable, str(Path(__file__).parents[1] / "fakes" / "primary_core.py")])
 
@@ -35,6 +37,11 @@ def test_a_seed_draws_the_same_trial_and_gives_the_same_result(testbed: Simulate
     again = Trial.from_json(json.loads(json.dumps(trial.to_json())))
     first, second = testbed.carry_out_all([trial, again])
     assert (first.valid, first.alarms) == (second.valid, second.alarms)
+
+
+def test_finished_runs_do_not_stay_in_memory(testbed: SimulatedCore) -> None:
+    testbed.carry_out_all([testbed.draw(7001), testbed.draw(7002)])
+    assert not [run for run in gc.get_objects() if type(run) is Run and run.seed in (7001, 7002)]
 
 
 @pytest.mark.slow
