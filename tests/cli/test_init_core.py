@@ -20,7 +20,9 @@ SHARED = {
 """Template -> the same file in an example, which a reader can copy as a whole."""
 
 
-@pytest.mark.parametrize(("template", "example"), SHARED.items())
+@pytest.mark.parametrize(
+    ("template", "example"), [*SHARED.items(), ("rust/src/protocol.rs", "openraft/runtime/src/protocol.rs")]
+)
 def test_an_example_has_the_shared_protocol_file(template: str, example: str) -> None:
     assert (TEMPLATES / template).read_text() == (EXAMPLES / example).read_text()
 
