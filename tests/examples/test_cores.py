@@ -57,3 +57,33 @@ def test_a_published_bug_is_found_again(
     assert invoke(["simulate", *fault["command"], *fault["broken"], "--seed", "1", "--runs", "120"]) == 1
     assert any(kind in capsys.readouterr().out for kind in fault["finds"])
     assert invoke(["simulate", *fault["command"], *fault["sound"], "--seed", "1", "--runs", "20"]) == 0
+
+
+@pytest.fixture(scope="module")
+def openraft(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """Return the driver, built once and without optimisation: that takes half the time."""
+    to = tmp_path_factory.mktemp("openraft")
+    build("openraft", "CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --target-dir {to}", to)
+    return f"{to}/debug/driver"
+
+
+@pytest.mark.program("cargo")
+def test_openraft_repeats_its_runs_and_is_valid(openraft: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert invoke(["simulate", "--core", openraft, "--seed", "1", "--runs", "4", "--twice"]) == 0
+    assert "all valid" in capsys.readouterr().out
+
+
+@pytest.mark.program("cargo")
+@pytest.mark.parametrize(("name", "runs"), [("openraft-restored-leader", 2), ("openraft-endless-transfer", 8)])
+def test_a_fault_of_openraft_is_found_again_and_its_control_is_valid(
+    name: str, runs: int, openraft: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    here = CORES.parent / "rediscoveries"
+    faults = json.loads((here / "commands.json").read_text(encoding="utf-8"))
+    (fault,) = [fault for fault in faults if fault["name"] == name]
+    options = [word.format(here=here) for word in fault["command"][2:]]  # all but its own --core
+    words = ["simulate", "--core", openraft, *options, "--seed", "100", "--runs", str(runs), "--json"]
+    assert invoke([*words, *fault["broken"]]) == 1
+    alarms = {alarm for run in json.loads(capsys.readouterr().out)["found"] for alarm in run["alarms"]}
+    assert alarms & set(fault["finds"])
+    assert invoke([*words, *fault["sound"]]) == 0
