@@ -33,6 +33,10 @@ struct core {
     raft_index first, next; /* of the entries on the disk */
     bytes snapshot;         /* as on the disk */
     bytes *loaded;          /* entries that survived a crash, by index */
+    raft_term *terms;       /* of the entries, by index: the library does not say what it applies */
+    raft_index installing;  /* the index of a leader's snapshot, until it replaces the map */
+    bool first_entry;       /* whether a new leader begins with an entry of its term: see README.md */
+    raft_term led;          /* the last term in which it did */
     char order[64];         /* the request for other members that is open; "" if there is none */
     uint64_t wanted;        /* its voters, as bits */
     struct raft_change change;
@@ -40,7 +44,7 @@ struct core {
     bool changing; /* whether the library works on a step of it */
 };
 
-#define MOST 100000 /* entries */
+#define MOST 10000 /* entries */
 
 static void call_later(struct core *n, long long token, void (*call)(struct core *, void *), void *request) {
     struct later *l = malloc(sizeof *l), **last = &n->later;
@@ -97,6 +101,7 @@ static void append(struct core *n, const struct raft_entry *entries, unsigned co
     for (unsigned i = 0; i < count; i++) {
         char key[24];
         struct writer w = {0};
+        n->terms[n->next] = entries[i].term;
         sprintf(key, "%llu", n->next++);
         put_entries(&w, &entries[i], 1), keep(key, w);
     }
@@ -175,6 +180,7 @@ static int io_snapshot_put(
     if (trailing == 0) { /* it came from the leader, and replaces the whole log */
         while (n->next > n->first) drop(--n->next);
         n->first = n->next = s->index + 1;
+        n->installing = s->index, n->terms[s->index] = s->term;
     }
     while (n->first + trailing <= s->index) drop(n->first++);
     r->cb = cb, call_later(n, ++n->tokens, stored, r), sync_later(n->tokens);
@@ -216,6 +222,7 @@ static int io_load(
     for (raft_index i = n->first; i < n->next; i++) put_data(&w, n->loaded[i].base + 8, n->loaded[i].len - 8);
     unsigned found;
     *entries = get_entries(&(struct reader){w.base}, &found, w.len);
+    for (unsigned i = 0; i < found; i++) n->terms[n->first + i] = (*entries)[i].term;
     return free(w.base), 0;
 }
 
@@ -223,6 +230,9 @@ static int io_load(
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *command, void **result) {
     struct core *n = fsm->data;
     char *copy = strdup(command->base);
+    unsigned hash = 0;
+    for (const char *letter = copy; *letter; letter++) hash = hash * 31 + *letter;
+    applied(n->raft.last_applied + 1, n->terms[n->raft.last_applied + 1], hash);
     *result = map_apply(&n->map, copy);
     return free(copy), 0;
 }
@@ -239,8 +249,10 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], uns
     return memcpy((*buffers)->base, w.base, w.len), free(w.base), 0;
 }
 static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buffer) {
-    struct map *m = &((struct core *)fsm->data)->map;
+    struct core *n = fsm->data;
+    struct map *m = &n->map;
     struct reader r = {buffer->base};
+    if (n->installing) restored_snapshot(n->installing, n->terms[n->installing]), n->installing = 0;
     map_clear(m);
     for (uint64_t left = get(&r); left; left--) {
         const char *key = (const char *)r.at, *value = key + strlen(key) + 1;
@@ -254,7 +266,7 @@ struct core *core_boot(struct boot *b, long long now) {
     struct core *n = calloc(1, sizeof *n);
     char address[24];
     n->now = n->ticked = now, n->random = b->seed, n->first = n->next = 1;
-    n->loaded = calloc(MOST, sizeof *n->loaded);
+    n->loaded = calloc(MOST, sizeof *n->loaded), n->terms = calloc(MOST, sizeof *n->terms);
     n->io = (struct raft_io){
         .version = 1, .impl = n, .init = io_init, .close = io_close, .load = io_load, .start = io_start,
         .bootstrap = io_bootstrap, .set_term = io_set_term, .set_vote = io_set_vote, .send = io_send,
@@ -292,6 +304,9 @@ struct core *core_boot(struct boot *b, long long now) {
         raft_configuration_close(&members);
     }
     assert(raft_start(&n->raft) == 0);
+#ifndef RAFT_VERSION_NUMBER /* later releases do it themselves */
+    n->first_entry = strstr(b->settings, "\"first_entry\":true") != NULL;
+#endif
     n->standbys = strstr(b->settings, "\"standbys\":true") != NULL;
     if (n->raft.state == RAFT_LEADER && strstr(b->settings, "\"new_term_alone\":true")) { /* see README.md */
         n->raft.current_term = ++n->term, n->raft.voted_for = n->vote = b->name, keep_vote(n);
@@ -403,15 +418,22 @@ void core_request(struct core *n, const char *id, const char *f, const char *key
 
 void core_synced(struct core *n, long long token, bool ok) { (void)ok, call_due(n, token); }
 
+static void committed_first(struct raft_barrier *barrier, int status) { (void)status, free(barrier); }
+
 struct state core_finish(struct core *n) {
     static const char *roles[] = {"follower", "follower", "candidate", "leader"};
+    if (n->first_entry && n->raft.state == RAFT_LEADER && n->led != n->raft.current_term) {
+        struct raft_barrier *barrier = calloc(1, sizeof *barrier);
+        n->led = n->raft.current_term;
+        if (raft_barrier(&n->raft, barrier, committed_first)) free(barrier);
+    }
     call_due(n, 0);
     if (*n->order && !n->changing) change_members(n), call_due(n, 0);
     const struct raft *r = &n->raft;
     return (struct state){roles[r->state], r->current_term, r->commit_index, r->last_applied, n->now + TICK_US};
 }
 
-void core_end(struct core *n) { (void)n; /* its memory is small, and the library frees it only after a clean end */ }
+void core_end(struct core *n) { free(n->terms); /* the rest is small, and the library frees it only after a clean end */ }
 
 /* The library writes padding that it never set. Equal runs must write equal bytes, so its memory begins with zeros. */
 static void *heap_malloc(void *data, size_t size) { return (void)data, calloc(1, size); }
@@ -425,7 +447,8 @@ static struct raft_heap heap = {NULL, heap_malloc, heap_free, heap_calloc, heap_
 #define HELLO(requests, settings)                                                                   \
     "{\"protocol\": 1, \"name\": \"canonical raft " RELEASE "\", \"fresh_numbers\": true,"          \
     " \"requests\": [\"read\", \"write\", \"cas\", \"incr\", \"transfer\"" requests "],"            \
-    " \"settings\": {\"pre_vote\": [false, true], \"snapshot_every\": [20, 100, 1024]" settings "}}"
+    " \"settings\": {\"pre_vote\": [false, true], \"snapshot_every\": [20, 100, 1024],"              \
+    " \"first_entry\": [true]" settings "}}"
 
 int main(int count, char *words[]) {
     raft_heap_set(&heap);
