@@ -38,7 +38,7 @@ from planted import HERE, Mistake
 from rediscoveries import ROOT
 
 CAPSIZE = (sys.executable, "-m", "capsize")
-LOOK_S = 0.25
+LOOK_S = 1.0
 Recipe = Mapping[str, Any]
 
 
