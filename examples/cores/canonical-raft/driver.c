@@ -208,7 +208,8 @@ static int io_load(
         last = (*snapshot)->index;
         struct reader r = {n->loaded[last].base};
         bool fits = r.at && (get(&r), get(&r) == (*snapshot)->term);
-        for (raft_index i = 1; !fits && i < MOST; i++)
+        /* Without that entry, the snapshot came from a leader, and the entries behind it were appended later. */
+        for (raft_index i = 1; !fits && i < (r.at ? MOST : last); i++)
             if (n->loaded[i].base) drop(i), n->loaded[i].base = NULL;
         n->first = last + 1;
         while (fits && n->loaded[n->first - 1].base) n->first--;
@@ -430,6 +431,7 @@ struct state core_finish(struct core *n) {
     call_due(n, 0);
     if (*n->order && !n->changing) change_members(n), call_due(n, 0);
     const struct raft *r = &n->raft;
+    if (r->state == RAFT_UNAVAILABLE) node_died("the library shut itself down; LIBRAFT_TRACE=1 shows why");
     return (struct state){roles[r->state], r->current_term, r->commit_index, r->last_applied, n->now + TICK_US};
 }
 
