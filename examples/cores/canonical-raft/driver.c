@@ -6,6 +6,9 @@
 #include "message.h"
 
 #define TICK_US 25000
+#ifndef RELEASE
+#define RELEASE "0.15.0"
+#endif
 
 /* A callback of the library that must wait: for a sync, or only until the present one has returned. */
 struct later {
@@ -30,9 +33,18 @@ struct core {
     raft_index first, next; /* of the entries on the disk */
     bytes snapshot;         /* as on the disk */
     bytes *loaded;          /* entries that survived a crash, by index */
+    raft_term *terms;       /* of the entries, by index: the library does not say what it applies */
+    raft_index installing;  /* the index of a leader's snapshot, until it replaces the map */
+    bool first_entry;       /* whether a new leader begins with an entry of its term: see README.md */
+    raft_term led;          /* the last term in which it did */
+    char order[64];         /* the request for other members that is open; "" if there is none */
+    uint64_t wanted;        /* its voters, as bits */
+    struct raft_change change;
+    bool standbys; /* whether voters that leave stay as standbys, which get the log but have no vote */
+    bool changing; /* whether the library works on a step of it */
 };
 
-#define MOST 100000 /* entries */
+#define MOST 10000 /* entries */
 
 static void call_later(struct core *n, long long token, void (*call)(struct core *, void *), void *request) {
     struct later *l = malloc(sizeof *l), **last = &n->later;
@@ -89,6 +101,7 @@ static void append(struct core *n, const struct raft_entry *entries, unsigned co
     for (unsigned i = 0; i < count; i++) {
         char key[24];
         struct writer w = {0};
+        n->terms[n->next] = entries[i].term;
         sprintf(key, "%llu", n->next++);
         put_entries(&w, &entries[i], 1), keep(key, w);
     }
@@ -167,6 +180,7 @@ static int io_snapshot_put(
     if (trailing == 0) { /* it came from the leader, and replaces the whole log */
         while (n->next > n->first) drop(--n->next);
         n->first = n->next = s->index + 1;
+        n->installing = s->index, n->terms[s->index] = s->term;
     }
     while (n->first + trailing <= s->index) drop(n->first++);
     r->cb = cb, call_later(n, ++n->tokens, stored, r), sync_later(n->tokens);
@@ -194,7 +208,8 @@ static int io_load(
         last = (*snapshot)->index;
         struct reader r = {n->loaded[last].base};
         bool fits = r.at && (get(&r), get(&r) == (*snapshot)->term);
-        for (raft_index i = 1; !fits && i < MOST; i++)
+        /* Without that entry, the snapshot came from a leader, and the entries behind it were appended later. */
+        for (raft_index i = 1; !fits && i < (r.at ? MOST : last); i++)
             if (n->loaded[i].base) drop(i), n->loaded[i].base = NULL;
         n->first = last + 1;
         while (fits && n->loaded[n->first - 1].base) n->first--;
@@ -208,6 +223,7 @@ static int io_load(
     for (raft_index i = n->first; i < n->next; i++) put_data(&w, n->loaded[i].base + 8, n->loaded[i].len - 8);
     unsigned found;
     *entries = get_entries(&(struct reader){w.base}, &found, w.len);
+    for (unsigned i = 0; i < found; i++) n->terms[n->first + i] = (*entries)[i].term;
     return free(w.base), 0;
 }
 
@@ -215,6 +231,9 @@ static int io_load(
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *command, void **result) {
     struct core *n = fsm->data;
     char *copy = strdup(command->base);
+    unsigned hash = 0;
+    for (const char *letter = copy; *letter; letter++) hash = hash * 31 + *letter;
+    applied(n->raft.last_applied + 1, n->terms[n->raft.last_applied + 1], hash);
     *result = map_apply(&n->map, copy);
     return free(copy), 0;
 }
@@ -231,8 +250,10 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], uns
     return memcpy((*buffers)->base, w.base, w.len), free(w.base), 0;
 }
 static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buffer) {
-    struct map *m = &((struct core *)fsm->data)->map;
+    struct core *n = fsm->data;
+    struct map *m = &n->map;
     struct reader r = {buffer->base};
+    if (n->installing) restored_snapshot(n->installing, n->terms[n->installing]), n->installing = 0;
     map_clear(m);
     for (uint64_t left = get(&r); left; left--) {
         const char *key = (const char *)r.at, *value = key + strlen(key) + 1;
@@ -246,7 +267,7 @@ struct core *core_boot(struct boot *b, long long now) {
     struct core *n = calloc(1, sizeof *n);
     char address[24];
     n->now = n->ticked = now, n->random = b->seed, n->first = n->next = 1;
-    n->loaded = calloc(MOST, sizeof *n->loaded);
+    n->loaded = calloc(MOST, sizeof *n->loaded), n->terms = calloc(MOST, sizeof *n->terms);
     n->io = (struct raft_io){
         .version = 1, .impl = n, .init = io_init, .close = io_close, .load = io_load, .start = io_start,
         .bootstrap = io_bootstrap, .set_term = io_set_term, .set_vote = io_set_vote, .send = io_send,
@@ -284,6 +305,13 @@ struct core *core_boot(struct boot *b, long long now) {
         raft_configuration_close(&members);
     }
     assert(raft_start(&n->raft) == 0);
+#ifndef RAFT_VERSION_NUMBER /* later releases do it themselves */
+    n->first_entry = strstr(b->settings, "\"first_entry\":true") != NULL;
+#endif
+    n->standbys = strstr(b->settings, "\"standbys\":true") != NULL;
+    if (n->raft.state == RAFT_LEADER && strstr(b->settings, "\"new_term_alone\":true")) { /* see README.md */
+        n->raft.current_term = ++n->term, n->raft.voted_for = n->vote = b->name, keep_vote(n);
+    }
     for (int i = 0; i < MOST; i++) free(n->loaded[i].base);
     return free(n->loaded), n;
 }
@@ -319,7 +347,56 @@ static void caught_up(struct raft_barrier *barrier, int status) {
 }
 static void transferred(struct raft_transfer *transfer) { free(transfer); }
 
+/* Takes the next step towards the wanted voters. The library changes one server at a time: add, promote, remove. */
+static void changed(struct raft_change *change, int status) {
+    struct core *n = change->data;
+    n->changing = false;
+    if (status != 0 && *n->order) reply(n->order, "info", "null"), *n->order = 0;
+}
+static void confirmed(struct raft_barrier *barrier, int status) {
+    struct request *r = (struct request *)barrier;
+    r->node->changing = false, answer(r, status, "null");
+}
+static void change_members(struct core *n) {
+    const struct raft_configuration *c = &n->raft.configuration;
+    uint64_t known = 0, voters = 0;
+    for (unsigned i = 0; i < c->n; i++) {
+        known |= 1ull << c->servers[i].id, voters |= (uint64_t)(c->servers[i].role == RAFT_VOTER) << c->servers[i].id;
+    }
+    uint64_t missing = n->wanted & ~voters, extra = (n->standbys ? voters : known) & ~n->wanted;
+    uint64_t others = extra & ~(1ull << n->raft.id);
+    int refused;
+    n->change.data = n;
+    if (missing) {
+        int id = __builtin_ctzll(missing);
+        char address[24];
+        sprintf(address, "%d", id);
+        refused = known >> id & 1 ? raft_assign(&n->raft, &n->change, id, RAFT_VOTER, changed)
+                                  : raft_add(&n->raft, &n->change, id, address, changed);
+    } else if (others) {
+        refused = n->standbys ? raft_assign(&n->raft, &n->change, __builtin_ctzll(others), RAFT_STANDBY, changed)
+                              : raft_remove(&n->raft, &n->change, __builtin_ctzll(others), changed);
+    } else if (extra) { /* the leader hands over first, as dqlite's does */
+        struct raft_transfer *transfer = calloc(1, sizeof *transfer);
+        if (raft_transfer(&n->raft, transfer, __builtin_ctzll(n->wanted), transferred)) free(transfer);
+        refused = 1;
+    } else { /* an entry of an earlier leader may have these voters, and not be committed yet */
+        struct request *r = calloc(1, sizeof *r);
+        strcpy(r->id, n->order), r->node = n;
+        if ((refused = raft_barrier(&n->raft, &r->barrier, confirmed))) free(r);
+        else *n->order = 0;
+    }
+    n->changing = !refused;
+    if (refused) reply(n->order, "info", "null"), *n->order = 0;
+}
+
 void core_request(struct core *n, const char *id, const char *f, const char *key, const char *value) {
+    if (!strcmp(f, "members")) {
+        if (n->raft.state != RAFT_LEADER || n->changing || *n->order) return reply(id, "fail", "null");
+        snprintf(n->order, sizeof n->order, "%s", id), n->wanted = 0;
+        for (char *rest = (char *)value; *rest != ']';) n->wanted |= 1ull << strtoul(rest + 1, &rest, 10);
+        return;
+    }
     struct request *r = calloc(1, sizeof *r);
     snprintf(r->id, sizeof r->id, "%s", id), snprintf(r->key, sizeof r->key, "%s", key), r->node = n;
     if (!strcmp(f, "transfer")) {
@@ -342,14 +419,23 @@ void core_request(struct core *n, const char *id, const char *f, const char *key
 
 void core_synced(struct core *n, long long token, bool ok) { (void)ok, call_due(n, token); }
 
+static void committed_first(struct raft_barrier *barrier, int status) { (void)status, free(barrier); }
+
 struct state core_finish(struct core *n) {
     static const char *roles[] = {"follower", "follower", "candidate", "leader"};
+    if (n->first_entry && n->raft.state == RAFT_LEADER && n->led != n->raft.current_term) {
+        struct raft_barrier *barrier = calloc(1, sizeof *barrier);
+        n->led = n->raft.current_term;
+        if (raft_barrier(&n->raft, barrier, committed_first)) free(barrier);
+    }
     call_due(n, 0);
+    if (*n->order && !n->changing) change_members(n), call_due(n, 0);
     const struct raft *r = &n->raft;
+    if (r->state == RAFT_UNAVAILABLE) node_died("the library shut itself down; LIBRAFT_TRACE=1 shows why");
     return (struct state){roles[r->state], r->current_term, r->commit_index, r->last_applied, n->now + TICK_US};
 }
 
-void core_end(struct core *n) { (void)n; /* its memory is small, and the library frees it only after a clean end */ }
+void core_end(struct core *n) { free(n->terms); /* the rest is small, and the library frees it only after a clean end */ }
 
 /* The library writes padding that it never set. Equal runs must write equal bytes, so its memory begins with zeros. */
 static void *heap_malloc(void *data, size_t size) { return (void)data, calloc(1, size); }
@@ -360,10 +446,14 @@ static void heap_free(void *data, void *old) { (void)data, free(old); }
 static void heap_free_aligned(void *data, size_t to, void *old) { (void)data, (void)to, free(old); }
 static struct raft_heap heap = {NULL, heap_malloc, heap_free, heap_calloc, heap_realloc, heap_aligned, heap_free_aligned};
 
-int main(void) {
+#define HELLO(requests, settings)                                                                   \
+    "{\"protocol\": 1, \"name\": \"canonical raft " RELEASE "\", \"fresh_numbers\": true,"          \
+    " \"requests\": [\"read\", \"write\", \"cas\", \"incr\", \"transfer\"" requests "],"            \
+    " \"settings\": {\"pre_vote\": [false, true], \"snapshot_every\": [20, 100, 1024],"              \
+    " \"first_entry\": [true]" settings "}}"
+
+int main(int count, char *words[]) {
     raft_heap_set(&heap);
-    return serve(
-        "{\"protocol\": 1, \"name\": \"canonical raft 0.15.0\","
-        " \"requests\": [\"read\", \"write\", \"cas\", \"incr\", \"transfer\"],"
-        " \"settings\": {\"pre_vote\": [false, true], \"snapshot_every\": [20, 100, 1024]}}");
+    if (count < 2 || strcmp(words[1], "members")) return serve(HELLO("", ""));
+    return serve(HELLO(", \"members\"", ", \"standbys\": [false, true], \"new_term_alone\": [true]"));
 }
