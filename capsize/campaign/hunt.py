@@ -29,7 +29,7 @@ from typing import Any
 
 from capsize.campaign.finding import FILE, HuntFinding
 from capsize.campaign.fruitless import Fruitless
-from capsize.campaign.issue import issue, what_was_seen
+from capsize.campaign.issue import issue, open_report_with, what_was_seen
 from capsize.campaign.search import Combines, Search, Shrinks, Smallest, Stamped, Testbed
 from capsize.campaign.stamp import GONE, why_gone
 from capsize.campaign.trial import Trial, TrialResult
@@ -457,6 +457,7 @@ class Hunt:
         self._keep(finding)
 
     def _publish(self, finding: HuntFinding) -> None:
+        open_report_with(finding)
         finding.sentence = what_was_seen(finding)
         finding.write()
         testbed = self._part(finding.first.trial)

@@ -75,7 +75,7 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     folder = tmp_path / "run"
     simulated_run.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], folder, schedule=schedule)
     write_html(folder)
-    page = (folder / "report.html").read_text().partition("<script")[0]
+    page = (folder / "report.html").read_text().partition('id="issue"')[0]
     text = " ".join(re.sub(r"<[^>]+>", "", page).split())
     assert "faults landed 3/3 · 1 skipped" in text
     assert "The last fault was slow-disk of n3, from 0.800 s, healed at 2.000 s" in text
@@ -83,3 +83,54 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     assert "The members since 0.900 s were n1, n2 and n3." in text
     assert "No fault" not in text
     assert text.count("The system did not answer again") == 1, "one anomaly, not two"
+
+
+def test_a_run_records_which_links_are_cut_and_which_nodes_do_not_run() -> None:
+    steps = [
+        {"at_s": 0.1, "duration_s": 0.3, "fault": {"fault": "partition", "target": "n1", "shape": "deaf"}},
+        {"at_s": 0.2, "duration_s": 0.5, "fault": {"fault": "pause-process", "target": "n2"}},
+        {"at_s": 0.3, "duration_s": 0.2, "fault": {"fault": "kill", "target": "n2"}},
+    ]
+    schedule = parse(json.dumps({"steps": steps}), where="test")
+    settings = Settings(1, 3, 1.0, {"mistake": ""}, Load(2, 20.0), schedule=schedule)
+    (run,) = SideBySide(Primary).carry_out([lambda handle: Run(settings, ABOUT, handle=handle)])
+    cut = {"dropped": {"n1": ["n2", "n3"]}}
+    assert [(line["time_ns"] / 1e9, line["value"]) for line in run.history().faults if line["f"] == "outages"] == [
+        (0.1, cut), (0.2, {**cut, "paused": ["n2"]}), (0.3, {**cut, "down": ["n2"]}),
+        (0.4, {"down": ["n2"]}), (0.5, {}),
+    ]  # fmt: skip
+
+
+class Repeating(Primary):
+    """Node 1 sends the same data three times when it starts."""
+
+    def _answer(self, number: int, now: int, word: str, *given: Any) -> dict[str, Any]:
+        if word == "message" and "same" in given:
+            return {}
+        answer = super()._answer(number, now, word, *given)
+        return {"do": [["send", 2, "same", "Hello"]] * 3} if word == "boot" and given[0]["name"] == 1 else answer
+
+
+def test_each_of_several_messages_with_equal_data_is_recorded_as_arrived() -> None:
+    settings = Settings(1, 3, 0.2, {"mistake": ""}, Load(0, 20.0))
+    (run,) = SideBySide(Repeating).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    hellos = [(fact.ev, fact.msg["id"]) for fact in run.facts if fact.msg.get("type") == "Hello"]
+    assert hellos == [(word, name) for word in ("send", "recv") for name in "123"]
+
+
+class Alone(Primary):
+    """No node sends or answers anything. Node 1 elects itself, node 2 is a learner, node 3 reports no role."""
+
+    def _answer(self, number: int, now: int, word: str, *given: Any) -> dict[str, Any]:
+        if word == "boot" and number % 64 < 3:
+            return {"state": {"role": "learner", "term": 0}, **({"wake": 1000} if number % 64 == 1 else {})}
+        return {"state": {"role": "leader", "term": 1}} if word == "tick" else {}
+
+
+def test_a_node_that_runs_until_the_end_is_not_reported_as_down_however_silent_it_is(tmp_path: Path) -> None:
+    settings = Settings(1, 3, 0.5, load=Load(2, 10.0))
+    (run,) = SideBySide(Alone).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    simulated_run.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], tmp_path / "run")
+    write_html(tmp_path / "run")
+    page = (tmp_path / "run" / "report.html").read_text()
+    assert "At the end, n1 was leader in term 1; n2 was learner in term 0; n3 was unknown in term 0." in page

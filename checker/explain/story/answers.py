@@ -8,9 +8,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.active_faults import at
+from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.roles import ROLES
 from capsize.checker.explain.story.consequences import LOSSES
+from capsize.checker.explain.story.parts import short_key
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import plain
 from capsize.history.json_object import JsonObject
@@ -134,7 +136,9 @@ def _sentence(group: Sequence[Wrong], *, everything: bool, figures: Mapping[str,
     if common:
         answers = "Every wrong answer" if everything else f"{len(group)} wrong answers"
         return f"{answers} came from {' on '.join(common)}: {_seen(group)}{_when(group)}."
-    return f"{_seen(group)}{_where(group)}{_when(group)}."
+    counted = f"{_seen(group)}{_where(group)}{_when(group)}."
+    has_words = first.anomaly.name in SEEN or not first.anomaly.because
+    return counted if has_words else f"{sentence(first.anomaly.because[0])} In all: {counted}"
 
 
 def _by_role(group: Sequence[Wrong], what: str, *, lost: bool) -> str:
@@ -188,7 +192,7 @@ def _where(group: Sequence[Wrong]) -> str:
     """Return ", all on key 5" if they share their key."""
     keys = {None if wrong.anomaly.key is None else plain(wrong.anomaly.key) for wrong in group}
     key = next(iter(keys))
-    return f", all on key {key}" if len(keys) == 1 and key is not None else ""
+    return f", all on key {short_key(key)}" if len(keys) == 1 and key is not None else ""
 
 
 def _when(group: Sequence[Wrong]) -> str:
