@@ -32,7 +32,7 @@ from capsize.seed import stream
 IDLE = 19
 """The priority of the simulation: the cluster comes first."""
 SCRIPTED = 4
-"""One of so many groups follows scripts; the first one has each script as it is."""
+"""One of so many groups follows scripts, after the first ones have played each script as it is."""
 SIGNAL_WHEN_PARENT_ENDS = 1
 """PR_SET_PDEATHSIG of Linux's prctl."""
 
@@ -68,8 +68,10 @@ def _simulate(testbed: SimulatedCore, first: int, folder: Path, sums: dict[str, 
     invalid: TrialResult | None = None
     scripted = testbed.beginning()
     drawn = played = 0
+    plain = True
     for turn in count():
-        trials = list(islice(scripted, TOGETHER)) if turn % SCRIPTED == 0 else []
+        trials = list(islice(scripted, TOGETHER)) if plain or turn % SCRIPTED == 0 else []
+        plain = bool(trials) and not trials[-1].options["wrong"]
         played += len(trials)
         if not trials:
             trials = [testbed.draw(first + number) for number in range(drawn, drawn + TOGETHER)]

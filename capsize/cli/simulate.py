@@ -79,7 +79,7 @@ REPORT = Path("report.html")
     is_flag=False,
     flag_value="all",
     metavar="[NAMES|FILE]",
-    help="Play scripts instead of drawing: as they are, and with each single fault at each place (docs/simulate.md).",
+    help="Play scripts instead of drawing: as they are, and with each single fault at each place (docs/scripts.md).",
 )
 @click.option("--save-schedule", type=options.PATH, help="Write the schedule of the last run to this file.")
 @click.option(

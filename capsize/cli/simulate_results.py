@@ -109,7 +109,7 @@ class Results:
         kinds = _by_kind(self.invalid if self.proved else [*self.invalid, *weak])
         lines = [line for name, alike in kinds.items() for line in (_as_line(name, alike), *_broken_rule(alike[0]))]
         lines.append(f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which}): {sums}")
-        if complete and not self.invalid and not ignored:
+        if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
             lines.append(f"No single fault at any place of {played}.")
         if weak and self.proved:

@@ -93,4 +93,4 @@ def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
     testbed = simulated_core(WORD, fixed={"pre_vote": "true"})  # no terms without a leader
     run = played(testbed, plain_trials(testbed, script)[-1])  # with the plainest settings
     events = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]
-    return events, commands(event for event in events if event.mono <= 1000 * run.ended_us)
+    return events, commands(event for event in events if event.mono < 1000 * run.ended_us)

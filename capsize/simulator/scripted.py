@@ -16,6 +16,7 @@ from typing import Any
 
 from capsize.simulator.clients import Request
 from capsize.simulator.core import About, Answer, Event
+from capsize.simulator.elections import Candidacy
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.run import NODES_MOST, Run, Settings
 from capsize.simulator.script import ON, Action, Line, Script
@@ -58,6 +59,8 @@ class Scripted(Run):
         """Nodes that are cut off by a fault -> the line before which they return."""
         self._late: list[tuple[int, int, int, Any]] = []
         """Messages that come late: the line in which they were sent, from, to, data."""
+        self._lives: dict[tuple[int, int], int] = {}
+        """By sender and receiver, the sender's life if its last message was such a late one."""
         self._silent = self._alone = False
         """Whether no message arrives; whether those of leaders do not."""
         self._waiting: frozenset[int] = frozenset()
@@ -338,6 +341,7 @@ class Scripted(Run):
         state = self.nodes[frm].answer.get("state", {})
         if self._silent or (self._alone and state.get("role", self.nodes[frm].role) == "leader"):
             return
+        self._lives.pop((frm, to), None)
         if to in self._copied:
             self._copies.append((frm, to, data))
         if self._kept is not None:
@@ -346,7 +350,7 @@ class Scripted(Run):
             return
         if to in self._waiting:
             self._note_late(frm, to, data, kind)
-            self._late.append((self.line, frm, to, data))
+            self._hold(frm, to, data)
             return
         fate = self.decide(kind, f"{kind} from n{frm} to n{to}", MESSAGES)
         if not fate:
@@ -356,9 +360,21 @@ class Scripted(Run):
         self._note_late(frm, to, data, kind)
         what = MESSAGES[fate - 1]
         if "late" in what:
-            self._late.append((self.line, frm, to, data))
+            self._hold(frm, to, data)
         if "again" in what or "behind" in what:
             self._post(frm, to, data, HOP_US * (5 if "behind" in what else 1))
+
+    def _hold(self, frm: int, to: int, data: Any) -> None:
+        """Let a message come late."""
+        self._late.append((self.line, frm, to, data))
+        self._lives[frm, to] = self.nodes[frm].life
+
+    def _note_votes(self, candidacy: Candidacy, senders: Iterable[int]) -> None:
+        """Note a late vote with the life in which it was given: the voter may have restarted since."""
+        super()._note_votes(candidacy, senders)
+        for (frm, to), life in self._lives.items():
+            if f"n{to}" == candidacy.name and f"n{frm}" in candidacy.voters:
+                candidacy.voters[f"n{frm}"] = life
 
     def _note_late(self, frm: int, to: int, data: Any, kind: str) -> None:
         """Note for the report that a message is sent which does not take its usual way."""

@@ -2,21 +2,35 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 
 import pytest
 
-from capsize.campaign.scripted_trials import chosen_scripts, promising, trials_of
+from capsize.campaign.scripted_trials import chosen_scripts, plain_trials, played, promising, trials_of
 from capsize.campaign.simulated_core import SimulatedCore, simulated_core
 from capsize.campaign.trial import Trial
+from capsize.cli import invoke
 from capsize.errors import UsageError
-from capsize.simulator.script import own_scripts, parse
+from capsize.simulator.script import SCENARIO_NAMES, all_scripts, own_scripts, parse
+from capsize.simulator.scripted import Scripted
+from capsize.simulator.single_faults import SYNC_FAILS
 
 
 def core(*mutants: str, **settings: str) -> SimulatedCore:
     fixed = {"mutant": ",".join(mutants)} if mutants else {}
     return simulated_core("raft", fixed=fixed | settings)
+
+
+def run_of(text: str, testbed: SimulatedCore | None = None) -> Scripted:
+    """Return the finished run of a script, with the plainest settings."""
+    testbed = testbed or core()
+    return played(testbed, plain_trials(testbed, parse(text, "mine"))[-1])
+
+
+def outcomes(run: Scripted, key: str) -> list[str]:
+    return [op.outcome for op in run.clients.history if op.key == key and op.f != "read"]
 
 
 @pytest.mark.parametrize("name", own_scripts())
@@ -37,12 +51,85 @@ def test_a_sound_raft_passes_each_script_and_answers_its_clients(name: str) -> N
         ("read.leader_local", "reads", "unsafe-read"),
         ("member.concurrent_changes", "two-changes", "unsafe-membership-change"),
         ("log.acks_not_reset", "figure-7", "committed-without-a-majority"),
+        ("log.stale_ack", "figure-7", "lost-write"),
+        ("reply.index_only", "leader-returns", "lost-write"),
+        ("vote.write_error_ignored", "disk", "lost-write"),
+        ("vote.no_persist", "forgotten-vote", "two-leaders-in-a-term"),
     ],
 )
 def test_a_script_alone_shows_the_mistake_that_it_was_written_for(mutant: str, script: str, finds: str) -> None:
     testbed = core(mutant)
-    first = testbed.carry_out(next(trials_of(testbed, own_scripts()[script])))
-    assert finds in first.names
+    results = testbed.carry_out_all(plain_trials(testbed, own_scripts()[script]))
+    assert finds in {name for result in results for name in result.names}
+
+
+def test_a_broken_disk_holds_no_copy_until_it_is_mended() -> None:
+    run = run_of("lead 1\ncut 3 + break 2\nwrite a on 1 + wait\nkill 1\nmend\nlead 1\nwrite b")
+    assert (outcomes(run, "a"), outcomes(run, "b")) == (["info"], ["ok"])
+    assert any(line["f"] == "fail-fsync" for line in run.nemesis.lines.events)
+
+
+def test_a_single_failed_sync_shows_that_its_error_is_ignored() -> None:
+    script, sound = parse("lead 1\nwrite a ?\nwait\nkill 1 2 3", "mine"), core()
+    plain = plain_trials(sound, script)[0]
+    place = next(at for at, one in enumerate(played(sound, plain).decisions) if one.weak and one.kind == "after_append")
+    trial = replace(plain, options={**plain.options, "wrong": {str(place): 2}})
+    result = sound.carry_out(trial)
+    assert (result.valid, result.script) == (True, f"mine, line 2: n1 {SYNC_FAILS}")
+    careless = core("vote.write_error_ignored")
+    assert careless.carry_out(careless.fixing(trial)).valid is False
+
+
+def test_only_nodes_whose_removal_is_complete_are_retired() -> None:
+    def gone(lines: str) -> list[int]:
+        return [node.number for node in run_of(f"nodes 5\nlead 1\n{lines}\nretire").nodes.values() if node.gone]
+
+    assert gone("members 1 2 done") == [3, 4, 5]
+    assert gone("cut 1\nmembers 1 2 on 1 done") == []
+    assert gone("members 1 2 3 done\nmembers 1 2 3 4") == [5]
+
+
+def test_requests_find_the_leader_of_a_cluster_that_has_shrunk() -> None:
+    run = run_of("nodes 5\nlead 1\nmembers 1 2 done\nretire\n3 times write a")
+    assert outcomes(run, "a") == ["ok"] * 3
+
+
+@pytest.mark.parametrize(("fresh", "leader", "members"), [(False, 1, {1, 2, 3, 4}), (True, 5, {2, 3, 4, 5})])
+def test_a_removed_node_returns_under_a_new_number_if_the_core_asks_for_that(
+    fresh: bool, leader: int, members: set[int]
+) -> None:
+    testbed = replace(core(), says=replace(core().says, fresh_numbers=fresh))
+    run = run_of(own_scripts()["members"].text, testbed)
+    assert run.nemesis.operator.confirmed == members
+    assert run.nemesis.leader()[0] == f"n{leader}"
+
+
+def test_a_script_that_needs_too_many_fresh_numbers_is_refused() -> None:
+    with pytest.raises(UsageError, match="mine: needs 23 nodes"):
+        parse("20 times members 1 2 + members 1 2 3", "mine").with_fresh_numbers()
+
+
+def test_two_leaders_are_explained_by_the_restart_between_the_votes() -> None:
+    testbed = core("vote.no_persist")
+    run = run_of(own_scripts()["forgotten-vote"].text, testbed)
+    assert sorted(candidacy.voters["n3"] for (name, _), candidacy in run.elected.items() if name != "n3")[:2] == [1, 2]
+
+
+SCENARIOS = """first_election isolated_leader_returns no_quorum_no_leader write_through_five_servers figure_8
+follower_500_entries_behind counts_of_an_earlier_leadership acknowledgement_of_an_earlier_leadership
+rivals_with_long_tails snapshots_while_writes_go_on restart_command_restart first_entries_arrive_after_compaction
+snapshot_while_a_change_is_not_committed snapshot_at_the_conflict changes_by_two_leaders snapshot_without_a_deleted_key
+"""
+"""The names that `--scenario` has always accepted."""
+
+
+@pytest.mark.parametrize("name", SCENARIOS.split())
+def test_each_scenario_can_be_traced(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    writes = any(action.key for line in all_scripts()[SCENARIO_NAMES.get(name, name)].lines for action in line.actions)
+    assert invoke(["trace", "--scenario", name, *([] if writes else ["--index", "1"])]) == 0
+    out = capsys.readouterr().out
+    assert out.startswith("Entry ")
+    assert "probe" not in out, "it follows a write of the script, not one that tests the recovery"
 
 
 def test_a_late_vote_counts_only_if_a_single_fault_delays_it() -> None:
@@ -66,9 +153,10 @@ def test_the_same_trial_repeats_a_run_also_when_it_was_read_from_a_file() -> Non
 
 
 def test_the_promising_runs_begin_with_each_script_as_it_is() -> None:
-    first = [trial for trial, _ in zip(promising(core()), own_scripts(), strict=False)]
-    assert {trial.options["script"] for trial in first} == set(own_scripts())
-    assert not any(trial.options["wrong"] for trial in first)
+    every, plain = list(promising(core())), 2 * len(own_scripts())
+    assert {trial.options["script"] for trial in every[: plain // 2]} == set(own_scripts())
+    assert [bool(trial.options["wrong"]) for trial in every] == [False] * plain + [True] * (len(every) - plain)
+    assert len(every) == 230, "docs/scripts.md has this number; slow cores need a minute for 100 runs"
 
 
 @pytest.mark.parametrize(
@@ -79,6 +167,10 @@ def test_the_promising_runs_begin_with_each_script_as_it_is() -> None:
         ("nodes 5\nlead", "mine:2: 'lead'; expected the numbers of the nodes"),
         ("led 1", "expected one of write, add"),
         ("wait 3", "expected only wait"),
+        ("break", "expected the numbers of the nodes"),
+        ("lead 1 done", "numbers of nodes from 1 to 3"),
+        ("0 times write a", "expected a number from 1 to 1000"),
+        ("3 times", "expected what to repeat: 3 times write a"),
         ("nodes 99999999999999999999\nwrite a", "mine:1: 'nodes 99999999999999999999'; expected a number from 1 to 15"),
         ("nodes 3\nvoters 4\nwrite a", "mine:2: 'voters 4'; expected a number from 1 to 3"),
         ("# nothing", "no line that does something"),
