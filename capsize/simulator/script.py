@@ -26,11 +26,11 @@ SCENARIO_NAMES = {
 }
 """Further names of scripts, which commands must keep accepting."""
 WITH_KEY = ("write", "add", "delete", "read")
-WITH_NODES = ("cut", "lead", "campaign", "kill", "members", "break", "copy")
+WITH_NODES = ("cut", "lead", "campaign", "kill", "members", "break", "hang", "copy")
 ALL_WITHOUT_NODES = ("join", "mend", "replay")
 ON = (*WITH_KEY, "members", "snapshot")
 """Requests: `on 2` sends them to a node."""
-WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "wait")
+WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "commit", "wait")
 SIZES = ("nodes", "voters")
 NODES_MOST = 15
 """As for `--nodes`."""

@@ -8,7 +8,7 @@ from `decisions` of the run without any, and the same faults repeat a run exactl
 
 from __future__ import annotations
 
-from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import chain, combinations
@@ -18,7 +18,7 @@ from capsize.simulator.clients import Request
 from capsize.simulator.core import About, Answer, Event
 from capsize.simulator.elections import Candidacy
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.run import NODES_MOST, Run, Settings
+from capsize.simulator.run import NODES_MOST, TICK_LATE_US, Run, Settings
 from capsize.simulator.script import ON, Action, Line, Script
 from capsize.simulator.single_faults import ANYWHERE, AWAY, EARLY_MS, MESSAGES, Crashes, Decision, ScriptedClients
 from capsize.simulator.traffic import Flood
@@ -36,6 +36,8 @@ GOAL_US = 3_000_000
 """How long a line may take to reach its goal."""
 AGAIN_US = 500_000
 """A change of members that is not complete after this time is requested again."""
+DISK_FAULTS = {"break": "fail-fsync", "hang": "pause-disk"}
+"""What reports call these words of a script."""
 STILL = 1e-6
 """The speed of a clock that stands still."""
 
@@ -80,6 +82,8 @@ class Scripted(Run):
         """The members after the last change that is `done`."""
         self._removed: set[int] = set()
         """The nodes that such changes removed, and that no request has named since."""
+        self._committed = 0
+        """The highest index that a node has reported as committed."""
         self.ended_us = 0
         """When the last line ended. Then all is healed, and further writes show whether the cluster serves."""
 
@@ -142,6 +146,8 @@ class Scripted(Run):
                 yield from self._campaign(action.nodes)
             elif action.word == "wait":
                 wait_us = WAIT_US
+            elif action.word == "commit":
+                yield from self._commit()
             elif action.ending == "done":
                 yield from self._change_members(action)
             else:
@@ -171,14 +177,16 @@ class Scripted(Run):
         elif word == "kill":
             for number in action.nodes:
                 self.nemesis.lines.healed(self.note_fault("kill", [number]))
+                disk = self.nodes[number].disk
+                disk.broken |= disk.frozen  # so that nothing is kept by chance
                 self.stop(self.nodes[number])
         elif word == "retire":
             for number in sorted(self._removed):
                 self.nemesis.lines.healed(self.note_fault("kill", [number]))
                 self.retire(self.nodes[number])
-        elif word in ("break", "mend"):
+        elif word in ("break", "hang", "mend"):
             for number in action.nodes or self.nodes:
-                self._set_disk(self.nodes[number], broken=word == "break")
+                self._set_disk(self.nodes[number], word)
         elif word == "copy":
             self._copied |= frozenset(action.nodes)
         elif word == "replay":  # also to nodes that are cut off: it was sent before
@@ -225,17 +233,27 @@ class Scripted(Run):
             self._removed |= {*(self._majority_of or range(1, self._first_voters + 1))} - wanted
             self._majority_of = action.nodes
 
+    def _commit(self) -> Generator[Event, Answer, None]:
+        """Go on until the moment when a node commits an entry that no node has committed before."""
+        before = self._committed
+        yield from self._until(self.now + WAIT_US, lambda: self._committed > before)
+
+    def _answered(self, node: SimulatedNode, answer: Answer) -> Event | None:
+        self._committed = max(self._committed, *_committed_in(answer))
+        return super()._answered(node, answer)
+
     # -- disks -------------------------------------------------------------------------------------------------------
-    def _set_disk(self, node: SimulatedNode, *, broken: bool) -> None:
-        """Let all syncs of a node fail, or succeed again."""
-        node.disk.failing = broken
+    def _set_disk(self, node: SimulatedNode, word: str) -> None:
+        """Let all syncs of a node fail, hang, or succeed again."""
+        node.disk.failing, node.disk.frozen = word == "break", word == "hang"
+        self.thaw(node)
         if node.number in self._broken:
             self.nemesis.lines.healed(self._broken.pop(node.number))
-        if broken:
-            self._broken[node.number] = self.note_fault("fail-fsync", [node.number])
+        if word != "mend":
+            self._broken[node.number] = self.note_fault(DISK_FAULTS[word], [node.number])
 
     def _sync_failed(self, node: SimulatedNode, token: Any) -> Event | None:
-        node.disk.failing = node.number in self._broken  # a single fault hits one sync
+        node.disk.failing &= node.number in self._broken  # a single fault hits one sync
         return super()._sync_failed(node, token)
 
     # -- elections ---------------------------------------------------------------------------------------------------
@@ -298,6 +316,9 @@ class Scripted(Run):
             lambda: all(node.role == "leader" or (node.role, node.state.term) != before[node] for node in nodes),
         )
         yield from self._until(2 * self.now - began)
+        if any(node.up and node not in nodes and node.wake <= node.clock(self.now) for node in self.nodes.values()):
+            self._run_clocks([])  # a timer that is due fires even if its clock stands still: let it, unheard
+            yield from self._until(self.now + TICK_LATE_US + HOP_US)
         self._silent = False
 
     def _run_clocks(self, nodes: Collection[SimulatedNode]) -> None:
@@ -389,6 +410,13 @@ class Scripted(Run):
             if line < self.line:
                 self._post(frm, to, data, LATE_US)
         self._late = [late for late in self._late if late[0] >= self.line]
+
+
+def _committed_in(answer: Answer) -> Iterator[int]:
+    """Yield the indexes that an answer shows to be committed; cores report them in different ways."""
+    yield answer.get("state", {}).get("commit") or 0
+    yield from (step[1] for step in answer.get("do", ()) if step[0] == "applied")
+    yield from (fact.state.commit or 0 for fact in answer.get("facts", ()) if fact.ev == "commit")
 
 
 def _moved(nodes: Iterable[SimulatedNode], before: Mapping[SimulatedNode, tuple[str | None, int]]) -> bool:

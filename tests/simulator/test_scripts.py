@@ -52,6 +52,7 @@ def test_a_sound_raft_passes_each_script_and_answers_its_clients(name: str) -> N
         ("member.concurrent_changes", "two-changes", "unsafe-membership-change"),
         ("log.acks_not_reset", "figure-7", "committed-without-a-majority"),
         ("log.stale_ack", "figure-7", "lost-write"),
+        ("commit.old_term", "figure-8-slow-disk", "crashed-entry-term-would-replace-committed"),
         ("reply.index_only", "leader-returns", "lost-write"),
         ("vote.write_error_ignored", "disk", "lost-write"),
         ("vote.no_persist", "forgotten-vote", "two-leaders-in-a-term"),
@@ -70,14 +71,40 @@ def test_a_broken_disk_holds_no_copy_until_it_is_mended() -> None:
 
 
 def test_a_single_failed_sync_shows_that_its_error_is_ignored() -> None:
-    script, sound = parse("lead 1\nwrite a ?\nwait\nkill 1 2 3", "mine"), core()
-    plain = plain_trials(sound, script)[0]
-    place = next(at for at, one in enumerate(played(sound, plain).decisions) if one.weak and one.kind == "after_append")
-    trial = replace(plain, options={**plain.options, "wrong": {str(place): 2}})
-    result = sound.carry_out(trial)
-    assert (result.valid, result.script) == (True, f"mine, line 2: n1 {SYNC_FAILS}")
+    script, sound = parse("lead 1\ncut 3\nwrite a on 1 + wait ?\nkill 1 2", "mine"), core()
+    plain = plain_trials(sound, script)[-1]
+    places = [at for at, one in enumerate(played(sound, plain).decisions) if one.weak and one.kind == "after_append"]
+    trials = [replace(plain, options={**plain.options, "wrong": {str(place): 2}}) for place in places]
+    assert {(result.valid, result.script) for result in sound.carry_out_all(trials)} == {
+        (True, f"mine, line 3: {name} {SYNC_FAILS}") for name in ("n1", "n2")
+    }
     careless = core("vote.write_error_ignored")
-    assert careless.carry_out(careless.fixing(trial)).valid is False
+    assert any(careless.carry_out(careless.fixing(trial)).valid is False for trial in trials)
+
+
+def test_a_hanging_disk_completes_its_syncs_when_it_is_mended_unless_the_node_was_killed() -> None:
+    def write_and(last: str) -> Scripted:
+        return run_of(f"lead 1\ncut 3 + hang 2\nwrite a on 1 for 50 ms\n{last}\ncut 1 + join 3\nlead 2\nread a on 2")
+
+    reads = [
+        [op.result for op in write_and(last).clients.history if op.f == "read"][0]
+        for last in ("mend", "kill 2 + mend + cut 1")
+    ]
+    assert reads == [1, None]
+
+
+def test_the_node_of_lead_is_the_only_one_that_is_elected_whenever_the_timers_of_others_are_due() -> None:
+    testbed = core(pre_vote="true", protect_leader="true")
+    for ms in range(300, 600, 13):
+        run = run_of(f"nodes 5\ncut 1 + cut 2 + cut 3 + cut 4 for {ms} ms\njoin + lead 1", testbed)
+        assert [leader.node for leader in run.reports.led] == ["n1"], ms
+
+
+def test_commit_ends_at_the_moment_when_the_leader_has_a_majority() -> None:
+    assert outcomes(run_of("lead 1\nwrite a + commit + cut 1"), "a") == ["ok"]
+    assert outcomes(run_of("lead 1\nwrite a + cut 1\nkill 1"), "a") == ["info"]
+    waited, at_once = (run_of(f"lead 1\nwrite a{more}").ended_us for more in (" + commit", ""))
+    assert 2_000 < waited - at_once < 3_000, "two syncs and two messages"
 
 
 def test_only_nodes_whose_removal_is_complete_are_retired() -> None:
@@ -156,7 +183,7 @@ def test_the_promising_runs_begin_with_each_script_as_it_is() -> None:
     every, plain = list(promising(core())), 2 * len(own_scripts())
     assert {trial.options["script"] for trial in every[: plain // 2]} == set(own_scripts())
     assert [bool(trial.options["wrong"]) for trial in every] == [False] * plain + [True] * (len(every) - plain)
-    assert len(every) == 230, "docs/scripts.md has this number; slow cores need a minute for 100 runs"
+    assert len(every) == 232, "docs/scripts.md has this number; slow cores need a minute for 100 runs"
 
 
 @pytest.mark.parametrize(
