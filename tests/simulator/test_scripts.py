@@ -87,7 +87,7 @@ def test_a_hanging_disk_completes_its_syncs_when_it_is_mended_unless_the_node_wa
         return run_of(f"lead 1\ncut 3 + hang 2\nwrite a on 1 for 50 ms\n{last}\ncut 1 + join 3\nlead 2\nread a on 2")
 
     reads = [
-        [op.result for op in write_and(last).clients.history if op.f == "read"][0]
+        next(op.result for op in write_and(last).clients.history if op.f == "read")
         for last in ("mend", "kill 2 + mend + cut 1")
     ]
     assert reads == [1, None]
