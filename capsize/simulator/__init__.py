@@ -13,6 +13,7 @@
     orders     the operator: changes of members, snapshots, transfers
     successes  counts which kinds of requests succeeded
     drawing    draws a run from its seed
+    script     the text of a script; `scripted` plays it, with one of the `single_faults`
     judge      the verdict on a finished run
     last_words names a crash
     many       carries out many runs side by side in one driver
