@@ -108,6 +108,7 @@ class Scripted(Run):
     def note_fault(self, word: str, nodes: Iterable[int], **more: Any) -> int:
         """Note a fault for the report; return its number."""
         self._noted += 1
+        self.nemesis.landed += 1
         names = [f"n{node}" for node in nodes]
         self.nemesis.lines.landed(self._noted, word, {"fault": word, "target": ",".join(names), **more}, names)
         return self._noted
