@@ -40,7 +40,7 @@ class Operator:
     def __init__(self, run: Run) -> None:
         self._run, self._fresh = run, run.settings.fresh_numbers
         self.members = set(range(1, (run.settings.voters or run.settings.nodes) + 1))
-        self.confirmed = frozenset(self.members)
+        self.confirmed = set(self.members)
         self._open: dict[str, tuple[str, Any]] = {}
         """The orders without an answer, by their ids."""
         self._changes: list[Change] = []
@@ -81,7 +81,7 @@ class Operator:
             return
         if self.confirmed != set(value):  # to confirm the members that are there already is no success
             run.successes.answered(f, outcome)
-        self.confirmed, self._settled = frozenset(value), self.members == set(value)
+        self.confirmed, self._settled = set(value), self.members == set(value)
         for change in [change for change in self._changes if id in change.orders]:
             self._changes.remove(change)
             run.nemesis.landed += run.nemesis.lines.probed(change.fault, landed=True)
