@@ -83,7 +83,9 @@ def test_the_other_skeletons_run_and_lack_raft(
 
 @pytest.mark.slow
 @pytest.mark.program("go")
-def test_the_skeleton_with_goroutines_runs_by_the_printed_commands(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_skeleton_with_goroutines_runs_by_the_printed_commands(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert invoke(["init", "--core", "--lang", "go", "--goroutines"]) == 0
     (steps,) = [line.removeprefix("now") for line in capsys.readouterr().out.splitlines() if line.startswith("now")]
     build, _, simulate = steps.rpartition(" && capsize ")
