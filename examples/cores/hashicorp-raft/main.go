@@ -4,6 +4,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -60,10 +61,11 @@ type server struct {
 func boot(b live.Boot, out *live.Out) live.Node {
 	number := func(setting string) int { return int(b.Settings[setting].(float64)) }
 	config := raft.DefaultConfig()
-	config.LocalID, config.Logger = id(b.Name), hclog.NewNullLogger()
+	log := io.Discard // it logs all the same: logging draws random numbers, and a seed must give the same run
 	if b.Settings["log"] == true {
-		config.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: os.Stderr, DisableTime: true})
+		log = os.Stderr
 	}
+	config.LocalID, config.Logger = id(b.Name), hclog.New(&hclog.LoggerOptions{Output: log, DisableTime: true})
 	heartbeat := time.Duration(number("heartbeat_ms")) * time.Millisecond // the library's default is 1000
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = heartbeat, heartbeat, heartbeat/2
 	config.MaxAppendEntries = number("entries_most")
