@@ -18,6 +18,8 @@ LONGEST = 400
 """Characters shown of one value; the rest is counted."""
 
 _INVISIBLE = re.compile("[\x00-\x1f\x7f-\x9f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff]")
+_NULL = re.compile(r'("(?:[^"\\]|\\.)*"?)|null')
+"""A text of JSON, or a null outside of one."""
 
 
 def visible(text: str, longest: int = LONGEST) -> str:
@@ -62,6 +64,16 @@ def value_text(value: Any, longest: int = LONGEST) -> str:
     except (TypeError, ValueError, RecursionError):
         text = f"<{type(value).__name__}, not JSON>"
     return visible(text, longest)
+
+
+def answer_text(value: Any, longest: int = LONGEST) -> str:
+    """Return what a client sent or got: as JSON, but with `nil` as in the checkers' sentences.
+
+    >>> answer_text(["null", None, 3])
+    '["null", nil, 3]'
+    """
+    text = value_text(value, longest)
+    return _NULL.sub(lambda match: match[1] or "nil", text) if "null" in text else text
 
 
 def word_text(value: Any, longest: int = LONGEST) -> str:

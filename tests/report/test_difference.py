@@ -108,6 +108,36 @@ def test_no_transfer_is_blamed_for_a_total_that_none_explains(tmp_path: Path) ->
     assert "The next read has a wrong total, too." in sentences
 
 
+def test_two_halves_explain_a_total_that_no_single_one_does(tmp_path: Path) -> None:
+    moves = [transfer("a", "b", 7, 2, 9), transfer("b", "c", 3, 3, 9)]
+    page = report(tmp_path, [accounts(20, 20, 20, 0), *moves, accounts(20, 27, 23, 5)])
+    rows, sentences = table(page)
+    assert rows[2:4] == ["transfer #1|*-7 not seen*|+7 seen||", "transfer #2||*-3 not seen*|+3 seen|"]
+    assert "fits if it saw only the +7 of #1 on account b and it saw only the +3 of #2 on account c." in sentences
+    assert '"7 from a to b"' in page.read_text(), "the timeline has no pairs"
+
+
+def test_a_half_that_a_concurrent_transfer_overwrote_is_named(tmp_path: Path) -> None:
+    moves = [transfer("a", "c", 1, 2, 9), transfer("a", "b", 5, 3, 4)]
+    history = [accounts(20, 20, 20, 0), *moves, accounts(15, 25, 20, 5), accounts(19, 25, 21, 10)]
+    rows, sentences = table(report(tmp_path, history))
+    assert "earlier: transfer #2|*-5 undone*|+5 kept||" in rows
+    assert "fits if it saw all of #1 and the -5 of #2 on account a was undone." in sentences
+
+
+def test_transfers_during_an_unexplained_read_are_listed(tmp_path: Path) -> None:
+    history = [accounts(20, 20, 20, 0), transfer("a", "b", 7, 2, 9), accounts(21, 20, 20, 6)]
+    rows, sentences = table(report(tmp_path, history))
+    assert "meanwhile: transfer #1|-7|+7||" in rows
+    assert "These transfers ran during #2" in sentences
+
+
+def test_a_long_read_is_labelled_with_its_gap(tmp_path: Path) -> None:
+    adds: list[Op] = [("add", n, n, 2 * n, 2 * n + 1) for n in range(20)]
+    page = report(tmp_path, [*adds, ("read", None, [n for n in range(20) if n != 7], 50, 51)])
+    assert "read → 19 items, no 7" in page.read_text()
+
+
 def test_the_bank_of_the_own_workload_begins_with_empty_accounts(tmp_path: Path) -> None:
     def read(balances: Sequence[int | None], call: int) -> Op:
         asked = [["r", [4, account], None] for account in range(2)]

@@ -46,7 +46,7 @@ def test_a_simulated_run_opens_with_the_finding_that_the_terminal_names_and_then
     headline, cause = header(page)
     assert first_anomaly(page) == "lost-write"
     assert re.match(r"Client p\d+ on n\d wrote ", headline)
-    assert re.match(r"It can follow from this: .* before they were committed\. First: n\d confirmed entry", cause)
+    assert re.match(r"Earlier, and able to cause it: .* before they were committed\. First: n\d confirmed entry", cause)
     assert "0x" not in cause
 
 

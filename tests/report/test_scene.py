@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -99,28 +100,50 @@ def _untrue_step(link: str, text: str, at: str, facts: str, its: Sequence[TraceE
         op = run.history[int(row[1])]
         if (op.node, f"{op.call_ns / 1e9:.3f}") != (its[0].node, at) or f"p{op.process} · {op.outcome}" not in facts:
             yield f"#{row[1]} is {op}"
+    elif fell := re.fullmatch(r"its commit index falls from (\d+) to (\d+)", text):
+        changes = [(a.state.commit, b.state.commit) for a, b in pairwise(its) if f"{b.mono / 1e9:.3f}" == at]
+        yield from [f"{text} at {at}: {changes}"] * ((int(fell[1]), int(fell[2])) not in changes)
     elif word := next((word for verb, word in EVENTS.items() if text.startswith(verb)), None):
         claims = [(found.groups(), of) for claim, of in CLAIMS.items() if (found := re.search(claim, text + facts))]
         then = [event for event in its if event.ev == word and f"{event.mono / 1e9:.3f}" == at]
         if not any(all(tuple(map(str, of(event))) == said for said, of in claims) for event in then):
             yield f"{text}{facts} at {at}: {then}"
-    elif not text.startswith(("has ", "must not count", "cannot start")):
+        if word == "apply":
+            yield from _untrue_command(text, facts, then, its, run)
+    elif not text.startswith(("has ", "must not count", "cannot start", "is ended and started")):
         yield f"not understood: {text}"
 
 
+def _untrue_command(
+    text: str, facts: str, then: Sequence[TraceEvent], its: Sequence[TraceEvent], run: Simulated
+) -> Iterator[str]:
+    index, term = map(int, re.findall(r"\d+", text)[:2])
+    if named := re.search(r": (\w+) .*on key (\S+) \(#(\d+)\)", text):
+        op, entry = run.history[int(named[3])], next(e.e[0] for e in then if e.entries()[0][0] == index)
+        asked = next(e for e in run.recorded if e.ev == "client_submit" and (e.x["cid"], e.x["seq"]) == entry[3:5])
+        if not (op.f, op.key, op.call_ns) == (*named.groups()[:2], asked.mono):
+            yield f"{text}: {op}"
+    appended = [e for e in its if e.ev == "append" and (index, term) in [one[:2] for one in e.entries()]]
+    if "replayed" in facts and appended[-1].inc >= then[0].inc:
+        yield f"{text} was not replayed"
+
+
 CAUSES = {
-    "commit.regress": ["lowered its commit index", r"receives from n\d: AppendEntries.* ms under way"],
+    "commit.regress": ["✗ its commit index falls from", r"receives from n\d: AppendEntries.* ms under way"],
     "log.no_prev_check": [r"receives from n\d: AppendEntries.*\(after entry.*its log ends at", "✗ appends entry"],
-    "vote.reply_before_persist": [r"(?s)✗ sends n\d: vote granted.*syncs term \d+ and its vote"],
+    "vote.reply_before_persist": [r"(?s)✗ sends n\d: vote granted.*syncs term \d+ and its vote", "Synced too late"],
+    "term.no_persist": ["Not late, but missing: n2 never stored term 1 with its vote", "in memory it has term 1"],
+    "vote.write_error_ignored": ["while it was starting", r"made to fail .* reported \d+ syncs", "is ended and start"],
+    "read.quorum_minus_one": ["Also, perhaps from the same bug: n2 served reads under a lease"],
     "read.follower_local": ["as a follower", r"#\d+ ✗ read → "],
-    "quorum.minority": [r"with only \d of \d votes", "✗ becomes leader", "later lost"],
+    "quorum.minority": [r"with only \d of \d votes", "✗ becomes leader", "later lost", 'wrote "a" at'],
     "term.accept_stale_ae": ["it accepts the message of an older term"],
-    "apply.leader_only": ["restarts in term", r"entries in this turn, and 0 changed its data"],
+    "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed from its log.*hash B", "0 changed its"],
     "disk.leader_no_fsync": [r"must not count for entry \d+ .* held its log durably"],
     "disk.rename_unsynced": ["cannot start again"],
-    "quorum.unsorted_match": [r"has up to \d+.*its commit index is"],
+    "quorum.unsorted_match": ["n2 and n3, a majority .* had entry 469 of its own term 4, but .* stayed at 145"],
     "vote.prevote_counts": [r"(?s)becomes candidate.*pre-vote granted.*✗ becomes leader"],
-    "dedup.none": [r"(?s)(request \d+ of client \S+) \d.*✗ applies entry \d+ of term \d+: \1 "],
+    "dedup.none": [r"(?s)(\w+ \S+ on key \S+ \(#\d+\)) \d.*✗ applies entry \d+ of term \d+: \1 "],
 }
 """What the first screen must show of a mutant."""
 QUICK = ("commit.regress", "log.no_prev_check", "vote.reply_before_persist")
@@ -135,6 +158,17 @@ def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path:
     assert not re.search(r'0x[0-9a-f]|[{}]|":', words), "a hash or JSON"
     assert 'id="notes"' not in page
     assert len(page.encode()) < 340_000
+    assert "not judged" not in page[: page.index("<script")]
+    assert ("two leaders of one term.</strong>" in page) == ("leader rival" in page) == (bug == "quorum.minority")
+
+
+def test_a_page_that_is_too_large_loses_folded_proofs_only(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    whole = page_of("commit.regress", tmp_path)
+    monkeypatch.setattr("capsize.report.page.html.LARGEST_SIMULATED", len(whole.encode()) - 1)
+    smaller = render(tmp_path)
+    assert len(smaller) < len(whole)
+    assert smaller.partition("</article>")[0] == whole.partition("</article>")[0]
+    assert re.findall(r'id="anomaly-\d+"', smaller) == re.findall(r'id="anomaly-\d+"', whole)
 
 
 @pytest.fixture(scope="module")
@@ -150,7 +184,7 @@ def true_page(tmp_path_factory: pytest.TempPathFactory) -> str:
         (r'title="leader, term \d+', 'title="cut off from n1, n2 and n3'),
         (r"its commit index is ", "its commit index is 1"),
         (r"receives from n\d", "receives from n9"),
-        (r"--x:13\.00%", "--x:99.00%"),
+        (r"--x:10\.00%", "--x:99.00%"),
         (r'">#(\d+)</a> <b>', r'">#1</a> <b>'),
     ],
 )

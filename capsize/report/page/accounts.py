@@ -10,29 +10,24 @@ from capsize.checker.bank import Amount, amount_text, balances, is_own
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.report.page.difference import Cell, Difference
+from capsize.report.page.transfers import (
+    Balances,
+    Leg,
+    Read,
+    Transfer,
+    changes_of,
+    ends_before,
+    explained_by_legs,
+    fitting_legs,
+)  # fmt: skip
 from capsize.report.page.witness import ShownAnomaly, transaction_parts
-from capsize.report.plain import middle_out, visible
+from capsize.report.plain import answer_text, middle_out, visible, word_text
 
 REACH = 2_000
 """Operations before and after the wrong read that are looked at."""
 MOST_OPEN = 12
 """Transfers that are tried in every combination."""
-MOST_ACCOUNTS = 10
-Balances = dict[str, Amount]
-
-
-class Read(NamedTuple):
-    row: int
-    op: Operation
-    held: Balances
-
-
-class Transfer(NamedTuple):
-    row: int
-    op: Operation
-    giver: str
-    taker: str
-    amount: Amount
+MOST_ACCOUNTS, MOST_LISTED = 10, 4
 
 
 class Half(NamedTuple):
@@ -53,22 +48,31 @@ def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[
     wrong = Read(row, op, _held(op))
     reads, transfers = _of_bank(op, history, range(max(row - REACH, 0), min(row + REACH, len(history))))
     right = [read for read in reads if sum(read.held.values()) == total]
-    before = max((r for r in right if _ends_before(r.op, op)), key=lambda read: read.op.call, default=None)
-    after = next((read for read in right if _ends_before(op, read.op)), None)
+    before = max((r for r in right if ends_before(r.op, op)), key=lambda read: read.op.call, default=None)
+    after = next((read for read in right if ends_before(op, read.op)), None)
     half = _half(wrong, total, before, transfers)
+    legs = None if half or not before else fitting_legs(wrong, before, transfers)
+    during = [] if half else _during(wrong, before, transfers, legs or [])
     names = _telling([read.held for read in (wrong, before, after) if read], half)
     rows = [_balances(f"before: {before.op.f} #{before.row}", before, names)] if before else []
     rows += [_moved(transfer, names) for transfer in (half.whole or () if half else ())]
     rows += [_moved(half.transfer, names, half.account)] if half else []
+    rows += [_in_part(t, names, legs or []) for t in dict.fromkeys(leg.transfer for leg in legs or [])]
+    rows += [(f"meanwhile: {label}", cells) for label, cells in (_moved(t, names) for t in during)]
     hidden = {half.transfer.giver, half.transfer.taker} - {half.account} if half else set[str]()
     rows.append(_balances(f"✗ {op.f} #{row}", wrong, names, marked={"", *hidden}))
     rows += [_balances(f"after: {after.op.f} #{after.row}", after, names)] if after else []
     sentences = [*([_explained(half, wrong, before)] if half else []), _why(wrong, total, right, history)]
-    if after is None and (later := sum(_ends_before(op, read.op) for read in reads)):
+    if legs:
+        sentences.insert(0, explained_by_legs(wrong, legs))
+    elif during:
+        sentences.insert(0, f"These transfers ran during #{row}; no few halves of transfers explain its balances.")
+    if after is None and (later := sum(ends_before(op, read.op) for read in reads)):
         sentences.append(f"The next {'read has' if later == 1 else f'{later:,} reads have'} a wrong total, too.")
     caption = "The accounts" if len(names) == len(wrong.held) else f"{len(names)} of the {len(wrong.held)} accounts"
     heads = ["account", *(visible(middle_out(name, 16)) for name in names), "total of all"]
     others = [one.row for one in (before, half.transfer if half else None, after) if one]
+    others += dict.fromkeys(leg.transfer.row for leg in legs or [])
     return Difference(f"{caption} around the wrong read.", heads, rows, sentences), others
 
 
@@ -81,8 +85,42 @@ def banking_text(op: Operation) -> str:
     return visible(next(moves, ""), 80)
 
 
-def _ends_before(one: Operation, other: Operation) -> bool:
-    return one.ret is not None and one.ret < other.call
+def bank_value_text(value: Any) -> str:
+    """Return the map of a transfer or of balances, which a history holds as pairs; "" for other values.
+
+    >>> bank_value_text((("amount", 1), ("from", 0), ("to", 2))), bank_value_text(((0, 95), (1, 5)))
+    ('1 from 0 to 2', '{0: 95, 1: 5}')
+    """
+    items: tuple[Any, ...] = value if isinstance(value, tuple) else ()
+    if not items or not all(isinstance(item, tuple) and len(item) == 2 for item in items):
+        return ""
+    texts = {word_text(key): answer_text(inside) for key, inside in items}
+    if texts.keys() == {"amount", "from", "to"}:
+        return visible("{amount} from {from} to {to}".format_map(texts))
+    return visible(f"{{{', '.join(map(': '.join, texts.items()))}}}") if len(texts) == len(items) else ""
+
+
+def _during(wrong: Read, before: Read | None, transfers: Sequence[Transfer], legs: Sequence[Leg]) -> list[Transfer]:
+    """Return the transfers, other than those of `legs`, that ran during the read and touch an account that changed."""
+    changed = {name for name, amount in wrong.held.items() if not before or before.held.get(name) != amount}
+    return [
+        transfer for transfer in transfers
+        if not ends_before(transfer.op, wrong.op) and not ends_before(wrong.op, transfer.op)
+        and changed & {transfer.giver, transfer.taker} and all(leg.transfer is not transfer for leg in legs)
+    ][:MOST_LISTED]  # fmt: skip
+
+
+def _in_part(transfer: Transfer, names: Sequence[str], legs: Sequence[Leg]) -> tuple[str, list[Cell]]:
+    """Return the row of a transfer of which the read saw, or has lost, these legs."""
+    label, cells = _moved(transfer, names)
+    its = {leg.account: leg for leg in legs if leg.transfer is transfer}
+    earlier = any(leg.undone for leg in its.values())
+    for at, name in enumerate(names):
+        if cells[at].text:
+            seen = (name in its) != earlier
+            word = ("kept" if seen else "undone") if earlier else "seen" if seen else "not seen"
+            cells[at] = Cell(f"{cells[at].text} {word}", "right" if seen else "wrong")
+    return "earlier: " * earlier + label, cells
 
 
 def _bank(op: Operation) -> Value:
@@ -140,26 +178,22 @@ def _transfer(row: int, op: Operation) -> Iterator[Transfer]:
 def _half(wrong: Read, total: Amount, before: Read | None, transfers: Sequence[Transfer]) -> Half | None:
     """Return a half of a transfer that explains every balance of the wrong read, or at least its total."""
     excess = sum(wrong.held.values()) - total
-    known = [t for t in transfers if {t.giver, t.taker} <= wrong.held.keys() and not _ends_before(wrong.op, t.op)]
-    open_ = [t for t in known if not (before and _ends_before(t.op, before.op))][-MOST_OPEN:]
-    fitting = [Half(t, name, None) for t in open_ for name, change in _legs(t).items() if change == excess]
-    fitting.sort(key=lambda half: _ends_before(half.transfer.op, wrong.op))
+    known = [t for t in transfers if {t.giver, t.taker} <= wrong.held.keys() and not ends_before(wrong.op, t.op)]
+    open_ = [t for t in known if not (before and ends_before(t.op, before.op))][-MOST_OPEN:]
+    fitting = [Half(t, name, None) for t in open_ for name, change in changes_of(t).items() if change == excess]
+    fitting.sort(key=lambda half: ends_before(half.transfer.op, wrong.op))
     for half in fitting[:3] if before else ():
         reached = {_key(_plus(before.held if before else {}, {half.account: excess})): tuple[Transfer, ...]()}
         for transfer in (other for other in open_ if other is not half.transfer):
             for held, whole in list(reached.items()):
-                reached.setdefault(_key(_plus(dict(held), _legs(transfer))), (*whole, transfer))
+                reached.setdefault(_key(_plus(dict(held), changes_of(transfer))), (*whole, transfer))
         if (found := reached.get(_key(wrong.held))) is not None:
             return half._replace(whole=found)
-    return next((half for half in fitting if not _ends_before(half.transfer.op, wrong.op)), None)
+    return next((half for half in fitting if not ends_before(half.transfer.op, wrong.op)), None)
 
 
 def _key(held: Balances) -> frozenset[tuple[str, Amount]]:
     return frozenset(held.items())
-
-
-def _legs(transfer: Transfer) -> Balances:
-    return {transfer.giver: -transfer.amount, transfer.taker: transfer.amount}
 
 
 def _plus(held: Balances, changes: Balances) -> Balances:
@@ -168,7 +202,7 @@ def _plus(held: Balances, changes: Balances) -> Balances:
 
 def _telling(reads: Sequence[Balances], half: Half | None) -> list[str]:
     """Return the accounts to show: those of the half transfer first, then those that change."""
-    moved = _legs(half.transfer) if half else {}
+    moved = changes_of(half.transfer) if half else {}
     ranked = sorted(reads[0], key=lambda name: (name not in moved, len({read.get(name) for read in reads}) == 1))
     return [name for name in reads[0] if name in ranked[:MOST_ACCOUNTS]]
 
@@ -180,7 +214,7 @@ def _balances(label: str, read: Read, names: Sequence[str], marked: Iterable[str
 
 
 def _moved(transfer: Transfer, names: Sequence[str], seen: str | None = None) -> tuple[str, list[Cell]]:
-    legs = {name: f"{'+' * (amount > 0)}{amount_text(amount)}" for name, amount in _legs(transfer).items()}
+    legs = {name: f"{'+' * (amount > 0)}{amount_text(amount)}" for name, amount in changes_of(transfer).items()}
     cells = [Cell(legs.get(name, "")) for name in (*names, "")]
     for at, name in enumerate(names):
         if seen is not None and name in legs:
@@ -210,6 +244,6 @@ def _why(wrong: Read, total: Amount, right: Sequence[Read], history: History) ->
         return f"{rule} 0: all accounts began with 0."
     reads, transfers = _of_bank(wrong.op, history, range(min(REACH, len(history))))
     for read in reads:
-        if transfers and _ends_before(read.op, transfers[0].op) and sum(read.held.values()) == total:
+        if transfers and ends_before(read.op, transfers[0].op) and sum(read.held.values()) == total:
             return f"{rule} what it was at the start: #{read.row} read {amount_text(total)} before the first transfer."
     return f"{rule} the same" + (f": {amount_text(total)}, as in #{right[0].row}." if right else ".")

@@ -15,6 +15,7 @@ import numpy.typing as npt
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.interning import NONE
+from capsize.report.page.accounts import bank_value_text
 from capsize.report.page.bands import bands
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.faults import FaultRow
@@ -22,7 +23,7 @@ from capsize.report.page.imported import file_columns, file_data, is_imported
 from capsize.report.page.lanes import lay_out
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.witness import ShownAnomaly
-from capsize.report.plain import LONGEST, value_text, visible, word_text
+from capsize.report.plain import LONGEST, answer_text, value_text, visible, word_text
 
 MOST_SHOWN = 250_000
 """Operations drawn. Of a longer history: the keys with anomalies, and every n-th other operation."""
@@ -150,6 +151,11 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
         keys[text] += 1  # long keys may differ only in the part that is cut off
         return words.code(text if keys[text] == 1 or len(text or "") < LONGEST else f"{text} ({keys[text]})")
 
+    is_bank = "transfer" in history.words
+
+    def value_code(code: int) -> int:
+        return values.code((is_bank and bank_value_text(table[code])) or _value(table[code]))
+
     columns: dict[str, list[int]] = {
         "index": rows.tolist(),
         "call_us": call_us.tolist(),
@@ -157,8 +163,8 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
         "process": shown.process.tolist(),
         "f": coded(shown.f, lambda code: words.code(visible(history.words[code]))),
         "key": coded(shown.key, key_code),
-        "argument": coded(shown.value, lambda code: values.code(_value(table[code])) if code != NONE else -1),
-        "result": coded(np.where(shown.outcome == OK, shown.result, -1), lambda code: values.code(_value(table[code]))),
+        "argument": coded(shown.value, lambda code: value_code(code) if code != NONE else -1),
+        "result": coded(np.where(shown.outcome == OK, shown.result, -1), value_code),
         "node": coded(shown.node, lambda code: words.code(_text(history.nodes[code]))),
         "outcome": shown.outcome.tolist(),
     }
@@ -184,7 +190,7 @@ def _number(value: Any) -> int:
 
 def _value(value: Any) -> int | str:
     """Return a value for the table: integers that a browser holds exactly, and text for everything else."""
-    return value if type(value) is int and abs(value) < LARGEST_EXACT else value_text(value)
+    return value if type(value) is int and abs(value) < LARGEST_EXACT else answer_text(value)
 
 
 def _orders(drawn: Drawings) -> dict[str, Any] | None:

@@ -59,6 +59,16 @@ def difference(anomaly: ShownAnomaly) -> Difference | None:
     return _elements(reads, bars, is_set=is_set)
 
 
+def name_the_gaps(bars: Sequence[Bar]) -> None:
+    """Label each read that is too long to show with the added element that it lacks, or has twice."""
+    added = [bar.op.value for bar in bars if bar.op.f in ADDS]
+    for bar, _, elements in (read for one in bars if one.op.f != "txn" for read in _lists_read(one)):
+        counts = [(_text(value), elements.count(value)) for value in added]
+        gaps = [f"{text} is there {n} times" if n else f"no {text}" for text, n in counts if n != 1]
+        if gaps and bar.short != bar.text:
+            bar.label = f"{visible(bar.op.f, 20)} → {len(elements):,} items, {gaps[0]}"
+
+
 def _lists_read(bar: Bar) -> Iterator[_Read]:
     op = bar.op
     parts = transaction_parts(op.result) if op.f == "txn" else [(op.f, op.key, op.result)]

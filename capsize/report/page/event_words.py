@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from capsize.history.json_object import JsonObject
 from capsize.report.page.sequence import ELECTIONS, Event, mark_of
 from capsize.report.plain import value_text, visible, word_text
@@ -32,7 +34,7 @@ def event_text(recorded: JsonObject) -> str:
     if word == "persist" and "term" in extra:
         vote = f"its vote for {word_text(extra['vote'], 40)}" if extra.get("vote") else "no vote"
         return f"syncs term {word_text(extra['term'], 20)} and {vote} to its disk"
-    if word == "persist" and extra.get("what") == "log" and (durable := _entry(event.state.array("dur"))):
+    if word == "persist" and extra.get("what") == "log" and (durable := entry_text(event.state.array("dur"))):
         return f"syncs its log up to {durable}"
     if word in ("recover", "boot") and "term" in event.state:
         return f"{'restarts' if event.place[0] > 1 else 'starts'} in term {word_text(event.state['term'], 20)}"
@@ -42,8 +44,24 @@ def event_text(recorded: JsonObject) -> str:
     if word in ("append", "apply") and entries:
         text = f"{text.partition(' ')[0]} {' to '.join(dict.fromkeys(map(_of, (entries[0], entries[-1]))))}"
         if word == "apply" and len(entries) == 1 and entries[0].get("cid"):
-            text += f": request {word_text(entries[0].get('seq'), 20)} of client {word_text(entries[0]['cid'], 40)}"
+            text += f": request {word_text(entries[0].get('seq'), 20)} of session {word_text(entries[0]['cid'], 40)}"
     return text
+
+
+def went_back(before: JsonObject, after: JsonObject) -> str:
+    """Return what went back between two states of a node; "" if nothing did.
+
+    >>> went_back(JsonObject({"term": 1, "commit": 55}), JsonObject({"term": 1, "commit": 52}))
+    'its commit index falls from 55 to 52'
+    """
+    for field, name in (("term", "term"), ("commit", "commit index")):
+        old, new = before.whole(field), after.whole(field)
+        if old is not None and new is not None and new < old:
+            return f"its {name} falls from {old} to {new}"
+    votes = [word_text(state.get("vote"), 40) for state in (before, after)]
+    if before.get("term") == after.get("term") and votes[0] not in ("", votes[1]):
+        return f"its vote changes from {votes[0]} to {votes[1] or 'none'}"
+    return ""
 
 
 def event_facts(recorded: JsonObject, *fields: str) -> str:
@@ -54,12 +72,17 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
     proposed = kind == "recv PV" or (kind == "recv PVR" and recorded.child("msg").get("granted"))  # not yet a term
     if kind.startswith("recv") and not proposed and own is not None and sent is not None and sent != own:
         facts.append(f"the message is of {'an older' if sent < own else 'a newer'} term than its own, {own}")
+    stored = recorded.child("x")
+    if kind == "persist" and stored.get("what") == "meta" and "term" in stored and own is not None:
+        vote = word_text(state.get("vote"), 40)
+        if (stored["term"], stored.get("vote")) != (own, state.get("vote")):
+            facts.append(f"but in memory it has term {own} and {f'its vote for {vote}' if vote else 'no vote'}")
     for field in fields or MATTERS.get(kind, ()):
         value = state.get(field)
         if field == "last" and state.array(field)[:1] == [0]:
             facts.append("its log is empty")
         elif value is not None or (field == "vote" and field in state):
-            facts.append(FACTS[field].format(_entry(state.array(field)) or word_text(value, 40) or "none"))
+            facts.append(FACTS[field].format(entry_text(state.array(field)) or word_text(value, 40) or "none"))
     return ", ".join(facts)
 
 
@@ -70,9 +93,9 @@ def _message(event: Event) -> str:
         text = f"“{text}”"
     if kind not in ELECTIONS and message.get("term") is not None and "term" not in text:
         text += f", term {value_text(message['term'], 20)}"
-    if kind == "AE" and message.get("n") and (previous := _entry(message.array("prev"))):
+    if kind == "AE" and message.get("n") and (previous := entry_text(message.array("prev"))):
         text += f" (after {previous})"
-    if kind in ("RV", "PV") and (last := _entry(message.array("last"))) and message["last"][0]:
+    if kind in ("RV", "PV") and (last := entry_text(message.array("last"))) and message["last"][0]:
         text += f" (the candidate's log ends at {last})"
     if event.word == "send":
         return f"sends {visible(message.text('to'), 40)}: {text}"
@@ -80,10 +103,10 @@ def _message(event: Event) -> str:
 
 
 def _of(entry: JsonObject) -> str:
-    return _entry([entry.get("i"), entry.get("t")])
+    return entry_text([entry.get("i"), entry.get("t")])
 
 
-def _entry(position: list[object]) -> str:
+def entry_text(position: Sequence[object]) -> str:
     """Return "entry 7 of term 2" for [7, 2]; "" for anything but a pair."""
     if len(position) != 2:
         return ""

@@ -16,8 +16,8 @@ from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import seconds
 
 _READ = re.compile(r"Client p\d+ (?:on \S+ )?read ")
-WIDEST_TICK = 12
-"""Characters; longer times take the room of two ticks."""
+LETTER_WIDTH = 2.9
+"""Percent of the axis that a character of a time takes."""
 
 
 def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings: Sequence[Drawings]) -> None:
@@ -90,8 +90,9 @@ def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) 
         times = own_times(history)
         if times is None:
             return part
+        time_ns = int(part.text.removesuffix(" s").replace(".", "")) * 10**6
         rounded = "about " if times.unit_ns < 10 ** (6 + times.decimals) else ""
-        return part._replace(text=rounded + times.text(int(part.text.removesuffix(" s").replace(".", "")) * 10**6))
+        return part._replace(text=rounded + time_text(history, time_ns))
     ends = (pick(events, key=lambda event: event[0]) for pick in (min, max))
     first, last = (_event_text(history, bar, time_ns) for time_ns, bar in ends)
     if first != last:
@@ -120,5 +121,13 @@ def _ticks(anomaly: ShownAnomaly, history: History) -> list[tuple[float, str]]:
         for bar in anomaly.bars
         for x, time_ns in zip((bar.x, bar.x + bar.width), bar.times, strict=False)
     }
-    ticks = [(x, text) for x, _ in anomaly.ticks if (text := texts.get(round(x, 6)))]
-    return ticks[::2] if any(len(text) > WIDEST_TICK for _, text in ticks) else ticks
+    ticks: list[tuple[float, str]] = []
+    free = 0.0
+    for x, _ in anomaly.ticks:
+        text = texts.get(round(x, 6), "")
+        width = LETTER_WIDTH * len(text)
+        left = x if x <= 80 else x - width  # as the page writes it
+        if text and (not ticks or free <= left <= 104 - width):
+            ticks.append((x, text))
+            free = left + width
+    return ticks

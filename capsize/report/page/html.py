@@ -37,7 +37,7 @@ from capsize.report.page.imported import length_text, time_text
 from capsize.report.page.key_orders import key_orders
 from capsize.report.page.meaning import meaning_of
 from capsize.report.page.nodes import node_lanes
-from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline
+from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline, what_the_traces_add
 from capsize.report.page.sources import TEMPLATES, joined_sources
 from capsize.report.page.timeline import shown_timeline
 from capsize.report.page.traces import trace_files
@@ -64,6 +64,8 @@ MOST_EXPLAINED = 50
 
 MOST_ALIKE = 2
 """Folded anomalies of one name and cause that have their whole proof; further ones have their first sentence."""
+LARGEST_SIMULATED = 330_000
+"""Bytes of a simulated run's page; above this, folded anomalies lose their proofs and diagrams."""
 LONGEST_ISSUE = 200_000
 
 AXES = {
@@ -135,13 +137,15 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
-    return template().render(
+    added = tried(partial(what_the_traces_add, run, nodes, faults, traces), notes, "The traces are not summed up")
+    page = partial(
+        template().render,
         style=Markup(style),
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
         summary=_summary(folder, run, history, faults, anomalies),
-        opening=lines_under_the_headline(run, history, anomalies),
+        opening=lines_under_the_headline(run, history, anomalies, added or []),
         scene=scene,
         network=network,
         differences=differences,
@@ -149,10 +153,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         time_text=partial(time_text, history),
         issue=several_lines(issue, LONGEST_ISSUE, widest=LONGEST_ISSUE),
         axes=_axes(run),
-        most_alike=MOST_ALIKE,
         axis_meanings=AXES,
         anomalies=anomalies,
-        drawings=drawings,
         chapters=shown_chapters,
         meanings=[meaning_of(anomaly.name, anomaly.details) for anomaly in anomalies],
         active_faults=[_active_faults(anomaly, faults) for anomaly in anomalies],
@@ -167,6 +169,18 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         outcomes={word: int((history.columns.outcome == code).sum()) for word, code in OUTCOME_CODES.items()},
         functions=sorted(map(visible, history.words)),
     )
+    in_full = [place for chapter in shown_chapters[:1] for place in chapter.open]
+    fewer = [drawn if place in in_full else replace(drawn, messages="") for place, drawn in enumerate(drawings)]
+    text = ""
+    for most_alike, drawn in ((MOST_ALIKE, drawings), (1, drawings), (1, fewer), (0, fewer)):
+        text = page(most_alike=most_alike, drawings=drawn)
+        if not _is_simulated(run) or len(text.encode(errors="backslashreplace")) <= LARGEST_SIMULATED:
+            break
+    return text
+
+
+def _is_simulated(run: StoredRun) -> bool:
+    return run.facts.child("backend").get("name") == "simulator"
 
 
 def _history(path: Path, notes: list[str]) -> History:
@@ -233,10 +247,10 @@ def _summary(
 
 
 def _axes(run: StoredRun) -> list[ShownAxis]:
-    """Return the four axes; of a mere history, only those that say more than its anomalies do."""
+    """Return the axes: a simulation has no harness, and a mere history only those that add to its anomalies."""
     axes = axes_of(run.verdict)
     if "history" not in run.facts.child("config"):
-        return axes
+        return [axis for axis in axes if axis.word != "not judged" or not (run.word and _is_simulated(run))]
     explained = ("safety", "invalid") if run.verdict.anomalies else None
     return [axis for axis in axes if axis.word != "not judged" and (axis.name, axis.word) != explained]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -38,7 +39,16 @@ def own_times(history: History) -> FileTimes | None:
 def time_text(history: History, time_ns: int) -> str:
     """Return a time of `history` as the page writes it."""
     times = own_times(history)
-    return seconds(time_ns) if times is None else times.text(time_ns)
+    if times is None:
+        return seconds(time_ns)
+    text = times.text(time_ns)
+    return re.sub(r"^\d{6,}", lambda digits: f"{int(digits[0]):,}", text) if _is_grouped(history) else text
+
+
+def _is_grouped(history: History) -> bool:
+    """Return whether long times get commas: nanoseconds that count from the start of a run."""
+    times = own_times(history)
+    return times is not None and times.like_a_run and times.unit == "ns" and history.last_ns < LATEST_IN_SECONDS_NS
 
 
 def length_text(history: History) -> str:
@@ -57,7 +67,7 @@ def file_data(history: History) -> dict[str, Any] | None:
     return {
         "name": visible(Path(history.source).name, 60), "own": own_times(history) is not None,
         "zero_ns": str(times.zero_ns), "unit_ns": times.unit_ns, "unit": times.unit, "decimals": times.decimals,
-        "date": times.date, "adjusted": history.backwards > 0,
+        "date": times.date, "adjusted": history.backwards > 0, "grouped": _is_grouped(history),
         "clients": {number: visible(name, 40) for number, name in history.clients.items()},
     }  # fmt: skip
 

@@ -6,23 +6,27 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from capsize.checker.explain.story import Chapter, Story, first_sentence
+from capsize.checker.explain.story.consequences import can_cause
 from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.accounts import accounts, banking_text
 from capsize.report.page.bands import bands
+from capsize.report.page.circumstances import circumstances
 from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.difference import Difference, difference
+from capsize.report.page.difference import Difference, difference, name_the_gaps
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.file_terms import in_file_times
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene import Lane, scene
 from capsize.report.page.scene_steps import STOPPED, steps_of
+from capsize.report.page.stuck import what_is_stuck
 from capsize.report.page.witness import ShownAnomaly, add_operations
 from capsize.report.plain import visible
 from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 
+CAUSE = "Earlier, and able to cause it"
 SUFFERED = "What a client suffered"
 NOTHING_SEEN = "No wrong answer was found in this run; only the nodes' own events show the bug."
 MOST_OTHERS = 2
@@ -34,14 +38,28 @@ class Line(NamedTuple):
     sentence: list[Part]
 
 
-def lines_under_the_headline(run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly]) -> list[Line]:
+def what_the_traces_add(
+    run: StoredRun, nodes: Sequence[NodeLane], faults: Sequence[FaultRow], traces: Traces
+) -> list[tuple[str, str]]:
+    """Return the circumstances of the first cause, and what is stuck if the system did not serve again."""
+    lines = [line for chapter in run.story.chapters[:1] for line in circumstances(chapter.lead, faults, traces)]
+    liveness = run.verdict.axes.get(Axis.LIVENESS)
+    if liveness is not None and liveness.valid is False:
+        lines.append(("What is stuck", what_is_stuck(nodes, traces)))
+    return lines
+
+
+def lines_under_the_headline(
+    run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly], added: Sequence[tuple[str, str]]
+) -> list[Line]:
     """Return the cause or the effect that the headline lacks, the run's other problems, and reasons for doubt."""
     story = run.story
     if not story.chapters:
-        return []
-    lines = _cause_and_effect(story, run.verdict)
-    others = [_in_full(chapter) for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
-    lines += [("Also", sentence) for sentence in others[:MOST_OTHERS]]
+        return [Line(label, parts_of(text)) for label, text in added if text]
+    lines = [(CAUSE, _in_full(story.chapters[0]))] if story.effect is not None else []
+    lines += [*added, *_effect(story, run.verdict)]
+    others = [chapter for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
+    lines += [_also(chapter, story.chapters[0]) for chapter in others[:MOST_OTHERS]]
     if run.word != "invalid":
         doubts = [why for axis, its in run.verdict.axes.items() if its.valid is not True
                   for why in reasons_of(run.verdict, Axis(axis))[:1]]  # fmt: skip
@@ -51,11 +69,17 @@ def lines_under_the_headline(run: StoredRun, history: History, anomalies: Sequen
     return [Line(label, parts_of(text)) for label, text in texts if text]
 
 
-def _cause_and_effect(story: Story, verdict: Verdict) -> list[tuple[str, str]]:
+def _also(chapter: Chapter, first: Chapter) -> tuple[str, str]:
+    """Return the line of another problem. One bug often breaks several rules, if one can lead to the other."""
+    names = first.lead.name, chapter.lead.name
+    if any(can_cause(*pair, by_clients=False) for pair in (names, names[::-1])):
+        return "Also, perhaps from the same bug", chapter.sentence
+    return "Also", _in_full(chapter)
+
+
+def _effect(story: Story, verdict: Verdict) -> list[tuple[str, str]]:
     chapter = story.chapters[0]
     lines: list[tuple[str, str]] = []
-    if story.effect is not None:
-        lines.append(("It can follow from this", _in_full(chapter)))
     if chapter.lead.operations or chapter.lead.name in STOPPED or (story.effect and story.effect.operations):
         return lines  # the headline is about clients
     seen = chapter.seen or next((anomaly for anomaly in story.order if anomaly.operations), None)
@@ -79,6 +103,7 @@ def _in_full(chapter: Chapter) -> str:
 def difference_of(anomaly: ShownAnomaly, history: History) -> Difference | None:
     """Return the anomaly's table. The operations that a bank's table names are added to the anomaly."""
     if anomaly.name not in ("wrong-total", "negative-balance"):
+        name_the_gaps(anomaly.bars)
         return difference(anomaly)
     table, rows = accounts(anomaly, history) or (None, [])
     add_operations(anomaly, {row: history[row] for row in rows})

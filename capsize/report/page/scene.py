@@ -16,8 +16,8 @@ from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene_bands import Band, faults_of, outages_of_node, roles_of
 from capsize.report.page.scene_steps import Step
 
-MARGIN = 13.0
-"""Percent at each side, for the roles just before the first step and just after the last one."""
+FIRST, LAST = 10.0, 64.0
+"""Where steps may stand: roles need room before the first one, and words need room after the last one."""
 WIDEST = 6.0
 """Percent for a short gap, at most: a few steps stand at the left, and leave room for their words."""
 MOST_STEPS, MOST_LANES, MOST_FAULT_ROWS = 14, 7, 2
@@ -69,7 +69,14 @@ def scene(
     if not every:
         return []
     places = _places(moments, {at for band in every for at in band[:2] if first < at < last})
-    return [_placed(lane, places) for lane in lanes]
+    return [_placed(_with_rivals(lane, lanes), places) for lane in lanes]
+
+
+def _with_rivals(lane: Lane, lanes: Sequence[Lane]) -> Lane:
+    """Mark where the node leads a term that another node leads, too."""
+    led = {band.text for other in lanes if other is not lane for band in other.roles if band.kind == "leader"}
+    led.discard("leader")  # of an unknown term
+    return replace(lane, roles=[b._replace(kind="leader rival") if b.text in led else b for b in lane.roles])
 
 
 def _most_telling(steps: Iterable[Step]) -> list[Step]:
@@ -99,8 +106,8 @@ def _places(moments: Sequence[int], changes: set[int]) -> dict[int, float]:
         for at, share in zip(inside, shares, strict=True):
             times.append(at)
             weights.append(weights[-1] + room * share / sum(shares))
-    scale = min((100 - 2 * MARGIN) / (weights[-1] or 1), WIDEST)
-    return {at: MARGIN + scale * weight for at, weight in zip(times, weights, strict=True)}
+    scale = min((LAST - FIRST) / (weights[-1] or 1), WIDEST)
+    return {at: FIRST + scale * weight for at, weight in zip(times, weights, strict=True)}
 
 
 def _placed(lane: Lane, places: dict[int, float]) -> Lane:

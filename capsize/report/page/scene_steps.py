@@ -9,10 +9,11 @@ from typing import Any, Literal
 from capsize.checker.explain.story.parts import hash_names, parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
+from capsize.report.page.circumstances import at_its_start, command_of, crash_ns, is_replayed
 from capsize.report.page.diagram.outages import outage_at
 from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.event_words import event_facts, event_text
-from capsize.report.page.nodes import NodeLane
+from capsize.report.page.event_words import event_facts, event_text, went_back
+from capsize.report.page.nodes import ROLES, NodeLane
 from capsize.report.page.sequence import sent_entries
 from capsize.report.page.traces import MOST_LINES, events_between, message_event
 from capsize.report.page.witness import Bar, ShownAnomaly
@@ -88,15 +89,15 @@ def _named_marks(anomaly: Anomaly, nodes: Sequence[NodeLane]) -> Iterator[Step]:
 
 def _crash(anomaly: Anomaly, trail: _Trail) -> Iterator[Step]:
     """Yield the end of a server, and its last sync and last event before that."""
-    details = JsonObject(anomaly.details)
-    named = (float(part.target) for line in anomaly.because[:1] for part in parts_of(line) if part.kind == "time")
-    at_s = details.number("at_s") or next(named, None)
-    if at_s is None:
+    node, at_ns = visible(JsonObject(anomaly.details).text("node")), crash_ns(anomaly)
+    if at_ns is None:
         return
-    node, at_ns = visible(details.text("node")), round(at_s * 1e9)
-    outage = outage_at(trail.outages, at_ns - 1_000_000)  # the sentence's time is rounded
-    starting = outage.exact and node in outage.down
-    yield Step(node, at_ns, "breach", "cannot start again: it stops at once" if starting else "has stopped by itself")
+    if at_its_start(node, at_ns, trail.traces):
+        yield Step(node, at_ns, "breach", "cannot start again: it stops at once")
+        if node not in outage_at(trail.traces.outages, at_ns - 1_000_000).down:  # the sentence's time is rounded
+            yield Step(node, at_ns, "context", "is ended and started again", place=(LATEST, 0))
+    else:
+        yield Step(node, at_ns, "breach", "has stopped by itself")
     end = JsonObject({"node": node, "at": at_ns, "inc": LATEST})
     last = {"sync": trail.before(end, lambda event: event["ev"] == "persist"), "event": trail.before(end, bool)}
     yield from (replace(_step(e, "context"), facts=f"its last {word} before that") for word, e in last.items() if e)
@@ -125,11 +126,27 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: _Trail) ->
             step = replace(step, facts=", ".join(filter(None, (late, step.facts))))
         if event is breach:
             step = replace(step, text=step.text + "".join(_reaction(breach, earlier) for earlier in context))
+        if event is breach and anomaly.name == "ran-backwards" and breach["ev"] not in STARTS:
+            change = went_back(events[0].child("st"), breach.child("st"))
+            step = replace(step, text=change, facts=f"first seen when it {step.text}") if change else step
         if anomaly.name == "state-machines-differ" and event.text("h") in letters:
             facts = filter(None, (f"state hash {letters[event['h']]}", *_effect(event, trail)))
             step = replace(step, facts="; ".join(facts))
+        if event["ev"] == "apply" and len(event.children("e")) == 1:
+            step = _with_command(step, event, events[0]["at"], trail)
         yield step
     yield from _copies(JsonObject(anomaly.details), breach)
+
+
+def _with_command(step: Step, applied: JsonObject, first_ns: int, trail: _Trail) -> Step:
+    """Return the step of an applied entry with its command, the node's role, and whether a restart replayed it."""
+    entry, start = applied.children("e")[0], trail.before(applied, lambda event: event["ev"] in STARTS)
+    command = command_of(entry, first_ns, trail.traces)
+    role = ROLES.get(applied.child("st").text("role"))
+    replayed = start is not None and is_replayed(applied, start, trail.traces)
+    how = ", ".join(filter(None, (role and f"as {role}", "replayed from its log after a restart" * replayed)))
+    text = f"{step.text.partition(': ')[0]}: {command}" if command else step.text
+    return replace(step, text=text, facts="; ".join(filter(None, (how, step.facts))))
 
 
 def _reaction(breach: JsonObject, arrival: JsonObject) -> str:
@@ -222,13 +239,13 @@ class _Trail:
     """Finds events near another one in the traces. Each has its time of the run under "at"."""
 
     def __init__(self, traces: Traces) -> None:
-        self._traces, self.outages = traces, traces.outages
+        self.traces = traces
 
     def of(self, node: str, start_ns: int, end_ns: int) -> list[JsonObject]:
-        files, origin = self._traces.files.get(node), self._traces.origin
+        files, origin = self.traces.files.get(node), self.traces.origin
         if not files or origin is None:
             return []
-        events = events_between({node: files}, origin + start_ns, origin + end_ns, self._traces.shifts)
+        events = events_between({node: files}, origin + start_ns, origin + end_ns, self.traces.shifts)
         return [JsonObject({**event, "at": event["mono"] - origin}) for event in events]
 
     def before(self, event: JsonObject, wanted: Callable[[JsonObject], Any], reach: int = 4) -> JsonObject | None:
@@ -249,8 +266,8 @@ class _Trail:
     def sending(self, arrival: JsonObject) -> JsonObject | None:
         """Return the event in which the message of an arrival was sent."""
         sender, name = map(arrival.child("msg").text, ("from", "id"))
-        if not name or sender not in self._traces.files:
+        if not name or sender not in self.traces.files:
             return None
-        offset_ns = self._traces.shifts.get(sender, 0) - (self._traces.origin or 0)
-        event = message_event(self._traces.files[sender], "send", name, arrival["at"] - offset_ns)
+        offset_ns = self.traces.shifts.get(sender, 0) - (self.traces.origin or 0)
+        event = message_event(self.traces.files[sender], "send", name, arrival["at"] - offset_ns)
         return None if event is None else JsonObject({**event, "node": sender, "at": event["mono"] + offset_ns})

@@ -23,7 +23,7 @@ WORDS = {
     "become_follower": "becomes follower", "truncate": "truncates its log", "snapshot_installed": "installs a snapshot",
     "snapshot_taken": "takes a snapshot", "config": "changes its configuration", "vote_granted": "votes",
     "append": "appends", "commit": "commits", "apply": "applies", "persist": "syncs",
-    "read_index": "fixes a read index", "read_served": "serves a read",
+    "read_index": "accepts a read", "read_served": "serves a read",
     "client_reply": "answers its client", "client_submit": "receives a request",
     "term_changed": "learns a newer term",
 }  # fmt: skip
@@ -134,7 +134,7 @@ def _event_text(event: Event) -> str:
     elif word == "vote_granted" and "to" in extra:
         text += f" for {visible(str(extra['to']), 40)}"
     elif word == "read_index" and "index" in extra:
-        text = f"fixes read index {_short(extra['index'])}"
+        text = f"sets read index {_short(extra['index'])}"
     elif word == "read_served" and "applied" in extra:
         text += f", applied {_short(extra['applied'])}"
     elif word == "recover" and extra.array("last"):

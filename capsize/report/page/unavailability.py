@@ -70,9 +70,11 @@ def _last_fault(history: History, faults: list[FaultRow]) -> str:
         return "No fault had landed."
     last = max(landed, key=lambda fault: fault.healed_us if fault.healed_us is not None else history.last_ns // 1000)
     on = ", ".join(last.targets) or "the cluster"
-    healed = "never confirmed as healed" if last.healed_us is None else f"healed at {seconds(last.healed_us * 1000)}"
     recover_ns = Timeline.of(history).began_ns("recover")
-    which = "all earlier" if last.start_us * 1000 > (recover_ns or 0) else "all"
+    is_final = recover_ns is not None and last.start_us * 1000 > recover_ns
+    healed = "until the end of the run" if is_final else "never confirmed as healed"
+    healed = healed if last.healed_us is None else f"healed at {seconds(last.healed_us * 1000)}"
+    which = "all earlier" if is_final else "all"
     all_healed = "" if recover_ns is None else f"; {which} faults were healed by {seconds(recover_ns)}"
     return f"The last fault was {last.name} of {on}, from {seconds(last.start_us * 1000)}, {healed}{all_healed}."
 
@@ -96,11 +98,10 @@ def _nodes_at_the_end(nodes: list[NodeLane], history: History, since_us: int) ->
             roles.append(f"{node.name} was {role}{in_term}{entry}{since}")
     lines = [f"At the end, {'; '.join(roles)}."] if roles else []
     leaders = [(span[1], node.name, span[3]) for node in nodes for span in node.spans if span[2] == "leader"]
-    if leaders:
+    if leaders and max(leaders)[0] < last_us - 1000:
         until, name, term = max(leaders)
         of_term = f" of term {term}" if term >= 0 else ""
-        still = "still led" if until >= last_us - 1000 else f"led until {seconds(until * 1000)}"
-        lines.append(f"{name}, the last leader{of_term}, {still}.")
+        lines.append(f"{name}, the last leader{of_term}, led until {seconds(until * 1000)}.")
     return [*lines, *_members(timeline)]
 
 
@@ -109,6 +110,7 @@ def _members(timeline: Timeline) -> list[str]:
     changes = timeline.lines("members")
     known = [(line.time_ns, members) for line in changes if (members := _listed(line.value.get("members")))]
     lines = [f"The members since {seconds(at_ns)} were {members}." for at_ns, members in known[-1:]]
+    lines = lines if len(changes) > 1 else []  # they never changed
     if changes and (wanted := _listed(changes[-1].value.get("wanted"))):
         lines.append(f"A change to {wanted} was requested later, but it was not completed.")
     return lines

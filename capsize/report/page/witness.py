@@ -19,7 +19,7 @@ from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_text
 from capsize.report.page.nodes import ROLES
 from capsize.report.page.sequence import Event
-from capsize.report.plain import middle_out, seconds, several_lines, value_text, visible, word_text
+from capsize.report.plain import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
 
 MOST_DRAWN = 40
 TICK_WIDTH = 20.0
@@ -142,7 +142,7 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
 
 def _brief(value: Any, longest: int) -> str:
     """Return a value as JSON; the middle of a long one is left out, because a list grows at its end."""
-    return middle_out(value_text(value, 1 << 30), longest)
+    return middle_out(answer_text(value, 1 << 30), longest)
 
 
 def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:
@@ -152,8 +152,9 @@ def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:
 
 
 def _part_text(f: Value, key: Value, value: Value) -> str:
-    """Return "x is [1, 2]" or "append 3 to y"."""
+    """Return "x is [1, 2]" or "append 3 to y"; a key that looks like a value is "key 2"."""
     name, shown = visible(middle_out(short_key(key), 24)), _brief(value, 24)
+    name = name if name[:1].isalpha() else f"key {name}"
     return f"{name} is {shown}" if f in ("r", "read") else f"{visible(str(f), 20)} {shown} to {name}"
 
 

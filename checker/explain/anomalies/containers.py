@@ -14,11 +14,11 @@ from typing import Any
 
 from capsize.checker.explain.anomalies.case import Before, Case, Match, Proof, by_call, ends_before, may_lie_between
 from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger, Read
-from capsize.checker.explain.anomalies.phrases import STALE, VERBS, clients, name, times
+from capsize.checker.explain.anomalies.phrases import STALE, VERBS, clients, name, quoted, times
 from capsize.checker.explain.anomalies.sources import from_nowhere
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.smallest import Item
-from capsize.checker.models.model import Model, plain
+from capsize.checker.models.model import Model
 from capsize.history.operation import Operation
 
 MOST_COMPARED = 20_000_000
@@ -85,7 +85,7 @@ class Container:
             for entry, number in Counter(read.entries).items() if len(read.shown) < len(read.entries) else ():
                 if number > (1 if is_set else len(entry.puts)):
                     again = f"it was {self.added} only {times(len(entry.puts))}: one {self.verb} was applied again"
-                    opening = self.case.opening(read.op, f"read {plain(entry.value)} {times(number)}")
+                    opening = self.case.opening(read.op, f"read {quoted(entry.value)} {times(number)}")
                     summary = f"{opening}, but {'a set never holds an element more than once' if is_set else again}."
                     proof = self.proof([*entry.puts, read.op], entry)
                     return self.case.match("duplicate-element", summary, proof, wrong=read.op)
@@ -106,14 +106,14 @@ class Container:
 
     def overtaken(self, anomaly: str, read: Read, second: Entry, how: str, first: Entry) -> Match:
         """Argue that `read` shows `second` "before" or "without" `first`, which was added earlier."""
-        opening = self.case.opening(read.op, f"found {plain(second.value)} {how} {plain(first.value)}")
-        summary = f"{opening}, but {plain(first.value)} was {self.added} first."
+        opening = self.case.opening(read.op, f"found {quoted(second.value)} {how} {quoted(first.value)}")
+        summary = f"{opening}, but {quoted(first.value)} was {self.added} first."
         proof = self.proof([first.put, second.put, read.op], first, second)
         return self.case.match(anomaly, summary, proof, wrong=read.op)
 
     def missing(self, entry: Entry, known: Operation, read: Operation, *remarks: str, lost: bool) -> Match:
         """Argue that `read` lacks an element that `known` had added or seen: the read is stale, or the element lost."""
-        case, value, is_put = self.case, plain(entry.value), known.f in PUTS
+        case, value, is_put = self.case, quoted(entry.value), known.f in PUTS
         later = [op for op in entry.seen if ends_before(known, op)]
         # A read that showed it may itself be older than a removal.
         is_open = not is_put and any(not ends_before(take, put) for take in entry.takes for put in entry.puts)
@@ -135,7 +135,7 @@ class Container:
 
     def still_there(self, entry: Entry, absence: Operation, read: Operation, puts: Sequence[Operation]) -> Match:
         """Argue that `read` shows an element that `absence` had taken out or found missing; `puts` had added it."""
-        value, is_taken = plain(entry.value), absence in entry.takes
+        value, is_taken = quoted(entry.value), absence in entry.takes
         # A read that lacks it may itself be older than the add.
         earlier = f"{VERBS[absence.f][1]} it" if is_taken else f"already found it missing{STALE}"
         return self.case.match(

@@ -10,7 +10,7 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import Before, Case, Match, by_call, ends_before, may_lie_between
 from capsize.checker.explain.anomalies.containers import MOST_COMPARED, Container, contradicted
 from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger
-from capsize.checker.explain.anomalies.phrases import STALE, name, times
+from capsize.checker.explain.anomalies.phrases import STALE, name, quoted, times
 from capsize.checker.explain.effects import READS
 from capsize.checker.models import AppendOnlyList, Inconsistent, KeyValue, Model
 from capsize.checker.models.model import plain, same, typed
@@ -81,7 +81,7 @@ def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
         was, now = Counter(earlier.entries), Counter(read.entries)
         entry = min(was - now, key=lambda entry: entry in now)
         if not any(may_lie_between(op, before, read.op) for op in resets):
-            value = plain(entry.value)
+            value = quoted(entry.value)
             found = f"found {value} {times(now[entry])}" if entry in now else f"did not find {value}"
             seen = f"seen it {times(was[entry])}" if entry in now else "seen it"
             doubt = STALE if resets else ""  # then the earlier read may be older than a reset
@@ -100,7 +100,7 @@ def _disagreeing(items: Container) -> Match | None:
             if one is not other:
                 reads = [shorter.op, longer.op]
                 return items.diverged(
-                    reads, f"lists: at place {place} one has {plain(one.value)}, the other {plain(other.value)}",
+                    reads, f"lists: at place {place} one has {quoted(one.value)}, the other {quoted(other.value)}",
                     items.proof(reads, one, other, judge=OnlyGrows()),
                     "Nothing is ever removed from the list, so one of two reads must be the beginning of the other.",
                     beside=_only_appends(one, other),

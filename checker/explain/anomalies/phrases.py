@@ -72,13 +72,22 @@ def clients(operations: Sequence[Operation]) -> str:
     return f"Clients {joined(list(map(client, operations)))}"
 
 
+def quoted(value: Value) -> str:
+    """Return a value for a sentence; text gets quotes, so that it is not read as a word of the sentence.
+
+    >>> quoted("a"), quoted(7), quoted(None)
+    ('"a"', '7', 'nil')
+    """
+    return f'"{value}"' if isinstance(value, str) else plain(value)
+
+
 def short(value: Value) -> str:
     """Return a value as a sentence shows it; the middle of a long one is left out.
 
     >>> short(tuple(range(100)))
     '[0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 … 87 88 89 90 91 92 93 94 95 96 97 98 99]'
     """
-    text = plain(value)
+    text = quoted(value)
     if len(text) <= LONGEST + 10:
         return text
     first, last = head(text, LONGEST // 2 + 1), tail(text, LONGEST // 2)
@@ -111,7 +120,7 @@ def where_it_differs(value: Value, other: Value) -> str:
 
 def listed(values: Sequence[Value]) -> str:
     """Return "7, 8 and 9"; of many the first few."""
-    texts = list(map(plain, values))
+    texts = list(map(quoted, values))
     return joined(texts) if len(texts) <= MOST_LISTED else f"{', '.join(texts[:MOST_LISTED])} …"
 
 

@@ -9,9 +9,8 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import Case, Match, by_call, ends_before, returned
 from capsize.checker.explain.anomalies.containers import Container, contradicted
 from capsize.checker.explain.anomalies.ledger import Entry, Ledger, Read
-from capsize.checker.explain.anomalies.phrases import clients, counted, listed, times
+from capsize.checker.explain.anomalies.phrases import clients, counted, listed, quoted, times
 from capsize.checker.models import AtLeastOnceQueue, Model, Queue
-from capsize.checker.models.model import plain
 from capsize.history.operation import Operation
 
 
@@ -46,7 +45,7 @@ def _taken_twice(queue: Container) -> Match | None:
         if len(entry.takes) > len(entry.puts):
             takes = entry.takes[: len(entry.puts) + 1]
             summary = (
-                f"{clients(takes[:5])} {'both' if len(takes) == 2 else 'all'} dequeued {plain(entry.value)}, but it "
+                f"{clients(takes[:5])} {'both' if len(takes) == 2 else 'all'} dequeued {quoted(entry.value)}, but it "
                 f"was enqueued only {times(len(entry.puts))}."
             )
             return queue.case.match("dequeued-twice", summary, queue.proof([*entry.puts, *takes]))
@@ -73,8 +72,8 @@ def _skipped(queue: Container) -> Match | None:
         if not skipped:
             continue
         entry, more = skipped[0], [other.value for other in skipped[1:]]
-        opening = queue.case.opening(read.op, f"found {plain(first.value)} without {plain(entry.value)}")
-        summary = f"{opening}, but {plain(entry.value)} was enqueued later and cannot have left first."
+        opening = queue.case.opening(read.op, f"found {quoted(first.value)} without {quoted(entry.value)}")
+        summary = f"{opening}, but {quoted(entry.value)} was enqueued later and cannot have left first."
         remarks = [f"{counted(len(more), 'more later element')} missing: {listed(more)}."] if more else []
         remarks += queue.case.fate(entry.put, read.op.return_ns if entry.seen else None)
         proof = queue.proof([first.put, entry.put, *_takers(queue, read.op), read.op], first, entry)
@@ -88,7 +87,7 @@ def _came_back(queue: Container, reads: Sequence[Read]) -> Match | None:
         for entry in queue.unique:
             later = entry.seen[-1] if entry.seen else None
             if later and ends_before(read.op, later) and ends_before(entry.put, read.op) and read.lacks(entry):
-                opening = queue.case.opening(read.op, _without(read.op, plain(entry.value)))
+                opening = queue.case.opening(read.op, _without(read.op, quoted(entry.value)))
                 # If a dequeue without an answer took it, the later read may be the wrong one.
                 wrong = read.op if later.f == "dequeue" or not _takers(queue, later) else None
                 proof = queue.proof([entry.put, read.op, later], entry)
@@ -118,7 +117,7 @@ def _explain_lost(queue: Container, read: Operation, known: dict[Entry, Operatio
     missing = sorted(known, key=lambda entry: entry in seen_later)  # what was never seen again is graver
     few, values = missing[: len(takers) + 1], [entry.value for entry in missing]
     lost = any(entry.put.outcome == "ok" and entry not in seen_later for entry in few)
-    what, were = plain(values[0]), "it was"
+    what, were = quoted(values[0]), "it was"
     if len(values) > 1:
         what, were = f"{len(values)} elements ({listed(values)})", "they were"
     remarks: list[str] = []
@@ -143,13 +142,13 @@ def _overtaken(queue: Container) -> Match | None:
             later = min(later or other, other, key=lambda one: returned(one.takes[0]))
         if later is None:
             continue
-        value, first_out, found = plain(entry.value), later.takes[0], entry.takes or entry.seen[-1:]
+        value, first_out, found = quoted(entry.value), later.takes[0], entry.takes or entry.seen[-1:]
         if found and ends_before(first_out, found[0]):
             anomaly = "out-of-order"
             summary = f"{queue.case.opening(first_out)} before {value}, but {value} was enqueued first."
         elif not found and not _takers(queue, first_out):
             anomaly, opening = "lost-element", queue.case.opening(entry.put)
-            summary = f"{opening}, but it was never dequeued, while {plain(later.value)}, enqueued later, was."
+            summary = f"{opening}, but it was never dequeued, while {quoted(later.value)}, enqueued later, was."
         else:
             continue
         return queue.case.match(anomaly, summary, queue.proof([entry.put, later.put, first_out, *found], entry, later))
@@ -162,7 +161,7 @@ def _disagreeing(queue: Container) -> Match | None:
         places = {entry: place for place, entry in enumerate(next_read.entries)}
         for first, second in pairwise(entry for entry in read.entries if entry in places and entry.is_unique):
             if places[first] > places[second]:
-                one, other, reads = plain(first.value), plain(second.value), [read.op, next_read.op]
+                one, other, reads = quoted(first.value), quoted(second.value), [read.op, next_read.op]
                 return queue.diverged(
                     reads, f"queues: one has {one} ahead of {other}, the other {other} ahead of {one}",
                     queue.proof([first.put, second.put, *queue.ledger.pending, *reads], first, second),

@@ -9,9 +9,8 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import Case, Match, by_call, ends_before, returned
 from capsize.checker.explain.anomalies.containers import MOST_COMPARED, Container, contradicted
 from capsize.checker.explain.anomalies.ledger import Entry, Ledger
-from capsize.checker.explain.anomalies.phrases import counted, listed
+from capsize.checker.explain.anomalies.phrases import counted, listed, quoted
 from capsize.checker.models import Model, Set
-from capsize.checker.models.model import plain
 from capsize.history.operation import Operation
 
 
@@ -37,7 +36,8 @@ def _missing(elements: Container, entry: Entry) -> Match | None:
     known, read = pair
     since = _lost_since(ledger, entry) if known.f == "add" else None
     if since is None:
-        removals = [f"No removal of {plain(entry.value)} can have taken effect between the two."] if entry.takes else []
+        value = quoted(entry.value)
+        removals = [f"No removal of {value} can have taken effect between the two."] if entry.takes else []
         return elements.missing(entry, known, read, *removals, lost=False)
     lost = [other.value for other in ledger if other is not entry and _lost_since(ledger, other)]
     more = [f"{counted(len(lost), 'more acknowledged element')} lost: {listed(lost)}."] if lost else []
@@ -75,7 +75,7 @@ def _disagreeing(elements: Container) -> Match | None:
     for smaller, larger in pairwise(sorted(whole, key=lambda read: len(read.entries))):
         if not smaller.shown <= larger.shown:
             mine, theirs = next(filter(larger.lacks, smaller.entries)), next(filter(smaller.lacks, larger.entries))
-            one, other, reads = plain(mine.value), plain(theirs.value), [smaller.op, larger.op]
+            one, other, reads = quoted(mine.value), quoted(theirs.value), [smaller.op, larger.op]
             return elements.diverged(
                 reads, f"sets: one has {one} without {other}, the other {other} without {one}",
                 elements.proof([*mine.puts, *theirs.puts, *reads], mine, theirs),

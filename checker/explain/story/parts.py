@@ -14,6 +14,7 @@ from capsize.history.operation import Value
 from capsize.history.verdict import Anomaly
 
 LONGEST_KEY = 60
+_TWO_STATES = re.compile(r"^(\S+) had state hash (\w+) after it applied index (\d+); (\S+) had (\w+) at")
 _ENDLESS = re.compile(r"\S{400,}")
 
 _PART = re.compile(
@@ -69,11 +70,16 @@ def with_short_keys(sentence: str, anomalies: Iterable[Anomaly]) -> str:
     return _ENDLESS.sub(lambda match: short_key(match[0]), sentence)
 
 
+def _earlier_first(sentence: str) -> str:
+    """Return the checker's sentence about two state hashes with the one that it saw first at the beginning."""
+    return _TWO_STATES.sub(r"\4 had state hash \5 after it applied index \3; \1 had \2 at", sentence)
+
+
 def hash_names(anomaly: Anomaly) -> dict[str, str]:
     """Return a letter for each hash of a state or an entry that the anomaly's first sentence has, in their order."""
     events = [JsonObject(event) for event in anomaly.events]
     hashes = {item.text("h") for event in events for item in (event, *event.children("e"))}
-    words = re.findall(r"\w+", anomaly.because[0]) if anomaly.because else []
+    words = re.findall(r"\w+", _earlier_first(anomaly.because[0])) if anomaly.because else []
     named = (word for word in words if word.startswith("0x") or (word in hashes and len(word) >= 8))
     return dict(zip(dict.fromkeys(named), ascii_uppercase, strict=False)) if "invariant" in anomaly.details else {}
 
@@ -85,7 +91,7 @@ def in_plain_words(sentence: str, anomaly: Anomaly) -> str:
     >>> in_plain_words(because, Anomaly("x", (because,), details={"invariant": "I10"}))
     'n1 applied entry 5 (content A); n2 had applied entry 5 (content B).'
     """
-    names = hash_names(anomaly)
+    names, sentence = hash_names(anomaly), _earlier_first(sentence)
     for digest, letter in names.items():
         sentence = sentence.replace(f" ({digest})", f" (content {letter})" if len(names) > 1 else "")
         sentence = re.sub(rf"\b{digest}\b", letter, sentence)

@@ -13,7 +13,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.report.page.diagram.knowledge import LATEST
 from capsize.report.page.sequence import Event, Mark
-from capsize.report.plain import middle_out, value_text, visible, word_text
+from capsize.report.plain import answer_text, middle_out, value_text, visible, word_text
 
 MOST_OPEN = 200
 """Operations that were called last before a request are compared with it."""
@@ -129,7 +129,7 @@ def client_marks(requests: Sequence[Request], events: Sequence[Event], ids: Mapp
 
 def _asked(request: Request) -> str:
     op = request.op
-    words = visible(op.f, 20), word_text(op.key, 16), "" if op.value is None else value_text(op.value, 200)
+    words = visible(op.f, 20), word_text(op.key, 16), "" if op.value is None else answer_text(op.value, 200)
     return middle_out(" ".join(filter(None, words)), 32)
 
 
@@ -137,6 +137,6 @@ def _answer(request: Request) -> str:
     name, op = request.name, request.op
     if op.outcome != "ok":
         return f"{name} fails" if op.outcome == "fail" else f"{name} ends without a result"
-    if op.result is None and op.value is not None:
+    if op.result is None and (op.value is not None or op.f in ("acquire", "release", "delete")):
         return f"{name} returns ok"
-    return f"{name} returns {middle_out(value_text(op.result, 200), 28)}"
+    return f"{name} returns {middle_out(answer_text(op.result, 200), 28)}"

@@ -100,7 +100,7 @@ function describe(i, withKey) {
     return ops.outcome[i] === 2 ? text + ' ?' : text;
   }
   if (argument !== '') text += ' ' + argument;
-  if (ops.outcome[i] === 0 && result !== '' && !(argument !== '' && result === 'null')) return `${text} → ${result}`;
+  if (ops.outcome[i] === 0 && result !== '' && !(result === 'nil' && (argument !== '' || ['acquire', 'release', 'delete'].includes(f)))) return `${text} → ${result}`;
   return ops.outcome[i] === 2 ? text + ' ?' : text;
 }
 

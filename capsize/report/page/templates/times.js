@@ -11,7 +11,7 @@ function fileTime(ns, decimals = file.decimals) {       // as `FileTimes.text`, 
   return `${at < 0n ? '-' : ''}${whole}${decimals ? `.${String(steps % scale).padStart(decimals, '0')}` : ''}`;
 }
 
-const withUnit = (text) => `${text} ${file.unit}`.trim();
+const withUnit = (text) => `${file.grouped ? text.replace(/\d{6,}/, thousands) : text} ${file.unit}`.trim();
 const inNs = (us) => BigInt(Math.floor(us)) * 1000n + BigInt(Math.round((us - Math.floor(us)) * 1000));
 
 function placeInFile(us) {                              // without times: the line of the nearest call or answer

@@ -1,0 +1,128 @@
+"""What the traces add to an anomaly: when a server stopped, when a vote was synced, which command an entry holds."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from capsize.checker.explain.story.parts import parts_of
+from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.timeline import Timeline
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Anomaly
+from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.diagram.requests import open_requests, request_ids
+from capsize.report.page.faults import FaultRow
+from capsize.report.page.sequence import Event
+from capsize.report.page.traces import MOST_LINES
+from capsize.report.plain import answer_text, count, duration, middle_out, seconds, visible, word_text
+
+ROUNDED_NS = 500_000
+"""Sentences have times to the millisecond."""
+REACH_NS = 30_000_000_000
+FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
+Labelled = tuple[str, str]
+
+
+def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
+    """Yield the lines that the first screen needs beside the anomaly's own sentence."""
+    if anomaly.name == "crashed" and (at_ns := crash_ns(anomaly)) is not None:
+        node = JsonObject(anomaly.details).text("node")
+        starting = at_its_start(node, at_ns, traces)
+        if starting is not None:
+            yield "When", f"{node} stopped {'while it was starting from its disk' if starting else 'while it ran'}."
+        yield from _failing_disk(node, at_ns, faults, traces)
+    elif anomaly.name == "promised-before-durable" and anomaly.events:
+        at_ns = traces.time_ns(anomaly.events[-1])
+        promise = Event.of(anomaly.events[-1], at_ns or 0)
+        if at_ns is not None and promise.message.get("type") in ("RV", "RVR") and promise.state.get("vote"):
+            yield from _sync_of_vote(promise, traces)
+
+
+def crash_ns(anomaly: Anomaly) -> int | None:
+    named = (float(part.target) for line in anomaly.because[:1] for part in parts_of(line) if part.kind == "time")
+    at_s = JsonObject(anomaly.details).number("at_s") or next(named, None)
+    return None if at_s is None else round(at_s * 1e9)
+
+
+def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:
+    """Return whether a node went down in the instant of its start; None without the simulator's record of that."""
+    started_ns, down, answers = 0, False, list[bool]()
+    for line in Timeline.of(traces.history).lines("outages"):
+        was_down, down = down, node in JsonObject(line.value).texts("down")
+        if was_down and not down:
+            started_ns = line.time_ns
+        elif down and not was_down and abs(line.time_ns - at_ns) <= ROUNDED_NS:
+            answers.append(line.time_ns == started_ns)
+    return answers[-1] if answers else None
+
+
+def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]:
+    return [e for e in traces.between(start_ns, end_ns, ["persist"]) if (e.node, e.word) == (node, "persist")]
+
+
+def _failing_disk(node: str, at_ns: int, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
+    """Yield the faults that let the node's disk fail after its last start, and the syncs that it reported in them."""
+    starts = traces.between(0, at_ns - 2 * ROUNDED_NS, ["recover", "boot"])
+    since_ns = max((e.at_ns for e in starts if e.node == node and e.word in ("recover", "boot")), default=0)
+    hits = [f for f in faults if f.landed and node in f.targets and ("disk" in f.name or f.name in FAILING_DISKS)]
+    heals = [fault.healed_us * 1000 for fault in hits if fault.healed_us is not None]  # one may end the others, too
+    periods: list[tuple[int, int, str]] = []
+    for fault in hits:
+        end_ns = min([at_ns, *(heal for heal in heals if heal > fault.start_us * 1000)])
+        if fault.name in FAILING_DISKS and (start_ns := max(fault.start_us * 1000, since_ns)) < end_ns:
+            periods.append((start_ns, end_ns, fault.name))
+    if not periods:
+        return
+    first_ns = min(periods)[0]
+    syncs = [e for e in _syncs(node, first_ns, at_ns, traces) if any(a < e.at_ns < b for a, b, _ in periods)]
+    names = joined(sorted({name for _, _, name in periods}))
+    went_on = f" {node} still reported {count(len(syncs), 'sync')} as done meanwhile." if syncs else ""
+    yield "Before that", f"Writes to the disk of {node} were made to fail ({names}, from {seconds(first_ns)}).{went_on}"
+
+
+def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Labelled]:
+    """Yield whether the sync of a vote came late, or never."""
+    node, term, vote = promise.node, promise.state.get("term"), promise.state.get("vote")
+    syncs = _syncs(node, promise.at_ns, traces.history.last_ns, traces)
+    stored = [e for e in syncs if e.extra.get("what") == "meta" and e.place[0] == promise.place[0]]
+    promised = f"term {word_text(term, 20)} with its vote for {word_text(vote, 40)}"
+    if late := [e for e in stored if (e.extra.get("term"), e.extra.get("vote")) == (term, vote)]:
+        if late[0].place > promise.place:
+            yield "Synced too late", f"{node} synced {promised} {duration(late[0].at_ns - promise.at_ns)} later."
+    elif len(syncs) < MOST_LINES and not stored:
+        yield "Not synced", f"{node} synced no term or vote after that, as long as this process ran."
+    elif len(syncs) < MOST_LINES and (stored[0].extra.whole("term") or 0) <= (promise.state.whole("term") or 0):
+        held = f"term {word_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
+        never = f"{node} never stored {promised} while this process ran"
+        yield "Not late, but missing", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}."
+
+
+def _vote(sync: Event) -> str:
+    return f"a vote for {word_text(sync.extra['vote'], 40)}" if sync.extra.get("vote") else "no vote"
+
+
+def command_of(entry: JsonObject, before_ns: int, traces: Traces) -> str:
+    """Return what a client asked for in a log entry, as "incr 1 on key c (#12)"; "" if the traces do not show it."""
+    session = entry.get("cid"), entry.get("seq")
+    if not isinstance(session[0], str):
+        return ""
+    near = traces.between(before_ns - REACH_NS, before_ns, [session[0]])
+    submits = [e for e in near if e.word == "client_submit" and (e.extra.get("cid"), e.extra.get("seq")) == session]
+    if not submits:
+        return ""
+    asked = submits[0].extra
+    ids = request_ids(open_requests(traces.history, submits, [submits[0].request]), submits)
+    request = ids.get(submits[0].request)
+    value = request.op.value if request else asked.get("value")
+    words = [visible(asked.text("f"), 20), "" if value is None else middle_out(answer_text(value), 24)]
+    words += [f"on key {word_text(asked['key'], 24)}"] if asked.get("key") is not None else []
+    return " ".join(filter(None, [*words, f"({request.name})" if request else ""]))
+
+
+def is_replayed(applied: JsonObject, start: JsonObject, traces: Traces) -> bool:
+    """Return whether a node applies an entry that it had in its log at the restart `start`."""
+    last, entries = start.child("st").array("last"), applied.children("e")
+    if (start.whole("inc") or 0) < 2 or not entries or not last or not isinstance(last[0], int):
+        return False
+    cuts = traces.between(start["at"], applied["at"], ["truncate", "snapshot_installed"])
+    return (entries[-1].whole("i") or 0) <= last[0] and not any(e.node == applied.text("node") for e in cuts)

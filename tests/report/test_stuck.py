@@ -1,0 +1,90 @@
+"""What is stuck at the end of a run, from traces written by hand."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+from capsize.history.columns import History
+from capsize.history.operation import Operation
+from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.nodes import NodeLane
+from capsize.report.page.stuck import what_is_stuck
+
+END_NS = 10**10
+STATE = {"term": 2, "commit": 5, "applied": 5, "last": [9, 2], "dur": [9, 2], "cfg": ["n1", "n2", "n3"]}
+Events = list[tuple[str, dict[str, Any]]]
+
+
+def stuck(folder: Path, **nodes: tuple[str, dict[str, Any], Events]) -> str:
+    """Return the sentences for nodes that keep a role and a state, and repeat their events four times."""
+    lanes = []
+    for node, (role, state, events) in nodes.items():
+        st = STATE | {"role": role[0].upper()} | state
+        lines = [
+            {"node": node, "inc": 1, "lc": n, "mono": END_NS - 10**9 + n, "ev": word, "st": st, "msg": message}
+            for n, (word, message) in enumerate(events * 4)
+        ]
+        (folder / node).write_text("".join(json.dumps(line) + "\n" for line in lines))
+        lanes.append(NodeLane(node, spans=[(0, END_NS // 1000, role, 2)]))
+    history = History.of([Operation(0, "read", None, None, None, "ok", 0, 1, 0, END_NS)])
+    text = what_is_stuck(lanes, Traces({node: [folder / node] for node in nodes}, 0, {}, history))
+    return text.removeprefix("In the last 5 s, ")
+
+
+def answer(**fields: Any) -> tuple[str, dict[str, Any]]:
+    return "recv", {"type": "AER", "from": "n2", "term": 2} | fields
+
+
+APPEND = "send", {"type": "AE", "to": "n2", "prev": [8, 2], "n": 1}
+IDLE: Events = [("recv", {"type": "AE"})]
+
+
+def test_an_entry_that_a_majority_has_is_not_committed(tmp_path: Path) -> None:
+    assert stuck(tmp_path, n1=("leader", {}, [answer(ok=True, idx=9)]), n2=("follower", {}, IDLE)) == (
+        "leader n1 knew that n1 and n2, a majority of n1, n2 and n3, had entry 9 of its own term 2, "
+        "but its commit index stayed at 5."
+    )
+
+
+def test_an_answer_of_an_older_term_does_not_count_and_a_sound_cluster_has_no_sentence(tmp_path: Path) -> None:
+    assert stuck(tmp_path, n1=("leader", {}, [answer(ok=True, idx=9, term=1)]), n2=("follower", {}, IDLE)) == ""
+    done = {"commit": 9, "applied": 9}
+    assert stuck(tmp_path, n1=("leader", done, [APPEND, answer(ok=True, idx=9)]), n2=("follower", done, IDLE)) == ""
+
+
+def test_a_follower_refuses_the_same_append_again_and_again(tmp_path: Path) -> None:
+    follower = "follower", {"last": [7, 1]}, IDLE
+    assert stuck(tmp_path, n1=("leader", {}, [APPEND, answer(ok=False)]), n2=follower) == (
+        "n2 refused 4 AppendEntries of leader n1, which sent the one after entry 8 of term 2 4 times; "
+        "n2's log stayed at entry 7 of term 1, the leader's ends at entry 9 of term 2."
+    )
+    silent = stuck(tmp_path, n1=("leader", {}, [APPEND]), n2=follower)
+    assert silent.startswith("leader n1 sent n2 4 messages (4 with entries, 0 with a snapshot) and got 0 answers;")
+
+
+def test_a_candidate_is_refused(tmp_path: Path) -> None:
+    asks: Events = [("send", {"type": "RV", "to": node}) for node in ("n2", "n3")]
+    candidate = "candidate", {}, [*asks, answer(type="RVR", granted=False)]
+    assert stuck(tmp_path, n1=candidate, n2=("follower", {"last": [12, 1]}, IDLE)) == (
+        "no candidate won an election. n1, whose log ends at entry 9 of term 2, asked for votes: "
+        "n2 refused 4 of 4 (its log ends at entry 12 of term 1); no answer came from n3."
+    )
+
+
+def test_no_node_stands_for_election(tmp_path: Path) -> None:
+    assert stuck(tmp_path, n1=("follower", {}, [])) == "no node led, and none became candidate."
+
+
+def test_committed_entries_are_not_applied_or_the_leaders_log_is_not_synced(tmp_path: Path) -> None:
+    assert stuck(tmp_path, n1=("leader", {"commit": 9}, IDLE)) == (
+        "n1 applied nothing after entry 5, although it had committed up to 9."
+    )
+    assert stuck(tmp_path, n1=("leader", {"dur": [5, 2]}, [("append", {})])) == (
+        "leader n1 had its log on its disk only up to entry 5; it ends at entry 9 of term 2."
+    )
+
+
+def test_leaders_replace_each_other(tmp_path: Path) -> None:
+    assert stuck(tmp_path, n1=("leader", {}, [("become_leader", {})])).endswith("there were 4 elections, won by n1.")
