@@ -119,9 +119,9 @@ def _untrue_command(
 ) -> Iterator[str]:
     index, term = map(int, re.findall(r"\d+", text)[:2])
     if named := re.search(r": (\w+) .*on key (\S+) \(#(\d+)\)", text):
-        op, entry = run.history[int(named[3])], next(e.e[0] for e in then if e.entries()[0][0] == index)
-        asked = next(e for e in run.recorded if e.ev == "client_submit" and (e.x["cid"], e.x["seq"]) == entry[3:5])
-        if not (op.f, op.key, op.call_ns) == (*named.groups()[:2], asked.mono):
+        op, entry = run.history[int(named[3])], next(e.entries()[0] for e in then if e.entries()[0][0] == index)
+        asked = next(e for e in run.recorded if e.ev == "client_submit" and (e.x["cid"], e.x["seq"]) == entry[4:6])
+        if (op.f, op.key, op.call_ns) != (*named.groups()[:2], asked.mono):
             yield f"{text}: {op}"
     appended = [e for e in its if e.ev == "append" and (index, term) in [one[:2] for one in e.entries()]]
     if "replayed" in facts and appended[-1].inc >= then[0].inc:

@@ -28,7 +28,7 @@ def stuck(folder: Path, **nodes: tuple[str, dict[str, Any], Events]) -> str:
         ]
         (folder / node).write_text("".join(json.dumps(line) + "\n" for line in lines))
         lanes.append(NodeLane(node, spans=[(0, END_NS // 1000, role, 2)]))
-    history = History.of([Operation(0, "read", None, None, None, "ok", 0, 1, 0, END_NS)])
+    history = History.of([Operation(0, "read", None, None, 0, END_NS, "ok", ret=1)])
     text = what_is_stuck(lanes, Traces({node: [folder / node] for node in nodes}, 0, {}, history))
     return text.removeprefix("In the last 5 s, ")
 

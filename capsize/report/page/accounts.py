@@ -21,7 +21,7 @@ from capsize.report.page.transfers import (
     fitting_legs,
 )  # fmt: skip
 from capsize.report.page.witness import ShownAnomaly, transaction_parts
-from capsize.report.plain import answer_text, middle_out, visible, word_text
+from capsize.report.plain import middle_out, visible, word_text
 
 REACH = 2_000
 """Operations before and after the wrong read that are looked at."""
@@ -57,7 +57,8 @@ def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[
     rows = [_balances(f"before: {before.op.f} #{before.row}", before, names)] if before else []
     rows += [_moved(transfer, names) for transfer in (half.whole or () if half else ())]
     rows += [_moved(half.transfer, names, half.account)] if half else []
-    rows += [_in_part(t, names, legs or []) for t in dict.fromkeys(leg.transfer for leg in legs or [])]
+    in_part = {leg.transfer.row: leg.transfer for leg in legs or []}
+    rows += [_in_part(transfer, names, legs or []) for transfer in in_part.values()]
     rows += [(f"meanwhile: {label}", cells) for label, cells in (_moved(t, names) for t in during)]
     hidden = {half.transfer.giver, half.transfer.taker} - {half.account} if half else set[str]()
     rows.append(_balances(f"✗ {op.f} #{row}", wrong, names, marked={"", *hidden}))
@@ -72,7 +73,7 @@ def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[
     caption = "The accounts" if len(names) == len(wrong.held) else f"{len(names)} of the {len(wrong.held)} accounts"
     heads = ["account", *(visible(middle_out(name, 16)) for name in names), "total of all"]
     others = [one.row for one in (before, half.transfer if half else None, after) if one]
-    others += dict.fromkeys(leg.transfer.row for leg in legs or [])
+    others += in_part
     return Difference(f"{caption} around the wrong read.", heads, rows, sentences), others
 
 
@@ -94,7 +95,7 @@ def bank_value_text(value: Any) -> str:
     items: tuple[Any, ...] = value if isinstance(value, tuple) else ()
     if not items or not all(isinstance(item, tuple) and len(item) == 2 for item in items):
         return ""
-    texts = {word_text(key): answer_text(inside) for key, inside in items}
+    texts = {word_text(key): word_text(inside) or "nil" for key, inside in items}
     if texts.keys() == {"amount", "from", "to"}:
         return visible("{amount} from {from} to {to}".format_map(texts))
     return visible(f"{{{', '.join(map(': '.join, texts.items()))}}}") if len(texts) == len(items) else ""

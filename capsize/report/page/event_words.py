@@ -42,7 +42,7 @@ def event_text(recorded: JsonObject) -> str:
         return f"accepts a read at index {word_text(extra['index'], 20)}{' under its lease' * bool(extra.get('lease'))}"
     text = mark_of(event).text
     if word in ("append", "apply") and entries:
-        text = f"{text.partition(' ')[0]} {' to '.join(dict.fromkeys(map(_of, (entries[0], entries[-1]))))}"
+        text = f"{text.partition(' ')[0]} {' up to '.join(dict.fromkeys(map(_of, (entries[0], entries[-1]))))}"
         if word == "apply" and len(entries) == 1 and entries[0].get("cid"):
             text += f": request {word_text(entries[0].get('seq'), 20)} of session {word_text(entries[0]['cid'], 40)}"
     return text

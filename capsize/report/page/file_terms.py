@@ -123,8 +123,7 @@ def _ticks(anomaly: ShownAnomaly, history: History) -> list[tuple[float, str]]:
     }
     ticks: list[tuple[float, str]] = []
     free = 0.0
-    for x, _ in anomaly.ticks:
-        text = texts.get(round(x, 6), "")
+    for x, text in sorted(texts.items()):
         width = LETTER_WIDTH * len(text)
         left = x if x <= 80 else x - width  # as the page writes it
         if text and (not ticks or free <= left <= 104 - width):

@@ -60,7 +60,7 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "vote-before-durable": (SPLIT, "A node gave its vote before it had synced it; a power failure lets it vote again."),
     "acknowledged-before-durable": (LOST, "A write was acknowledged before a majority of the nodes had synced it."),
     "reported-corruption": (DIVERGED, "A server logged that its own data does not fit its log."),
-    "crashed": ("crash", "A server exited with an error, although no fault had killed it."),
+    "crashed": ("crash", "A server exited with an error of its own, while it ran or at its start."),
     "member-refused": (
         "stuck membership", "The system had a leader, but did not take back a member that had been removed."
     ),
@@ -126,7 +126,7 @@ def meaning_of_finding(name: str) -> str:
     """Return what a finding of a hunt means, in one sentence; "" for the anomaly of a user's checker.
 
     >>> meaning_of_finding("crashed-panic-index-out-of-range")
-    'A server exited with an error, although no fault had killed it.'
+    'A server exited with an error of its own, while it ran or at its start.'
     """
     kind = next((kind for kind in ("crashed", "never-succeeded") if name.startswith(f"{kind}-")), anomaly_name(name))
     return meaning_of(kind, {}).sentence

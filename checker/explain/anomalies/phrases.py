@@ -87,13 +87,19 @@ def short(value: Value) -> str:
     >>> short(tuple(range(100)))
     '[0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 … 87 88 89 90 91 92 93 94 95 96 97 98 99]'
     """
-    text = quoted(value)
+    text = plain(value)
     if len(text) <= LONGEST + 10:
-        return text
+        return quoted(value)
     first, last = head(text, LONGEST // 2 + 1), tail(text, LONGEST // 2)
     if isinstance(value, tuple):
         return f"{first.rpartition(' ')[0]} … {last.partition(' ')[2]}"
     return f"{first}…{last}"
+
+
+def bare(key: Value) -> str:
+    """Return a key as `short` does, but without quotes."""
+    text = plain(key)
+    return text if len(text) <= LONGEST + 10 else short(key)
 
 
 def first_difference(one: Sequence[Value], other: Sequence[Value]) -> int:

@@ -19,7 +19,7 @@ from capsize.checker.explain.anomalies.case import (
     may_lie_between,
     returned,
 )
-from capsize.checker.explain.anomalies.phrases import STALE, clients, name, short, times
+from capsize.checker.explain.anomalies.phrases import STALE, bare, clients, name, short, times
 from capsize.checker.explain.transitions import Transition, as_transitions, proof_by_transitions, reading
 from capsize.checker.models import Model, MultiRegister
 from capsize.checker.models.model import same, typed
@@ -94,7 +94,7 @@ def _explain_came_back(
     writers: Sequence[Operation],
 ) -> Match:  # fmt: skip
     case, new, old = key.case, short(left), short(value)
-    of = f" in {short(register)}" if isinstance(key.model, MultiRegister) else ""
+    of = f" in {bare(register)}" if isinstance(key.model, MultiRegister) else ""
     changed = key.of(proof).changes
     did = "deleted it" if proof.f == "delete" else f"replaced it with {new}" if changed else f"already found {new}"
     verb = "read" if read.f in ("read", "get", "txn") else "found"
@@ -187,9 +187,9 @@ def _explain_half_seen(
     if any(not ends_before(op, writer) for op in before) or (not before and not same(seen, key.initial)):
         return None
     origin = f"of {case.number(before[-1])}" if before else "from the start"
-    saw = f"saw {short(new[1])} in {short(new[0])} without {short(wrote)} in {short(register)}"
+    saw = f"saw {short(new[1])} in {bare(new[0])} without {short(wrote)} in {bare(register)}"
     summary = f"{case.opening(reader, saw)}, but one transaction wrote both."
-    still = f"In {short(register)}, {name(reader)} still found {short(seen)} {origin}"
+    still = f"In {bare(register)}, {name(reader)} still found {short(seen)} {origin}"
     remark = f"{still}, which {case.number(writer)} had replaced."
     proof = as_they_are([*before[-1:], writer, reader]), key.model
     return case.match("fractured-read", summary, proof, remark, wrong=reader)
