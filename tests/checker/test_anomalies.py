@@ -121,7 +121,7 @@ CASES = [
         "kv",
         "lost-element",
         2,
-        "x2; is missing",
+        '"x2;" is missing',
         "append:x1; |--|\nappend:x2;      |--|\nget->x1;              |--|",
         "append:x1; |--|\nappend:x2;      |--|\nput:x1; |----------|\nget->x1;                |--|",
     ),
@@ -552,7 +552,7 @@ def test_a_legal_queue_stays_legal_without_what_is_said_to_belong_to_one_another
 def test_a_long_value_is_told_by_its_two_ends() -> None:
     assert short("x" * 300).count("…") == 1
     assert len(short(tuple(range(5_000)))) < 120
-    assert short("short") == "short"
+    assert short("short") == '"short"'
 
 
 def test_histories_without_times_are_told_without_them() -> None:
