@@ -44,3 +44,15 @@ def test_a_file_without_times_shows_lines_and_no_invented_times(tmp_path: Path) 
     assert "(#2, line 5)" in text
     assert "line 5 · ok" in text
     assert re.findall(r"\d\.\d{3} s\b", text) == []
+
+
+def test_nanoseconds_of_a_short_history_get_commas_and_their_ticks_do_not_overlap(tmp_path: Path) -> None:
+    events = [("write", 1, 1), ("write", 2, 2), ("read", "nil", 1)]
+    calls = [(kind, f, value) for f, *values in events for kind, value in zip(("invoke", "ok"), values, strict=True)]
+    lines = [
+        f"{{:process 0, :type :{kind}, :f :{f}, :value {value}, :time {n * 100_000_000}}}"
+        for n, (kind, f, value) in enumerate(calls, 1)
+    ]
+    assert "read 1 at 600,000,000 ns" in page_text(tmp_path / "history.edn", "\n".join(lines))
+    (ticks,) = re.findall(r'<div class="ticks">(.*?)</div>', (tmp_path / "history.html").read_text())
+    assert ticks.count(" ns<") == 2

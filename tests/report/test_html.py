@@ -145,7 +145,8 @@ def test_a_system_that_never_served_again_is_argued_from_the_recording(reports: 
     assert (
         "The last fault was pause-disk of n4, from 19.990 s, healed at 24.000 s; all faults were healed by 26" in text
     )
-    assert "n5, the last leader of term 3" in text
+    assert "n5 was leader in term 3" in text
+    assert "the last leader" not in text, "it still leads"
 
 
 def test_a_broken_harness_is_told_apart_from_a_broken_system(reports: dict[str, Path]) -> None:

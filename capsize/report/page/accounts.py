@@ -67,7 +67,7 @@ def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[
     if legs:
         sentences.insert(0, explained_by_legs(wrong, legs))
     elif during:
-        sentences.insert(0, f"These transfers ran during #{row}; no few halves of transfers explain its balances.")
+        sentences.insert(0, f"These transfers ran during #{row}; no halves were found that explain its balances.")
     if after is None and (later := sum(ends_before(op, read.op) for read in reads)):
         sentences.append(f"The next {'read has' if later == 1 else f'{later:,} reads have'} a wrong total, too.")
     caption = "The accounts" if len(names) == len(wrong.held) else f"{len(names)} of the {len(wrong.held)} accounts"
