@@ -85,7 +85,7 @@ class Explainer:
         name = name_of(cycle, level)
         transactions = list(dict.fromkeys(step.first for step in cycle))
         because = [HEADLINES[name], *(self._step(step, level) for step in cycle)]
-        because.append(f"This is a cycle, so no serial order exists; {level} forbids it, and so does every stronger level.")
+        because.append(f"This is a cycle, so no serial order exists; {level} and every stronger level forbid it.")
         keys = {step.key for step in cycle if step.key >= 0}
         details = {
             "level": str(level),
