@@ -60,13 +60,13 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "vote-before-durable": (SPLIT, "A node gave its vote before it had synced it; a power failure lets it vote again."),
     "acknowledged-before-durable": (LOST, "A write was acknowledged before a majority of the nodes had synced it."),
     "reported-corruption": (DIVERGED, "A server logged that its own data does not fit its log."),
-    "crashed": ("crash", "A server exited with an error, although no fault had killed it."),
+    "crashed": ("crash", "A server exited with an error of its own, while it ran or at its start."),
     "member-refused": (
         "stuck membership", "The system had a leader, but did not take back a member that had been removed."
     ),
     "never-succeeded": ("unavailable", "One kind of request never succeeded, not even after all faults were healed."),
     "unavailable": ("unavailable", "The system did not answer again after all faults had been healed."),
-    "did-not-recover": ("unavailable", "The system did not answer again after all faults had been healed."),
+    "did-not-recover": ("unavailable", "The system did not serve again, although the faults left it a majority."),
     "node-stopped-itself": ("unavailable", "A node stopped by itself."),
     # broken rules of Raft, seen in the nodes' traces
     "two-leaders-in-a-term": (SPLIT, "Two nodes led in the same term. Both can accept writes; one side loses them."),
@@ -84,20 +84,20 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "committed-logs-differ": (DIVERGED, "Two nodes committed different entries at the same index."),
     "ran-backwards": (LOST, "A node's term, vote or commit index went back."),
     "applied-different-entries": (DIVERGED, "Two nodes applied different entries at the same index."),
-    "applied-out-of-order": (TWICE, "A node applied entries out of order, or applied one again."),
+    "applied-out-of-order": (TWICE, "A node skipped entries, applied them out of order, or applied one again."),
     "applied-before-committed": ("dirty read", "A node applied an uncommitted entry, so reads can return it."),
     "forgot-a-promise": (LOST, "After a restart, a node had forgotten its term, its vote or acknowledged entries."),
-    "promised-before-durable": (LOST, "A node answered before it had synced the answer; a power failure undoes it."),
+    "promised-before-durable": (LOST, "A node promised what was not safe on disk; a power failure undoes it."),
     "truncated-without-conflict": (LOST, "A node deleted log entries that did not conflict with the leader's."),
     "committed-without-a-majority": (LOST, "An entry was committed with too few copies to survive every minority."),
-    "state-machines-differ": (DIVERGED, "After the same entry, two nodes hold different data."),
+    "state-machines-differ": (DIVERGED, "The same entries led to different data, on two nodes or after a restart."),
     "unsafe-membership-change": (SPLIT, "The membership change allows two separate majorities."),
     "older-revision": ("stale read", "An answer came from an older state than one that a client knew before."),
-    "unsafe-read": ("stale read", "A node served a read without proof that it was still the leader."),
+    "unsafe-read": ("stale read", "A node served a read without proof that its data was up to date."),
     "request-applied-twice": (TWICE, "A client sent a request once, and it took effect twice."),
     "ignored-a-newer-term": (SPLIT, "A node received a newer term, but continued in its old one."),
     "refused-what-fits": ("unavailable", "A follower refused entries that fit its log, so replication is stuck."),
-    "lease-broken": ("stale read", "One node served reads under a lease while another one accepted writes."),
+    "lease-broken": ("stale read", "A lease for reads did not exclude a second leader for as long as it was used."),
     "refused-request-appended": ("dirty read", 'A request took effect although the answer to its client was "fail".'),
 }  # fmt: skip
 
@@ -126,7 +126,7 @@ def meaning_of_finding(name: str) -> str:
     """Return what a finding of a hunt means, in one sentence; "" for the anomaly of a user's checker.
 
     >>> meaning_of_finding("crashed-panic-index-out-of-range")
-    'A server exited with an error, although no fault had killed it.'
+    'A server exited with an error of its own, while it ran or at its start.'
     """
     kind = next((kind for kind in ("crashed", "never-succeeded") if name.startswith(f"{kind}-")), anomaly_name(name))
     return meaning_of(kind, {}).sentence

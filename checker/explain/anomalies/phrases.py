@@ -72,6 +72,15 @@ def clients(operations: Sequence[Operation]) -> str:
     return f"Clients {joined(list(map(client, operations)))}"
 
 
+def quoted(value: Value) -> str:
+    """Return a value for a sentence; text gets quotes, so that it is not read as a word of the sentence.
+
+    >>> quoted("a"), quoted(7), quoted(None)
+    ('"a"', '7', 'nil')
+    """
+    return f'"{value}"' if isinstance(value, str) else plain(value)
+
+
 def short(value: Value) -> str:
     """Return a value as a sentence shows it; the middle of a long one is left out.
 
@@ -80,11 +89,17 @@ def short(value: Value) -> str:
     """
     text = plain(value)
     if len(text) <= LONGEST + 10:
-        return text
+        return quoted(value)
     first, last = head(text, LONGEST // 2 + 1), tail(text, LONGEST // 2)
     if isinstance(value, tuple):
         return f"{first.rpartition(' ')[0]} … {last.partition(' ')[2]}"
     return f"{first}…{last}"
+
+
+def bare(key: Value) -> str:
+    """Return a key as `short` does, but without quotes."""
+    text = plain(key)
+    return text if len(text) <= LONGEST + 10 else short(key)
 
 
 def first_difference(one: Sequence[Value], other: Sequence[Value]) -> int:
@@ -111,7 +126,7 @@ def where_it_differs(value: Value, other: Value) -> str:
 
 def listed(values: Sequence[Value]) -> str:
     """Return "7, 8 and 9"; of many the first few."""
-    texts = list(map(plain, values))
+    texts = list(map(quoted, values))
     return joined(texts) if len(texts) <= MOST_LISTED else f"{', '.join(texts[:MOST_LISTED])} …"
 
 
