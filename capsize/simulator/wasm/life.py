@@ -81,7 +81,8 @@ class Life:
         self._store = store = Store(program.engine)
         store.set_epoch_deadline(1)
         door = Instance(store, program.door, []).exports(store)
-        self._exports: Any = Instance(store, program.module, [door[name] for name in program.imports]).exports(store)
+        exports: Any = Instance(store, program.module, [door[name] for name in program.imports]).exports(store)
+        self._exports: dict[str, Any] = {name: exports[name] for name in EXPORTS}
         memory = self._exports["memory"]
         self._base = ctypes.addressof(memory.data_ptr(store).contents)  # it stays: 4 GiB are reserved
         self._memory = Memory(self._base, lambda: memory.data_len(store))
