@@ -209,6 +209,8 @@ class Run:
             successes.calm[f] = successes.tries[f]
             for nth in range(AGAIN):
                 if f not in successes.succeeded:
+                    if f == "snapshot":  # a core may refuse one that has nothing new
+                        self.clients.try_again("write", nth)
                     (operator if f in ORDERS else self.clients).try_again(f, nth)
                     yield from self._until(self.now + AGAIN_US)
 
