@@ -51,7 +51,7 @@ class ElectionSafety(Invariant):
                 event,
                 deed="forgot its term in a restart, and led it again"
                 if self.restarted_in.get(event.node, term) < term
-                else "led the same term again after a restart",
+                else "led a term a second time, after a restart",
             )
 
 

@@ -69,7 +69,7 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "did-not-recover": ("unavailable", "The system did not serve again, although the faults left it a majority."),
     "node-stopped-itself": ("unavailable", "A node stopped by itself."),
     # broken rules of Raft, seen in the nodes' traces
-    "two-leaders-in-a-term": (SPLIT, "Two nodes led in the same term. Both can accept writes; one side loses them."),
+    "two-leaders-in-a-term": (SPLIT, "A term had two leaders, or one leader twice. Their entries can differ."),
     "voted-twice": (SPLIT, "A node voted for two candidates in one term, so two leaders can be elected."),
     "elected-without-a-majority": (SPLIT, "A node led without votes from a majority; a second leader is possible."),
     "vote-for-a-stale-log": (LOST, "A node voted for a candidate whose log is older than its own."),
