@@ -27,7 +27,7 @@ test-all: $(VENV)/.dev       ## every test; those that this machine cannot run a
 lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode, import contracts
 	$(BIN)/ruff check .
 	$(BIN)/mypy
-	$(BIN)/mypy examples/rediscoveries/*.py examples/servers/*/*.py
+	$(BIN)/mypy examples/rediscoveries/*.py examples/cores/student/*.py examples/servers/*/*.py
 	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
 	$(BIN)/lint-imports --no-cache
 

@@ -87,3 +87,33 @@ def test_a_fault_of_openraft_is_found_again_and_its_control_is_valid(
     alarms = {alarm for run in json.loads(capsys.readouterr().out)["found"] for alarm in run["alarms"]}
     assert alarms & set(fault["finds"])
     assert invoke([*words, *fault["sound"]]) == 0
+
+
+@pytest.fixture(scope="module")
+def hashicorp(tmp_path_factory: pytest.TempPathFactory) -> str:
+    to = tmp_path_factory.mktemp("hashicorp-raft")
+    build("hashicorp-raft", "make -s DRIVER={to}/driver.wasm", to)
+    return f"{to}/driver.wasm"
+
+
+@pytest.mark.program("go")
+def test_hashicorps_raft_repeats_its_runs_and_is_valid(hashicorp: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert invoke(["simulate", "--core", hashicorp, "--seed", "3", "--runs", "4", "--twice"]) == 0
+    assert "4 simulated runs of hashicorp/raft 1.8.0" in capsys.readouterr().out
+
+
+@pytest.mark.program("go")
+@pytest.mark.parametrize(
+    ("name", "runs"), [("stale-reads", 10), ("snapshot-folder", 2), ("no-leader-after-removal", 2)]
+)
+def test_a_fault_of_hashicorps_raft_is_found_again_and_its_control_is_valid(
+    name: str, runs: int, hashicorp: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    faults = json.loads((CORES.parent / "rediscoveries" / "commands.json").read_text(encoding="utf-8"))
+    (fault,) = [fault for fault in faults if fault["name"] == f"hashicorp-raft-{name}"]
+    monkeypatch.chdir(CORES / "hashicorp-raft")
+    words = ["simulate", "--core", hashicorp, *fault["command"][2:], "--seed", "10", "--json"]
+    assert invoke([*words, *fault["broken"], "--runs", str(runs)]) == 1
+    alarms = [alarm for run in json.loads(capsys.readouterr().out)["found"] for alarm in run["alarms"]]
+    assert any(alarm.startswith(tuple(fault["finds"])) for alarm in alarms)
+    assert invoke([*words, *fault["sound"], "--runs", "2"]) == 0

@@ -1,7 +1,7 @@
 package main
 
-// The network: calls between nodes become messages. As over TCP, a call is carried out at most once, the calls of a
-// pipeline one after the other, and a call fails if no answer comes.
+// The network: calls between nodes become messages. As over TCP, one life of a node carries out a call at most once,
+// and the calls of a pipeline one after the other. A call fails if no answer comes.
 
 import (
 	"bytes"
