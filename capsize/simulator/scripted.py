@@ -221,7 +221,7 @@ class Scripted(Run):
 
     def _change_members(self, action: Action) -> Generator[Event, Answer, None]:
         """Request a change of members again and again, until a node answers that it is complete."""
-        wanted, end_us = frozenset(action.nodes), self.now + 2 * GOAL_US
+        wanted, end_us = set(action.nodes), self.now + 2 * GOAL_US
 
         def done() -> bool:
             return self.nemesis.operator.confirmed == wanted

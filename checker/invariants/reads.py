@@ -191,7 +191,8 @@ class ReadIndex(Invariant):
             if held is not None and held < term:
                 self.report(
                     f"{event.node}, leader of term {term}, set the index of read {rid} to {index}"
-                    f"{f', an entry of term {held},' if index else ''} before it had committed an entry of its own term; its commit index could be out of date",
+                    f"{f', an entry of term {held},' if index else ''} before it had committed an entry of its "
+                    "own term; its commit index could be out of date",
                     asked,
                     event,
                     deed="served reads as a new leader before it had committed an entry of its own term",
