@@ -10,7 +10,7 @@ The recipes are in examples/planted/cores/, one file a library:
     module     the Go module of the library; or `git` and `tag`. A copy of it is the folder `library` beside the driver
     build      a shell command that builds the driver there; `core` starts it, and `{}` in it stands for that folder
     mistakes   each has a `name`, `says`, and `edits`: lines as in planted.py (`file`, `find`, `replace`, `after`).
-               It may have a `core` of its own
+               It may have a `core` and `known` of its own
     known      names of findings that the unchanged library shows in some runs; they are never counted
 
 A hunt ends at the first finding whose trial the unchanged library passes, or after ten minutes of processor time.
@@ -152,7 +152,8 @@ def main() -> int:
                 continue
             _run(shlex.join([*CAPSIZE, "simulate", "--core", control, "--faults", "none", "--seed", "1"]), ROOT)
             store = chosen.work / f"hunt-{name}"
-            row = hunt(core, control, library.get("known", []), store, seed=chosen.seed, limit_s=chosen.limit)
+            known = mistake.get("known", library.get("known", []))
+            row = hunt(core, control, known, store, seed=chosen.seed, limit_s=chosen.limit)
         except ValueError as error:
             sys.exit(f"{name}: {error}")
         missed = missed or not row["found"]

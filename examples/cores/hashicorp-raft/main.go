@@ -78,7 +78,7 @@ func boot(b live.Boot, out *live.Out) live.Node {
 	s := &server{state: newMachine(out), settings: b.Settings}
 	s.transport = newTransport(b, out, time.Duration(number("call_ms"))*time.Millisecond, b.Settings["pipeline"] == true)
 	disk := load(b.Disk, out)
-	snapshots := openSnapshots(config.Logger, b.Settings["sync_folders"] == true)
+	snapshots := openSnapshots(config.Logger, b.Settings["sync_folders"] != false)
 	if len(b.Members) > 0 && len(b.Disk) == 0 {
 		members := raft.Configuration{}
 		for _, member := range b.Members {
