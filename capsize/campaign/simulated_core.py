@@ -202,9 +202,14 @@ class SimulatedCore:
         if is_earlier(trial):
             trial = self.fixing(translated(trial)[0])
         alike = {name, NOT_LINEARIZABLE}  # with fewer requests, the explanation may give it another name
+        first = {} if self.core == WORD else {setting: values[0] for setting, values in self.says.settings.items()}
+
+        def completed(candidate: Candidate) -> Trial:
+            """A driver need not cope without a setting, so one that is dropped gets its first value."""
+            return replace(candidate, settings={**first, **candidate.settings}).applied_to(trial)
 
         def attempt(candidate: Candidate) -> Failing | None:
-            (run,) = driver(self.core).carry_out([self.start(candidate.applied_to(trial), record=True)])
+            (run,) = driver(self.core).carry_out([self.start(completed(candidate), record=True)])
             verdict = judge(run)
             return None if alike.isdisjoint(anomaly_names(verdict)) else Failing(run, *_evidence(verdict, alike))
 
@@ -215,7 +220,7 @@ class SimulatedCore:
         shrinker = SimulatedShrinker(attempt, whole, failing)
         shrinker.shrink()
         run = shrinker.failing.run
-        return _result(shrinker.best.applied_to(trial), run, judge(run), time.monotonic() - began)
+        return _result(completed(shrinker.best), run, judge(run), time.monotonic() - began)
 
     def check(self, trials: Sequence[Trial]) -> tuple[str, ...]:
         """Carry out these trials twice; return the kinds of messages that the core sent.

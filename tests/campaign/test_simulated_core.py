@@ -6,6 +6,7 @@ import gc
 import json
 import shlex
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -52,6 +53,16 @@ def test_a_lost_write_is_shrunk_to_one_fault_and_few_requests(testbed: Simulated
     assert len(small.trial.schedule.steps) == 1
     assert len(small.trial.options["load"]["only"]) <= 12
     assert small.alarms[0] in ("lost-write", "stale-read")
+
+
+@pytest.mark.slow
+def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
+    named = simulated_core(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
+    named = replace(named, says=replace(named.says, settings={**named.says.settings, "idle": ["first", "second"]}))
+    found = next(one for one in named.carry_out_all(list(map(named.draw, range(8)))) if one.alarms)
+    small = named.smallest(found.trial, found.alarms[0])
+    assert small is not None
+    assert small.trial.options["options"] == {"mistake": "no-sync", "idle": "first"}
 
 
 def test_a_core_that_is_not_deterministic_is_refused() -> None:

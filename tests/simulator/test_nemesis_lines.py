@@ -82,7 +82,7 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     assert "n1 was leader in term 5 and had applied index 9; n2 was follower in term 3 and had applied" in text
     assert "The members since 0.900 s were n1, n2 and n3." in text
     assert "No fault" not in text
-    assert text.count("The system did not answer again") == 1, "one anomaly, not two"
+    assert text.count("The system did not serve again") == 1, "one anomaly, not two"
 
 
 def test_a_run_records_which_links_are_cut_and_which_nodes_do_not_run() -> None:
