@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -30,6 +31,7 @@ def untrue(told: Anomaly, history: History) -> list[str]:
     """Return every sentence of `told` that the history contradicts."""
     ops = {int(row): op for op, row in zip(history, history.columns.row, strict=True)}
     wrong: list[str] = []
+    told = replace(told, because=tuple(line.replace('"', "") for line in told.because))  # texts have quotes
     for line in told.because:
         if any(int(number) not in ops for number in re.findall(r"#(\d+)", line)):
             wrong.append(line)

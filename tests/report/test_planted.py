@@ -142,9 +142,10 @@ def test_pointing_at_an_operation_shows_the_longest_order_that_holds_it(
     assert chain.count() >= 2
     assert article.locator("svg.cycle").count() == 1
     talk = article.locator("details.talk summary")
+    assert article.locator("svg.messages").is_visible()
     talk.focus()
     page.keyboard.press("Enter")
-    assert article.locator("svg.messages").is_visible()
+    assert not article.locator("svg.messages").is_visible()
 
 
 @pytest.mark.slow
