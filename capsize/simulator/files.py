@@ -17,8 +17,9 @@ from __future__ import annotations
 
 import errno
 import random
+import re
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,7 @@ BLOCK = 128
 """Bytes that reach the disk together. Fewer than a real sector has, so that short records are torn, too."""
 ROOT = 0
 """The number of the folder above all others. Folders have numbers up to 0, files from 1."""
+NAME, CONTENTS = re.compile(r"names -?\d{1,9} "), re.compile(r"(?:file|sure) \d{1,9}(?: |$)")
 
 
 class SimulatedFiles(Files):
@@ -192,6 +194,31 @@ class SimulatedFiles(Files):
 
     def close(self, descriptor: int) -> None:
         """Contents stay in memory: there are few."""
+
+
+def lost_parts(disk: Mapping[str, Any], lost: Iterable[Mapping[str, Any]]) -> dict[str, list[str]]:
+    """Return the paths of the `names` and `contents` in lost writes, or the `keys` of a core that keeps no files.
+
+    A file that has no name on the disk is left out of `contents`: nothing will read it.
+    """
+    writes = [(key, data) for batch in lost for key, data in batch.items()]
+    named = {number: _parts(key)[1:] for key, number in disk.items() if NAME.match(key) and isinstance(number, int)}
+
+    def path(folder: str, name: str) -> str:
+        for _ in named:  # not deeper than there are names
+            if int(folder) not in named:
+                break
+            folder, above = named[int(folder)]
+            name = f"{above}/{name}"
+        return f"/{name}"
+
+    files = [int(_parts(key)[1]) for key, _ in writes if CONTENTS.match(key)]
+    parts = {
+        "names": {path(*_parts(key)[1:]) for key, data in writes if NAME.match(key) and data is not None},
+        "contents": {path(*named[number]) for number in files if number in named},
+        "keys": {key for key, _ in writes if not NAME.match(key) and not CONTENTS.match(key)},
+    }
+    return {word: sorted(names) for word, names in parts.items() if names}
 
 
 def flip(disk: dict[str, Any], rng: random.Random) -> Callable[[], None] | None:

@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from capsize.simulator.files import lost_parts
+
 if TYPE_CHECKING:
     from capsize.nemesis.schedule import Step
     from capsize.simulator.network import Disturbance
     from capsize.simulator.node import SimulatedNode
     from capsize.simulator.run import Run
+
+MOST_LOST = 8
+"""Names of one kind in a line about lost writes."""
 
 
 class NemesisLines:
@@ -52,6 +57,11 @@ class NemesisLines:
         if (outages := {word: value for word, value in outages.items() if value}) != self._outages:
             self._outages = outages
             self.note("outages", outages)
+
+    def lost_writes(self, node: SimulatedNode) -> None:
+        """Note what the disk of a node has just lost, if anything."""
+        if parts := lost_parts(node.disk.data, node.disk.lost):
+            self.note("lost-writes", {"node": node.name, **{word: names[:MOST_LOST] for word, names in parts.items()}})
 
     def landed(
         self, number: int, kind: str, fault: Mapping[str, Any], targets: Sequence[str],

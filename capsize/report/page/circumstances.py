@@ -20,6 +20,12 @@ ROUNDED_NS = 500_000
 """Sentences have times to the millisecond."""
 REACH_NS = 30_000_000_000
 FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
+LOST = {
+    "names": "the creation or renaming of {} (no sync of the folder had succeeded since)",
+    "contents": "data written to {} (the name was on disk, but no sync of the file had succeeded since)",
+    "keys": "its unsynced writes of {}",
+}
+MOST_NAMES = 3
 Labelled = tuple[str, str]
 
 
@@ -31,11 +37,20 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
         if starting is not None:
             yield "When", f"{node} stopped {'while it was starting from its disk' if starting else 'while it ran'}."
         yield from _failing_disk(node, at_ns, faults, traces)
+        yield from _lost_writes(node, 0, at_ns + ROUNDED_NS, traces) if starting else ()
     elif anomaly.name == "promised-before-durable" and anomaly.events:
         at_ns = traces.time_ns(anomaly.events[-1])
         promise = Event.of(anomaly.events[-1], at_ns or 0)
-        if at_ns is not None and promise.message.get("type") in ("RV", "RVR") and promise.state.get("vote"):
+        kind, vote = promise.message.get("type"), promise.state.get("vote")
+        if kind == "RV" and "term" in promise.state and vote != promise.node:
+            held = f"its vote for {word_text(vote, 40)}" if vote else "no vote"
+            yield "Not in memory either", f"{promise.node} was candidate with {held}, not with a vote for itself."
+        elif at_ns is not None and kind in ("RV", "RVR") and vote:
             yield from _sync_of_vote(promise, traces)
+    elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
+        restart = Event.of(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
+        if restart.word in ("recover", "boot"):
+            yield from _lost_writes(restart.node, traces.time_ns(anomaly.events[0]) or 0, restart.at_ns, traces)
 
 
 def crash_ns(anomaly: Anomaly) -> int | None:
@@ -54,6 +69,18 @@ def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:
         elif down and not was_down and abs(line.time_ns - at_ns) <= ROUNDED_NS:
             answers.append(line.time_ns == started_ns)
     return answers[-1] if answers else None
+
+
+def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Labelled]:
+    """Yield the last writes that the simulated disk of a node lost in a period."""
+    lines = Timeline.of(traces.history).lines("lost-writes")
+    for line in [line for line in lines if line.value.get("node") == node and start_ns <= line.time_ns <= end_ns][-1:]:
+        lost = JsonObject(line.value)
+        parts = [
+            words.format(joined([visible(name, 60) for name in names[:MOST_NAMES]] + ["more"] * (len(names) > MOST_NAMES)))
+            for field, words in LOST.items() if (names := lost.texts(field))
+        ]  # fmt: skip
+        yield "Lost on its disk", f"At {seconds(line.time_ns)}, {visible(node, 40)} lost {'; and '.join(parts)}."
 
 
 def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]:

@@ -11,6 +11,7 @@ from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.accounts import accounts, banking_text
+from capsize.report.page.applications import what_was_applied
 from capsize.report.page.bands import bands
 from capsize.report.page.circumstances import circumstances
 from capsize.report.page.diagram.recording import Traces
@@ -42,7 +43,10 @@ def what_the_traces_add(
     run: StoredRun, nodes: Sequence[NodeLane], faults: Sequence[FaultRow], traces: Traces
 ) -> list[tuple[str, str]]:
     """Return the circumstances of the first cause, and what is stuck if the system did not serve again."""
-    lines = [line for chapter in run.story.chapters[:1] for line in circumstances(chapter.lead, faults, traces)]
+    lines: list[tuple[str, str]] = []
+    for chapter in run.story.chapters[:1]:
+        lines += circumstances(chapter.lead, faults, traces)
+        lines += what_was_applied(chapter.lead, run.story.effect or chapter.seen, traces)
     liveness = run.verdict.axes.get(Axis.LIVENESS)
     if liveness is not None and liveness.valid is False:
         lines.append(("What is stuck", what_is_stuck(nodes, traces)))

@@ -9,6 +9,7 @@ from typing import Any, Literal
 from capsize.checker.explain.story.parts import hash_names, parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
+from capsize.report.page.applications import OF_DATA
 from capsize.report.page.circumstances import at_its_start, command_of, crash_ns, is_replayed
 from capsize.report.page.diagram.outages import outage_at
 from capsize.report.page.diagram.recording import Traces
@@ -27,7 +28,6 @@ LATEST = 1 << 60
 LATE_NS = 20_000_000
 STARTS = ("recover", "boot")
 OF_DISKS = frozenset({"promised-before-durable", "forgot-a-promise", "ran-backwards"})
-OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 STOPPED = frozenset({"unavailable", "did-not-recover"})
 LOST = frozenset({"lost-write", "lost-element"})
 Kind = Literal["breach", "proof", "context"]
@@ -158,6 +158,10 @@ def _reaction(breach: JsonObject, arrival: JsonObject) -> str:
     if accepted and 0 < (asked.whole("term") or 0) < (answer.whole("term") or 0):
         return ": it accepts the message of an older term"
     sent, appended = sent_entries(asked), [entry.whole("i") for entry in breach.children("e")]
+    previous, last = asked.array("prev")[:1], arrival.child("st").array("last")[:1]
+    lacks = previous and last and isinstance(previous[0], int) and isinstance(last[0], int) and previous[0] > last[0]
+    if lacks and (accepted or breach["ev"] == "append"):
+        return f": it accepts the message, although it has no entry {previous[0]}"
     if breach["ev"] == "append" and sent and appended and appended[0] in sent[1:]:
         return f": it keeps its own entries {sent[0]} to {(appended[0] or 0) - 1} in place of the message's"
     return ""

@@ -48,6 +48,8 @@ class Event:
     extra: JsonObject
     entries: list[JsonObject]
     """The log entries that it names."""
+    digest: str = ""
+    """The hash of the node's data after it."""
 
     @property
     def indices(self) -> list[int | None]:
@@ -63,7 +65,7 @@ class Event:
         event = JsonObject(recorded)
         return cls(
             at_ns, event.text("node"), event.text("ev"), (event.whole("inc") or 0, event.whole("lc") or 0),
-            event.child("st"), event.child("msg"), event.child("x"), event.children("e"),
+            event.child("st"), event.child("msg"), event.child("x"), event.children("e"), event.text("h"),
         )  # fmt: skip
 
 

@@ -38,7 +38,7 @@ def what_is_stuck(nodes: Sequence[NodeLane], traces: Traces) -> str:
         if running and roles <= {"follower", "down"}:
             found = ["no node led, and none became candidate."]
         else:
-            found = [*_not_applied(events), *(_of_leaders(events) if "leader" in roles else _of_elections(events))]
+            found = [*_not_applied(events), *(_of_leaders(events, traces) if "leader" in roles else _of_elections(events))]
         text = " ".join(found[:MOST_SENTENCES])
         return text and visible(f"In the last {(end_ns - start_ns) / 1e9:.2g} s, {text}", 600)
     return ""
@@ -87,7 +87,7 @@ def _of_elections(events: Events) -> Iterator[str]:
         yield f"{node}{own} asked for {'pre-' * (kind == 'PV')}votes: {'; '.join(replies)}."
 
 
-def _of_leaders(events: Events) -> Iterator[str]:
+def _of_leaders(events: Events, traces: Traces) -> Iterator[str]:
     elected = [event for its in events.values() for event in its if event.word == "become_leader"]
     if len(elected) >= OFTEN:
         names = joined(sorted({event.node for event in elected}))
@@ -95,11 +95,11 @@ def _of_leaders(events: Events) -> Iterator[str]:
     for node, its in events.items():
         term = _constant(its, "term")
         if term is not None and all(event.state.get("role") == "L" for event in its):
-            yield from _not_committed(node, term, its)
+            yield from _not_committed(node, term, its, traces)
             yield from _not_replicated(node, events)
 
 
-def _not_committed(leader: str, term: int, its: Sequence[Event]) -> Iterator[str]:
+def _not_committed(leader: str, term: int, its: Sequence[Event], traces: Traces) -> Iterator[str]:
     commit, voters = _constant(its, "commit"), its[-1].state.texts("cfg")
     if commit is None or not voters or any(event.state.texts("cfg") != voters for event in its):
         return
@@ -117,12 +117,34 @@ def _not_committed(leader: str, term: int, its: Sequence[Event]) -> Iterator[str
             f"leader {leader} knew that {holders}, a majority of {joined(voters)}, had entry {index}{of_term}, "
             f"but its commit index stayed at {commit}."
         )
+        yield from _needed_before([voter for voter in voters if held.get(voter, 0) <= commit], traces)
     elif its[0].state.array("last") and not any(event.word == "append" for event in its):
         requests = [event for event in its if event.word == "client_submit" and event.extra.get("f") != "read"]
         if len(requests) >= OFTEN:
             yield f"leader {leader} received {count(len(requests), 'request')} and appended no entry."
     elif _index(its[0], "last") > (durable := _index(its[-1], "dur")) and its[-1].state.array("dur"):
         yield f"leader {leader} had its log on its disk only up to entry {durable}; it ends at {_log(its)}."
+
+
+def _needed_before(behind: Sequence[str], traces: Traces) -> Iterator[str]:
+    """Yield whether earlier commits of the run went on without the nodes that are behind now, or without others."""
+    events = traces.between(0, traces.history.last_ns, ["commit"])
+    if not behind or max(Counter(event.node for event in events).values(), default=0) >= MOST_LINES:
+        return
+    ends: dict[str, int] = {}
+    without = Counter[str]()
+    for event in events:
+        if event.state.array("last"):
+            ends[event.node] = _index(event, "last")
+        if event.word == "commit" and event.state.get("role") == "L":
+            commit = event.state.whole("commit") or 0
+            without.update(voter for voter in event.state.texts("cfg") if ends.get(voter, commit) < commit)
+    if without and not any(without[node] for node in behind):
+        others = joined([f"{node} ({count(times, 'time')})" for node, times in sorted(without.items())])
+        yield (
+            f"It waits for {joined(behind)}: earlier, leaders did commit entries that {others} lacked, but never one "
+            f"that {' or '.join(behind)} lacked."
+        )
 
 
 def _not_replicated(leader: str, events: Events) -> Iterator[str]:
