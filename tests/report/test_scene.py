@@ -4,47 +4,21 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cache
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
 from simulated import Simulated, keep, simulated
+from truth_of_scene import untrue
 
-from capsize.checker.invariants.trace import TraceEvent
 from capsize.report.page.html import render
 from capsize.report.page.scene_bands import _cut_text
-
-MS = 1_000_000
-BAND = re.compile(r'left:([\d.]+)%;width:([\d.]+)%" title="([^"]*), ([\d.]+) s to ([\d.]+) s"')
-STEP = re.compile(r'class="step (\w+) \w+" style="--x:([\d.]+)%.*?<p>(.*?)<b>(.*?)</b> <small>([\d.]+) s(.*?)</small>')
-EVENTS = {
-    "sends": "send", "receives from": "recv", "receives a request": "client_submit", "becomes leader": "become_leader",
-    "becomes follower": "become_follower", "becomes": "become_candidate", "restarts": "recover", "starts": "recover",
-    "syncs": "persist", "applies": "apply", "appends": "append", "commits": "commit", "truncate": "truncate",
-    "accepts a read": "read_index", "serves": "read_served", "answers": "client_reply", "stops": "stop",
-    "votes": "vote_granted", "installs": "snapshot_installed",
-}  # fmt: skip
-CLAIMS = {
-    r"its log ends at entry (\d+) of term (\d+)": lambda event: event.state.last,
-    r"(?:on its disk|syncs its log) up to entry (\d+) of term (\d+)": lambda event: event.state.dur,
-    r"(?:its commit index is|commits up to) (\d+)": lambda event: [event.state.commit],
-    r"applied up to (\d+)": lambda event: [event.state.applied],
-    r"its vote: (\w+)": lambda event: [event.state.vote or "none"],
-    r"(?:starts in term|than its own,|becomes \w+, term) (\d+)": lambda event: [event.state.term],
-    r"^syncs term (\d+)": lambda event: [event.x["term"]],
-    r"^sends (\w+):.*?, term (\d+)": lambda event: [event.msg["to"], event.msg["term"]],
-    r"^receives from (\w+):.*?, term (\d+)": lambda event: [event.msg["from"], event.msg["term"]],
-    r"\(after entry (\d+) of term (\d+)\)": lambda event: event.msg.get("prev", ()),
-    r"^app(?:lies|ends) entry (\d+) of term (\d+)": lambda event: event.entries()[0][:2],
-}
 
 
 @cache
 def run_of(mutant: str) -> Simulated:
-    return simulated([mutant], 1)
+    return simulated([mutant], SEEDS.get(mutant, 1))
 
 
 def page_of(mutant: str, folder: Path) -> str:
@@ -58,79 +32,9 @@ def first_screen(page: str) -> str:
     return html.unescape(re.sub(r"<[^>]+>", "", page[page.index("<h1>") : page.index("<figcaption>Time runs")]))
 
 
-def untrue(page: str, run: Simulated) -> list[str]:
-    """Return what the small timeline shows that did not happen, or not in that order."""
-    drawn = page[page.index('<figure class="scene"') : page.index("<figcaption>Time runs")]
-    wrong: list[str] = []
-    placed: list[tuple[float, float]] = []
-    for lane in html.unescape(drawn).split('<div class="node"><b>')[1:]:
-        node = lane.partition("<")[0]
-        its = [event for event in run.recorded if event.node == node]
-        for x, _, text, start, end in BAND.findall(lane):
-            wrong += _untrue_band(text, round(float(start) * 1e9) + MS, round(float(end) * 1e9) - MS, its, run)
-            placed += [(float(start), float(x))] if float(x) else []
-        for _, x, link, text, at, facts in STEP.findall(lane):
-            wrong += _untrue_step(link, text.removeprefix("✗ "), at, facts, its, run)
-            placed.append((float(at), float(x)))
-    assert len(placed) > 1
-    return wrong + ["out of order"] * ([x for _, x in sorted(placed)] != sorted(x for _, x in placed))
-
-
-def _untrue_band(text: str, start: int, end: int, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
-    inside = [event for event in its if start < event.mono < end]
-    if start >= end:
-        return
-    if role := re.fullmatch(r"([a-z-]+), term (\d+)", text):
-        known = [*[event for event in its if event.mono <= start][-1:], *inside]
-        last = {event.mono: event for event in known}.values()  # a role of no duration has no band
-        if {(event.state.role, event.state.term, event.ev == "stop") for event in last} != {
-            (role[1][0].upper(), int(role[2]), False)
-        }:
-            yield f"not {text} from {start} to {end}"
-    elif text.startswith(("down", "paused")) and any(event.ev not in ("recover", "stop") for event in inside):
-        yield f"not {text} from {start} to {end}"
-    elif deaf := re.search(r"(?:cut off|hears nothing) from ([^;]*)", text):
-        sent = {event.msg["id"] for event in run.recorded if event.ev == "send" and start < event.mono < end}
-        if any(event.ev == "recv" and event.msg["id"] in sent and event.msg["from"] in deaf[1] for event in inside):
-            yield f"not {text} from {start} to {end}"
-
-
-def _untrue_step(link: str, text: str, at: str, facts: str, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
-    if row := re.search(r"#(\d+)<", link):
-        op = run.history[int(row[1])]
-        if (op.node, f"{op.call_ns / 1e9:.3f}") != (its[0].node, at) or f"p{op.process} · {op.outcome}" not in facts:
-            yield f"#{row[1]} is {op}"
-    elif fell := re.fullmatch(r"its commit index falls from (\d+) to (\d+)", text):
-        changes = [(a.state.commit, b.state.commit) for a, b in pairwise(its) if f"{b.mono / 1e9:.3f}" == at]
-        yield from [f"{text} at {at}: {changes}"] * ((int(fell[1]), int(fell[2])) not in changes)
-    elif word := next((word for verb, word in EVENTS.items() if text.startswith(verb)), None):
-        claims = [(found.groups(), of) for claim, of in CLAIMS.items() if (found := re.search(claim, text + facts))]
-        then = [event for event in its if event.ev == word and f"{event.mono / 1e9:.3f}" == at]
-        if not any(all(tuple(map(str, of(event))) == said for said, of in claims) for event in then):
-            yield f"{text}{facts} at {at}: {then}"
-        if word == "apply":
-            yield from _untrue_command(text, facts, then, its, run)
-    elif not text.startswith(("has ", "must not count", "cannot start", "is ended and started")):
-        yield f"not understood: {text}"
-
-
-def _untrue_command(
-    text: str, facts: str, then: Sequence[TraceEvent], its: Sequence[TraceEvent], run: Simulated
-) -> Iterator[str]:
-    index, term = map(int, re.findall(r"\d+", text)[:2])
-    if named := re.search(r": (\w+) .*on key (\S+) \(#(\d+)\)", text):
-        op, entry = run.history[int(named[3])], next(e.entries()[0] for e in then if e.entries()[0][0] == index)
-        asked = next(e for e in run.recorded if e.ev == "client_submit" and (e.x["cid"], e.x["seq"]) == entry[4:6])
-        if (op.f, op.key, op.call_ns) != (*named.groups()[:2], asked.mono):
-            yield f"{text}: {op}"
-    appended = [e for e in its if e.ev == "append" and (index, term) in [one[:2] for one in e.entries()]]
-    if "replayed" in facts and appended[-1].inc >= then[0].inc:
-        yield f"{text} was not replayed"
-
-
 CAUSES = {
     "commit.regress": ["✗ its commit index falls from", r"receives from n\d: AppendEntries.* ms under way"],
-    "log.no_prev_check": [r"receives from n\d: AppendEntries.*\(after entry.*its log ends at", "✗ appends entry"],
+    "log.no_prev_check": [r"receives from n\d: AppendEntries.*\(after entry.*its log ends at", "has no entry 56"],
     "vote.reply_before_persist": [r"(?s)✗ sends n\d: vote granted.*syncs term \d+ and its vote", "Synced too late"],
     "term.no_persist": ["Not late, but missing: n2 never stored term 1 with its vote", "in memory it has term 1"],
     "vote.write_error_ignored": ["while it was starting", r"made to fail .* reported \d+ syncs", "is ended and start"],
@@ -140,12 +44,30 @@ CAUSES = {
     "term.accept_stale_ae": ["it accepts the message of an older term"],
     "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed from its log.*hash B", "0 changed its"],
     "disk.leader_no_fsync": [r"must not count for entry \d+ .* held its log durably"],
-    "disk.rename_unsynced": ["cannot start again"],
+    "disk.rename_unsynced": ["cannot start again", "lost data written to .*/raft/meta"],
     "quorum.unsorted_match": ["n2 and n3, a majority .* had entry 469 of its own term 4, but .* stayed at 145"],
     "vote.prevote_counts": [r"(?s)becomes candidate.*pre-vote granted.*✗ becomes leader"],
     "dedup.none": [r"(?s)(\w+ \S+ on key \S+ \(#\d+\)) \d.*✗ applies entry \d+ of term \d+: \1 "],
+    "dedup.evict_early": ["2 other clients or more had come between", r"a repeat of entry \d+ that took effect"],
+    "snap.no_sessions": ["got the earlier entry only as a part of a snapshot"],
+    "snap.index_mismatch": [r"claims to end at entry 5, but has the data that n\d had after entry 6"],
+    "snap.nonatomic_write": [r"(?s)has discarded its log up to entry 6.*it has no snapshot"],
+    "snap.boundary_ae": ["term 0 cannot match its entry", "its snapshot ends at"],
+    "sm.map_order": ["Not deterministic", r"No other entry from \d+ to \d+ was for this key"],
+    "disk.no_folder_sync": [r"lost the creation or renaming of .*/raft/meta"],
+    "disk.stale_last_written": [r"(?s)truncates its log back to.*✗ sends"],
+    "recover.append_after_torn_tail": ["hit by torn-tail .* had started after that"],
+    "log.ack_own_last_index": ["has up to 21.* more than it has sent: its log ends at entry 20"],
+    "log.no_tail_truncate": ["keeps the end of its old log"],
+    "vote.carried_to_new_term": ["Not in memory either"],
+    "vote.count_duplicates": ["vote granted, term 1, the same message again"],
 }
 """What the first screen must show of a mutant."""
+SEEDS = dict.fromkeys((
+    "snap.no_sessions", "snap.index_mismatch", "snap.nonatomic_write", "disk.stale_last_written",
+    "log.ack_own_last_index", "log.no_tail_truncate", "vote.count_duplicates",
+), 2) | {"snap.boundary_ae": 4, "recover.append_after_torn_tail": 11}  # fmt: skip
+"""The first seed at which a mutant shows, if that is not 1."""
 QUICK = ("commit.regress", "log.no_prev_check", "vote.reply_before_persist")
 
 

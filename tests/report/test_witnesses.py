@@ -16,7 +16,9 @@ import simulated
 from directed import SCENARIOS, play
 from simulated import first_run, keep, keep_simulation
 from truth import broken_rule, problems
+from truth_of_lines import untrue_lines
 from truth_of_pictures import diagrams, traces_of, untrue_in_diagram, untrue_in_lanes, untrue_in_name
+from truth_of_scene import untrue
 from watched import Watched, watched
 
 from capsize.checker.invariants.trace import TraceEvent
@@ -25,6 +27,7 @@ from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
 from capsize.report.page.diagram.requests import Request
+from capsize.report.page.html import render
 from capsize.report.page.messages import Traces, around_operations
 from capsize.report.page.nodes import node_lanes
 from capsize.report.page.traces import read_events
@@ -126,14 +129,15 @@ def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: 
 
 
 def false_statements(bug: str, seed: int, folder: Path) -> list[str]:
-    """Return what the sentences and the diagrams of a run's report state, and the simulator contradicts."""
+    """Return what the sentences and the pictures of a run's report state, and the simulator contradicts."""
     outcome = watched([bug], seed)
     if not outcome.verdict.anomalies:
         return []
     verdict, false = keep(outcome, folder), []
     for anomaly in (one for one in verdict["anomalies"] if one["operations"] and one["details"].get("proven_by")):
         false += problems(anomaly, outcome.history, outcome.recorded) + untrue_in_name(anomaly, outcome.run)
-    traces = traces_of(outcome, folder)
+    traces, page = traces_of(outcome, folder), render(folder)
+    false += untrue_lines(page, outcome) + (untrue(page, outcome) if '<figure class="scene"' in page else [])
     return false + [text for made in diagrams(verdict, traces) for text in untrue_in_diagram(made, outcome.run, traces)]
 
 
@@ -205,6 +209,25 @@ def test_a_fault_in_the_explanations_is_noticed(
 ) -> None:
     monkeypatch.setattr(f"capsize.{where}", fault)
     assert any(re.search(noticed, text) for text in false_statements(bug, 1, tmp_path))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "seed", "said", "instead"),
+    [
+        ("dedup.evict_early", 1, "a repeat of entry ", "a repeat of entry 1"),
+        ("sm.map_order", 1, r"(No other entry from \d+ to )\d+", r"\g<1>135"),
+        ("reply.index_only", 4, "appended it as entry 16 of term 3", "appended it as entry 16 of term 4"),
+        ("reply.timeout_as_fail", 4, "with fail after", "with ok after"),
+        ("quorum.unsorted_match", 1, "never without n1", "never without n3"),
+    ],
+)
+def test_a_false_opening_line_is_noticed(bug: str, seed: int, said: str, instead: str, tmp_path: Path) -> None:
+    outcome = watched([bug], seed)
+    keep(outcome, tmp_path)
+    page = render(tmp_path)
+    assert untrue_lines(page, outcome) == []
+    assert untrue_lines(re.sub(said, instead, page), outcome) != []
 
 
 def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from capsize.raft.events import AppendLog, CompactLog, PersistMeta, SaveSnapshot
 from capsize.raft.log import Entry, Position
 from capsize.raft.storage import DiskStorage
 from capsize.simulator.disk import Disk
-from capsize.simulator.files import BLOCK, SimulatedFiles, flip, tear
+from capsize.simulator.files import BLOCK, SimulatedFiles, flip, lost_parts, tear
 
 
 def play(files: SimulatedFiles, disk: Disk) -> None:
@@ -89,3 +89,11 @@ def test_the_files_of_a_driver_are_damaged_like_those_of_the_reference_raft() ->
     torn = b64decode(disk["file 7 0"])
     assert torn.startswith(block[:10])
     assert len(torn) > 10
+
+
+def test_lost_writes_are_named_by_their_paths_or_else_their_keys() -> None:
+    disk = {"names 0 raft": -1, "names -1 meta": 1, "file 1 0": b"x"}
+    lost = [{"file 1 1": b"y", "sure 1": 1}, {"names -1 new": 2, "names -1 old": None}, {"file 2 0": b"z"}]
+    assert lost_parts(disk, lost) == {"names": ["/raft/new"], "contents": ["/raft/meta"]}
+    assert lost_parts({}, [{"vote": "a", "names of members": "b"}]) == {"keys": ["names of members", "vote"]}
+    assert lost_parts(disk, []) == {}

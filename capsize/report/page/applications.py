@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property
+from itertools import islice
 from typing import NamedTuple
 
+from capsize.checker.explain.story import Chapter
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
 from capsize.report.page.circumstances import Labelled, command_of
 from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.diagram.requests import session_of
 from capsize.report.page.traces import MOST_LINES
 from capsize.report.plain import count, visible, word_text
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
-RELOADS = {"recover": "a restart", "boot": "a restart", "snapshot_installed": "a snapshot from the leader"}
-MOST_ENTRIES = 3
+RELOADS = ("recover", "boot", "snapshot_installed")
+MOST_ENTRIES = 2
 Request = tuple[str, str]
 """A client's session, and the number of a request in it."""
 
@@ -30,33 +32,34 @@ class Applied(NamedTuple):
     entry: JsonObject
     before: str
     after: str
-    reloads: tuple[str, ...]
-    """All events that have replaced the node's data so far."""
+    reloads: int
+    """How often a start or a snapshot has replaced the node's data so far."""
 
     @property
     def request(self) -> Request | None:
-        return _request(self.entry)
+        return session_of(self.entry)
 
     @property
     def changed(self) -> bool | None:
         return self.before != self.after if self.before and self.after else None
 
 
-def what_was_applied(cause: Anomaly, effect: Anomaly | None, traces: Traces) -> Iterator[Labelled]:
+def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -> Iterator[Labelled]:
     """Yield what tells the possible reasons for wrong data apart; nothing if the traces are too long to read."""
+    cause = chapter.lead
     if cause.name not in OF_DATA or not cause.events:
         return
-    applications, breach = _Applications(traces), JsonObject(cause.events[-1])
-    if cause.name == "request-applied-twice":
-        yield "Repeated requests", _repeats(breach.text("node"), applications.of(breach.text("node")))
-    elif cause.name == "state-machines-differ":
-        yield "Not deterministic", _equal_inputs([JsonObject(event) for event in cause.events], applications)
+    applications = _Applications(traces)
+    if cause.name == "state-machines-differ":
+        events = [JsonObject(event) for event in cause.events]
+        yield "Not deterministic", _equal_inputs(events, applications)
+        yield "The snapshot", _shifted(events[-1], applications)
+    repeats = (one for one in (*chapter.shown_by, *chapter.follow) if one.name == "request-applied-twice")
+    for repeat in islice(repeats, 1):
+        node = JsonObject(repeat.details).text("node")
+        yield "Repeated requests", _repeats(node, applications)
     if effect is not None and effect.operations:
-        yield "The entries for this key", _of_the_key(effect.operations, applications)
-
-
-def _request(named: JsonObject) -> Request | None:
-    return (named.text("cid"), word_text(named.get("seq"), 20)) if named.get("cid") else None
+        yield "The entries for this key", _of_the_key(effect, applications)
 
 
 class _Applications:
@@ -65,15 +68,16 @@ class _Applications:
     def __init__(self, traces: Traces) -> None:
         self.traces = traces
         self._events = traces.between(0, traces.history.last_ns, ["apply", "client_submit", *RELOADS])
+        self.of = cache(self._of)
 
-    def of(self, node: str) -> list[Applied]:
+    def _of(self, node: str) -> list[Applied]:
         """Return all that a node applied, in its order; nothing if its trace was not read to the end."""
         events = [event for event in self._events if event.node == node]
         applied: list[Applied] = []
-        digest, reloads = "", tuple[str, ...]()
+        digest, reloads = "", 0
         for event in events if len(events) < MOST_LINES else ():
             if event.word in RELOADS:
-                digest, reloads = event.digest, (*reloads, RELOADS[event.word])
+                digest, reloads = event.digest, reloads + 1
             elif event.word == "apply":
                 hashes = [*[""] * len(event.entries), *(event.extra.texts("hashes") or [event.digest])]
                 for entry, after in zip(event.entries, hashes[-len(event.entries) :], strict=False):
@@ -83,40 +87,49 @@ class _Applications:
         return applied
 
     @cached_property
+    def everywhere(self) -> list[Applied]:
+        return [entry for node in self.traces.files for entry in self.of(node)]
+
+    @cached_property
     def keys(self) -> dict[Request | None, object]:
         submits = (event.extra for event in self._events if event.word == "client_submit")
-        return {_request(asked): asked.get("key") for asked in submits if asked.get("cid")}
+        return {session_of(asked): asked.get("key") for asked in submits if asked.get("cid")}
 
 
-def _repeats(node: str, applied: Sequence[Applied]) -> str:
-    """Return what the repeats that changed the data have in common, and the others lack."""
-    last: dict[Request, Applied] = {}
-    by_index = {entry.index: entry for entry in applied}
-    gaps: dict[bool | None, list[tuple[int, tuple[str, ...]]]] = {True: [], False: [], None: []}
-    for entry in sorted({entry.index: entry for entry in reversed(applied)}.values(), key=lambda entry: entry.index):
-        if (request := entry.request) is None:
+def _repeats(node: str, applications: _Applications) -> str:
+    """Return what the repeats that took effect again have in common, and the others lack."""
+    applied = applications.of(node)
+    log = {entry.index: entry.request for entry in applications.everywhere}
+    effective = {entry.index for entry in applied if entry.changed}
+    own = {(entry.index, entry.reloads) for entry in applied}
+    skipped = {(entry.index, entry.reloads) for entry in applied if entry.changed is False}
+    places: dict[Request, list[int]] = {}
+    for index, request in sorted(log.items()):
+        if request is not None:
+            places.setdefault(request, []).append(index)
+    repeats: dict[int, tuple[int, bool]] = {}
+    """By index: the other clients since the request's last entry, and whether only a snapshot had that entry."""
+    for entry in applied:
+        earlier = [index for index in places.get(entry.request or ("", ""), ()) if index < entry.index]
+        if not earlier or all((index, entry.reloads) in skipped for index in earlier):
             continue
-        if earlier := last.get(request):
-            between = (by_index[index].request for index in range(earlier.index, entry.index) if index in by_index)
-            others = {other[0] for other in between if other} - {request[0]}
-            gaps[entry.changed].append((len(others), entry.reloads[len(earlier.reloads) :]))
-        last[request] = entry
-    harmful, harmless = gaps[True], gaps[False]
+        clients = {request[0] for index in range(earlier[-1], entry.index) if (request := log.get(index))}
+        if entry.changed or entry.index not in effective:
+            repeats[entry.index] = len(clients) - 1, (earlier[-1], entry.reloads) not in own
+    harmful = [gap for index, gap in repeats.items() if index in effective]
     if not harmful:
         return ""
-    total = sum(map(len, gaps.values()))
-    text = f"{visible(node, 40)} applied {count(total, 'entry', 'entries')} with a request that was in the log before"
-    text += f"; {len(harmful):,} changed its data."
+    text = f"{visible(node, 40)} applied {count(len(repeats), 'entry', 'entries')} with a request that was in the log"
+    text += f" before; {len(harmful):,} changed its data."
+    if all(from_snapshot for _, from_snapshot in harmful):
+        return f"{text} Each time, it had got the earlier entry only as a part of a snapshot."
     fewest = min(others for others, _ in harmful)
-    if all(reloads for _, reloads in harmful):
-        reasons = " or ".join(sorted({reason for _, reloads in harmful for reason in reloads}))
-        return f"{text} For each of these, {reasons} came between the two entries."
-    if closer := sum(others < fewest for others, _ in harmless):
+    if closer := sum(others < fewest for others, _ in repeats.values()):
         return (
-            f"{text} For each of these, requests of {count(fewest, 'other client')} or more came between the two "
+            f"{text} Each time, requests of {count(fewest, 'other client')} or more had come between the two "
             f"entries; the {closer:,} with fewer clients between them changed nothing."
         )
-    return f"{text} Neither a restart nor a snapshot was needed{', nor a request of another client' * (not fewest)}."
+    return f"{text} No snapshot was needed for that{', nor a request of another client' * (not fewest)}."
 
 
 def _equal_inputs(events: Sequence[JsonObject], applications: _Applications) -> str:
@@ -133,30 +146,61 @@ def _equal_inputs(events: Sequence[JsonObject], applications: _Applications) -> 
     return f"Both times, the data was the same before entry {sides[0].index}. The entry changed it in two ways."
 
 
-def _of_the_key(operations: Sequence[Operation], applications: _Applications) -> str:
-    """Return the entries for the key that a node applied from the last change on, until it gave the wrong answer."""
-    placed = [(index, op) for op in operations if isinstance(index := op.meta.get("log_index"), int)]
+def _shifted(loaded: JsonObject, applications: _Applications) -> str:
+    """Return that the data of a snapshot is that of another index than it claims, if it is."""
+    index = next(iter(loaded.child("st").array("base")), None)
+    if loaded.get("ev") not in RELOADS or not index or not loaded.text("h"):
+        return ""
+    at_ns = applications.traces.time_ns(loaded) or 0
+    alike = [
+        (node, applied.index) for node in applications.traces.files for applied in applications.of(node)
+        if applied.after == loaded["h"] and applied.changed and applied.at_ns <= at_ns
+    ]  # fmt: skip
+    if not alike or any(other == index for _, other in alike):
+        return ""
+    node, other = alike[0]
+    return f"It claims to end at entry {word_text(index, 20)}, but has the data that {node} had after entry {other}."
+
+
+def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
+    """Return the unusual entries for the key that a node had applied when it gave the wrong answer.
+
+    If there is none, return all entries for the key since the change that the answer misses.
+    """
+    placed = [(index, op) for op in anomaly.operations if isinstance(index := op.meta.get("log_index"), int)]
+    wrong_ns = JsonObject(anomaly.details).child("wrong").get("call_ns")
     if len(placed) < 2 or len({op.key for _, op in placed}) != 1:
         return ""
-    last, wrong = max(placed, key=lambda item: (item[0], item[1].call_ns))
-    changes = [index for index, op in placed if op is not wrong and op.value is not None and index < last]
-    node = str(wrong.meta.get("served_by"))
-    applied = [entry for entry in applications.of(node) if entry.at_ns <= (wrong.return_ns or 0)]
-    first = max(changes, default=min(index for index, _ in placed) + 1)
-    since = [entry for entry in applied if first <= entry.index <= last and entry.reloads == applied[-1].reloads]
-    complete = {entry.index for entry in since} == set(range(first, last + 1))
-    if not since or not complete or any(entry.request and entry.request not in applications.keys for entry in since):
+    later = sorted(placed, key=lambda item: (item[0], item[1].call_ns))[1:]  # a lost write counts as wrong itself
+    last, wrong = next((item for item in later if item[1].call_ns == wrong_ns), later[-1])
+    node, traces = str(wrong.meta.get("served_by")), applications.traces
+    applied = applications.of(node)
+    reloads = next((entry.reloads for entry in reversed(applied) if entry.at_ns <= (wrong.return_ns or 0)), None)
+    current = [entry for entry in applied if entry.index <= last and entry.reloads == reloads]
+    if any(entry.request and entry.request not in applications.keys for entry in current):
         return ""
-    its = [entry for entry in since if entry.request and applications.keys[entry.request] == wrong.key]
-    shown = [_entry_text(entry, applied, applications.traces) for entry in its[:MOST_ENTRIES]]
-    more = f"{len(its) - MOST_ENTRIES:,} more" if len(its) > MOST_ENTRIES else "no other" if its else "none"
-    key = f"for key {word_text(wrong.key, 24)}"
-    return f"Of entries {first} to {last}, {visible(node, 40)} applied {key}: {'; '.join([*shown, more])}."
+    its = [entry for entry in current if entry.request and applications.keys[entry.request] == wrong.key]
+    backwards = sorted((entry for entry in applications.everywhere if entry.changed), key=lambda entry: -entry.index)
+    first_at = {entry.request: entry.index for entry in backwards}
+    effective = {(entry.index, entry.request) for entry in applications.everywhere if entry.changed}
 
+    def remark(entry: Applied) -> str:
+        if entry.changed and first_at[entry.request] < entry.index:
+            return f", a repeat of entry {first_at[entry.request]} that took effect again"
+        skipped = entry.changed is False and (entry.index, entry.request) in effective
+        return ", with no effect, unlike on other nodes or before" * skipped
 
-def _entry_text(entry: Applied, applied: Sequence[Applied], traces: Traces) -> str:
-    first = next(other for other in applied if other.request == entry.request)
-    again = [] if first is entry or first.boot != entry.boot else ["a second time"]
-    again = [f"again after entry {first.index}"] if first.index < entry.index else again
-    words = [command_of(entry.entry, entry.at_ns, traces), *again, "which changed nothing" * (entry.changed is False)]
-    return f"entry {entry.index}, {', '.join(filter(None, words))}"
+    def listed(entries: Sequence[Applied]) -> str:
+        texts = [f"{entry.index}, {command_of(entry.entry, entry.at_ns, traces)}{remark(entry)}" for entry in entries]
+        return "; ".join(f"entry {text}" for text in texts)
+
+    name = visible(node, 40)
+    if unusual := [entry for entry in its if remark(entry)]:
+        more = f" {count(len(unusual) - 1, 'earlier entry', 'earlier entries')} for this key went wrong, too."
+        return f"Before its answer, {name} applied {listed(unusual[-1:])}.{more * (len(unusual) > 1)}"
+    first = max((index for index, op in placed if op.value is not None and index < last), default=0)
+    since = [entry for entry in its if entry.index >= first]
+    complete = {entry.index for entry in current} >= set(range(first, last + 1))
+    if not first or not complete or not 0 < len(since) <= MOST_ENTRIES:
+        return ""
+    return f"{name} applied {listed(since)}. No other entry from {first} to {last} was for this key."

@@ -20,6 +20,7 @@ ROUNDED_NS = 500_000
 """Sentences have times to the millisecond."""
 REACH_NS = 30_000_000_000
 FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
+DAMAGES = {"bit-flip": "it changes a bit in a file", "torn-tail": "it leaves half a write at the end of a file"}
 LOST = {
     "names": "the creation or renaming of {} (no sync of the folder had succeeded since)",
     "contents": "data written to {} (the name was on disk, but no sync of the file had succeeded since)",
@@ -37,7 +38,9 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
         if starting is not None:
             yield "When", f"{node} stopped {'while it was starting from its disk' if starting else 'while it ran'}."
         yield from _failing_disk(node, at_ns, faults, traces)
-        yield from _lost_writes(node, 0, at_ns + ROUNDED_NS, traces) if starting else ()
+        if starting:
+            yield from _damage(node, 0, at_ns + ROUNDED_NS, faults, traces)
+            yield from _lost_writes(node, _last_start_ns(node, at_ns, traces) + 1, at_ns + ROUNDED_NS, traces)
     elif anomaly.name == "promised-before-durable" and anomaly.events:
         at_ns = traces.time_ns(anomaly.events[-1])
         promise = Event.of(anomaly.events[-1], at_ns or 0)
@@ -50,7 +53,9 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
         restart = Event.of(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
         if restart.word in ("recover", "boot"):
-            yield from _lost_writes(restart.node, traces.time_ns(anomaly.events[0]) or 0, restart.at_ns, traces)
+            since_ns = traces.time_ns(anomaly.events[0]) or 0
+            yield from _damage(restart.node, since_ns, restart.at_ns, faults, traces)
+            yield from _lost_writes(restart.node, since_ns, restart.at_ns, traces)
 
 
 def crash_ns(anomaly: Anomaly) -> int | None:
@@ -71,16 +76,34 @@ def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:
     return answers[-1] if answers else None
 
 
+def _last_start_ns(node: str, at_ns: int, traces: Traces) -> int:
+    starts = traces.between(0, at_ns - 2 * ROUNDED_NS, ["recover", "boot"])
+    return max((e.at_ns for e in starts if e.node == node and e.word in ("recover", "boot")), default=0)
+
+
+def _damage(node: str, start_ns: int, end_ns: int, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
+    """Yield the last faults of a period that damaged a node's files."""
+    hits = [f for f in faults if f.landed and node in f.targets and start_ns <= f.start_us * 1000 <= end_ns]
+    damages = [fault for fault in hits if fault.name in DAMAGES]
+    texts = [f"{fault.name} at {seconds(fault.start_us * 1000)} ({DAMAGES[fault.name]})" for fault in damages]
+    if texts:
+        starts = traces.between(damages[-1].start_us * 1000, end_ns - 2 * ROUNDED_NS, ["recover", "boot"])
+        ran = any(event.node == node and event.word in ("recover", "boot") for event in starts)
+        since = " It had started after that, and had gone on with these files." * ran
+        yield "Damage to its files", f"{visible(node, 40)} was hit by {joined(texts[-MOST_NAMES:])}.{since}"
+
+
 def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Labelled]:
     """Yield the last writes that the simulated disk of a node lost in a period."""
     lines = Timeline.of(traces.history).lines("lost-writes")
     for line in [line for line in lines if line.value.get("node") == node and start_ns <= line.time_ns <= end_ns][-1:]:
         lost = JsonObject(line.value)
-        parts = [
-            words.format(joined([visible(name, 60) for name in names[:MOST_NAMES]] + ["more"] * (len(names) > MOST_NAMES)))
-            for field, words in LOST.items() if (names := lost.texts(field))
-        ]  # fmt: skip
+        parts = [words.format(_some(names)) for field, words in LOST.items() if (names := lost.texts(field))]
         yield "Lost on its disk", f"At {seconds(line.time_ns)}, {visible(node, 40)} lost {'; and '.join(parts)}."
+
+
+def _some(names: Sequence[str]) -> str:
+    return joined([visible(name, 60) for name in names[:MOST_NAMES]] + ["more"] * (len(names) > MOST_NAMES))
 
 
 def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]:
@@ -89,8 +112,7 @@ def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]
 
 def _failing_disk(node: str, at_ns: int, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
     """Yield the faults that let the node's disk fail after its last start, and the syncs that it reported in them."""
-    starts = traces.between(0, at_ns - 2 * ROUNDED_NS, ["recover", "boot"])
-    since_ns = max((e.at_ns for e in starts if e.node == node and e.word in ("recover", "boot")), default=0)
+    since_ns = _last_start_ns(node, at_ns, traces)
     hits = [f for f in faults if f.landed and node in f.targets and ("disk" in f.name or f.name in FAILING_DISKS)]
     heals = [fault.healed_us * 1000 for fault in hits if fault.healed_us is not None]  # one may end the others, too
     periods: list[tuple[int, int, str]] = []

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
-from capsize.report.page.sequence import ELECTIONS, Event, mark_of
+from capsize.report.page.sequence import ELECTIONS, Event, mark_of, sent_entries
 from capsize.report.plain import value_text, visible, word_text
 
 MATTERS = {
@@ -17,7 +18,7 @@ MATTERS = {
 """What a node's state has to do with an event, by its word and the type of its message."""
 FACTS = {
     "last": "its log ends at {}", "dur": "on its disk up to {}", "commit": "its commit index is {}",
-    "applied": "applied up to {}", "vote": "its vote: {}",
+    "applied": "applied up to {}", "vote": "its vote: {}", "base": "it has discarded its log up to {}",
 }  # fmt: skip
 
 
@@ -46,6 +47,36 @@ def event_text(recorded: JsonObject) -> str:
         if word == "apply" and len(entries) == 1 and entries[0].get("cid"):
             text += f": request {word_text(entries[0].get('seq'), 20)} of session {word_text(entries[0]['cid'], 40)}"
     return text
+
+
+def reaction(breach: JsonObject, arrival: JsonObject) -> str:
+    """Return what the breach made of the AppendEntries that had just arrived, if a reader could miss that."""
+    answer, asked = breach.child("msg"), arrival.child("msg")
+    if asked.get("type") != "AE" or arrival.get("ev") != "recv":
+        return ""
+    accepted = answer.get("type") == "AER" and answer.get("ok") and asked.get("from") == answer.get("to")
+    if accepted and 0 < (asked.whole("term") or 0) < (answer.whole("term") or 0):
+        return ": it accepts the message of an older term"
+    sent, appended = sent_entries(asked), [entry.whole("i") or 0 for entry in breach.children("e")]
+    last = next(iter(arrival.child("st").array("last")), None)
+    if sent is None or not isinstance(last, int):
+        return ""
+    appends = breach["ev"] == "append" and bool(appended)
+    if sent.start - 1 > last and (accepted or appends):
+        return f": it accepts the message, although it has no entry {sent.start - 1}"
+    if appends and appended[0] in sent[1:]:
+        return f": it keeps its own entries {sent[0]} to {appended[0] - 1} in place of the message's"
+    if appends and sent and sent[-1] < appended[-1] <= last:
+        return f": it keeps the end of its old log, although the message ends at entry {sent[-1]}"
+    if (accepted or breach["ev"] == "commit") and _lacks_term(asked):
+        return f": it accepts the message, although term 0 cannot match its entry {sent.start - 1}"
+    return ""
+
+
+def _lacks_term(message: JsonObject) -> bool:
+    """Return whether an AppendEntries gives 0 as the term of its previous entry, although there is one."""
+    previous = message.array("prev")
+    return len(previous) == 2 and bool(previous[0]) and previous[1] == 0
 
 
 def went_back(before: JsonObject, after: JsonObject) -> str:
@@ -77,6 +108,13 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
         vote = word_text(state.get("vote"), 40)
         if (stored["term"], stored.get("vote")) != (own, state.get("vote")):
             facts.append(f"but in memory it has term {own} and {f'its vote for {vote}' if vote else 'no vote'}")
+    if kind == "send AE" and _lacks_term(recorded.child("msg")) and (base := entry_text(state.array("base"))):
+        facts.append(f"its snapshot ends at {base}")
+    if kind in ("recover", "boot") and state.array("base")[:1] == state.array("last")[:1] == [0]:
+        facts.append("it has no snapshot")
+    voters = state.texts("cfg") if kind == "commit" and state.get("role") == "L" else []
+    if voters and (recorded.get("node") not in voters or state.texts("learners")):
+        facts.append(f"the voters are only {visible(joined(voters), 60)}")
     for field in fields or MATTERS.get(kind, ()):
         value = state.get(field)
         if field == "last" and state.array(field)[:1] == [0]:
@@ -93,7 +131,9 @@ def _message(event: Event) -> str:
         text = f"“{text}”"
     if kind not in ELECTIONS and message.get("term") is not None and "term" not in text:
         text += f", term {value_text(message['term'], 20)}"
-    if kind == "AE" and message.get("n") and (previous := entry_text(message.array("prev"))):
+    if kind == "AE" and _lacks_term(message):
+        text += f" (it gives 0 as the term of entry {value_text(message['prev'][0], 20)})"
+    elif kind == "AE" and message.get("n") and (previous := entry_text(message.array("prev"))):
         text += f" (after {previous})"
     if kind in ("RV", "PV") and (last := entry_text(message.array("last"))) and message["last"][0]:
         text += f" (the candidate's log ends at {last})"

@@ -137,7 +137,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
-    added = tried(partial(what_the_traces_add, run, nodes, faults, traces), notes, "The traces are not summed up")
+    lines = partial(what_the_traces_add, run, [shown for _, shown in first], nodes, faults, traces)
+    added = tried(lines, notes, "The traces are not summed up")
     page = partial(
         template().render,
         style=Markup(style),

@@ -24,6 +24,7 @@ from capsize.report.plain import count, visible
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
 MOST_EVENTS = 3_000_000
 MOST_POINTS = 4_000
+TURN_US = 1_000
 SILENT_US = 1_500_000
 """A node whose trace ends this long before the run's end was down from then on."""
 SILENT_POLLED_NS = 5_000_000_000
@@ -120,7 +121,7 @@ def _read_trace(
 ) -> None:
     broken = 0
     state: dict[str, Any] = {}
-    now = 0
+    now, learned_us = 0, -1
     opened: tuple[int, str, int] | None = None
     lane.source = "trace"
     for number, event in enumerate(read_changes(paths, *MARKS)):
@@ -147,8 +148,12 @@ def _read_trace(
         if opened is None:
             opened = (now, role, term)
         elif (role, term) != opened[1:]:
-            lane.spans.append((opened[0], now, opened[1], opened[2]))
-            opened = (now, role, term)
+            # A node takes a newer term first and steps down then; it has not led that term.
+            in_one_turn = opened[0] == learned_us and now - learned_us < TURN_US
+            stepping_down = in_one_turn and (role, term) == ("follower", opened[2])
+            lane.spans += [] if stepping_down else [(opened[0], now, opened[1], opened[2])]
+            opened = (opened[0] if stepping_down else now, role, term)
+            learned_us = now if word == "term_changed" else -1
         lane.commit(now, state.get("commit"))
         if word in MARKS:
             lane.marks.append((now, word, _mark_text(word, event, state)))

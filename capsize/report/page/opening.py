@@ -15,7 +15,9 @@ from capsize.report.page.applications import what_was_applied
 from capsize.report.page.bands import bands
 from capsize.report.page.circumstances import circumstances
 from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.diagram.requests import Request
 from capsize.report.page.difference import Difference, difference, name_the_gaps
+from capsize.report.page.fates import contradicted_answers
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.file_terms import in_file_times
 from capsize.report.page.nodes import NodeLane
@@ -40,13 +42,15 @@ class Line(NamedTuple):
 
 
 def what_the_traces_add(
-    run: StoredRun, nodes: Sequence[NodeLane], faults: Sequence[FaultRow], traces: Traces
-) -> list[tuple[str, str]]:
+    run: StoredRun, opened: Sequence[ShownAnomaly], nodes: Sequence[NodeLane], faults: Sequence[FaultRow],
+    traces: Traces,
+) -> list[tuple[str, str]]:  # fmt: skip
     """Return the circumstances of the first cause, and what is stuck if the system did not serve again."""
     lines: list[tuple[str, str]] = []
     for chapter in run.story.chapters[:1]:
         lines += circumstances(chapter.lead, faults, traces)
-        lines += what_was_applied(chapter.lead, run.story.effect or chapter.seen, traces)
+        lines += what_was_applied(chapter, run.story.effect or chapter.seen, traces)
+        lines += contradicted_answers([Request(bar.name, bar.op) for one in opened for bar in one.bars], traces)
     liveness = run.verdict.axes.get(Axis.LIVENESS)
     if liveness is not None and liveness.valid is False:
         lines.append(("What is stuck", what_is_stuck(nodes, traces)))

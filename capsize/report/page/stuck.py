@@ -38,7 +38,8 @@ def what_is_stuck(nodes: Sequence[NodeLane], traces: Traces) -> str:
         if running and roles <= {"follower", "down"}:
             found = ["no node led, and none became candidate."]
         else:
-            found = [*_not_applied(events), *(_of_leaders(events, traces) if "leader" in roles else _of_elections(events))]
+            found = [*_not_applied(events)]
+            found += _of_leaders(events, traces) if "leader" in roles else _of_elections(events)
         text = " ".join(found[:MOST_SENTENCES])
         return text and visible(f"In the last {(end_ns - start_ns) / 1e9:.2g} s, {text}", 600)
     return ""
@@ -140,10 +141,9 @@ def _needed_before(behind: Sequence[str], traces: Traces) -> Iterator[str]:
             commit = event.state.whole("commit") or 0
             without.update(voter for voter in event.state.texts("cfg") if ends.get(voter, commit) < commit)
     if without and not any(without[node] for node in behind):
-        others = joined([f"{node} ({count(times, 'time')})" for node, times in sorted(without.items())])
         yield (
-            f"It waits for {joined(behind)}: earlier, leaders did commit entries that {others} lacked, but never one "
-            f"that {' or '.join(behind)} lacked."
+            f"Earlier, leaders committed {count(without.total(), 'time')} without {' or '.join(sorted(without))}, but "
+            f"never without {' or '.join(behind)}."
         )
 
 

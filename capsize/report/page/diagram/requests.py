@@ -43,8 +43,8 @@ def request_ids(requests: Sequence[Request], events: Sequence[Event]) -> dict[st
         if len(its) != 1:
             its = [event for event in alike if _answers(op, replies.get(event.request))]
         if len(its) == 1:
-            session = _session(its[0].extra)
-            tries = [event for event in alike if event is its[0] or (session and _session(event.extra) == session)]
+            session = session_of(its[0].extra)
+            tries = [event for event in alike if event is its[0] or (session and session_of(event.extra) == session)]
             ids |= {event.request: request for event in tries}
     return ids
 
@@ -62,19 +62,20 @@ def _answers(op: Operation, reply: Event | None) -> bool:
     return reply.node == op.node and reply.at_ns <= op.return_ns and op.meta.get("log_index", index) == index
 
 
-def _session(named: JsonObject) -> tuple[str, str] | None:
+def session_of(named: JsonObject) -> tuple[str, str] | None:
+    """Return the client's session and the number of its request, from a log entry or a request."""
     return (named.text("cid"), named.text("seq")) if named.get("cid") else None
 
 
 def sessions_of(ids: Mapping[str, Request], events: Sequence[Event]) -> dict[tuple[str, str], Request]:
     """Return the operations by the session and number that their log entries carry."""
     submits = (event for event in events if event.word == "client_submit" and event.request in ids)
-    return {session: ids[event.request] for event in submits if (session := _session(event.extra))}
+    return {session: ids[event.request] for event in submits if (session := session_of(event.extra))}
 
 
 def appended(event: Event, sessions: Mapping[tuple[str, str], Request]) -> dict[int, str]:
     """Return the names of the operations whose entries an event appends, by their indices."""
-    entries = ((entry.whole("i"), _session(entry)) for entry in event.entries if event.word == "append")
+    entries = ((entry.whole("i"), session_of(entry)) for entry in event.entries if event.word == "append")
     return {index: sessions[session].name for index, session in entries if index and session and session in sessions}
 
 
