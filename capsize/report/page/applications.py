@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import islice
-from typing import NamedTuple
 
 from capsize.checker.explain.story import Chapter
 from capsize.history.json_object import JsonObject
@@ -23,7 +23,8 @@ Request = tuple[str, str]
 """A client's session, and the number of a request in it."""
 
 
-class Applied(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Applied:
     """An entry that a node applied, with the hashes of its data; a hash is "" if the trace lacks it."""
 
     at_ns: int

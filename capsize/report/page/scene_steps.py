@@ -102,8 +102,7 @@ def _crash(anomaly: Anomaly, trail: Trail) -> Iterator[Step]:
             facts = [f"its last {word} before that", event_facts(event, "last") * (word == "event")]
             yield replace(_step(event, "context"), facts="; ".join(filter(None, facts)))
     if (arrival := trail.before(end, _acknowledges_too_much, reach=3)) is not None:
-        facts = f"more than it has sent: {event_facts(arrival, 'last')}"
-        yield replace(_step(arrival, "proof"), facts=facts)
+        yield replace(_step(arrival, "proof"), facts=f"more than it has sent: {event_facts(arrival, 'last')}")
         if sent := trail.sending(arrival):
             asked = trail.before(sent, lambda event: event["ev"] == "recv", reach=1)
             yield from (_step(event, "context") for event in (asked, sent) if event)
@@ -156,8 +155,7 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: Trail) -> 
     yield from _copies(JsonObject(anomaly.details), breach, trail)
     last = trail.before(breach, bool) if breach["ev"] in STARTS else None
     if last is not None and _index(last, "base") > _index(breach, "base"):
-        facts = f"its last event before the restart; {event_facts(last, 'base')}"
-        yield replace(_step(last, "context"), facts=facts)
+        yield replace(_step(last, "context"), facts=f"its last event before the restart; {event_facts(last, 'base')}")
 
 
 def _index(event: JsonObject, field: str) -> int:
