@@ -224,7 +224,10 @@ class Hunt:
             if isinstance(testbed, Stamped):
                 result = testbed.carry_out(finding.best.trial)
                 finding.gone = why_gone(finding.name, result, finding.found_with, testbed.stamp())
-                self._publish(finding)
+                if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
+                    self._publish(finding)
+                else:
+                    self._keep(finding)
                 if finding.gone:
                     self._say(f"gone      {finding.name} is {finding.gone}")
 
@@ -465,9 +468,14 @@ class Hunt:
         store.write_text(finding.folder / store.ISSUE, issue(finding, testbed.about, command))
 
     def _keep(self, finding: HuntFinding) -> None:
-        """Make sure that the store has a run which shows the finding, then write the issue from it."""
+        """Make sure that the store has a run which shows the finding, then write the issue from it.
+
+        A signal leaves a simulated run unwritten; the next session writes it.
+        """
+        testbed = self._part(finding.first.trial)
         if finding.exact:
-            self._part(finding.first.trial).keep(finding.best.trial, finding.run(finding.best), self.command(finding))
+            with contextlib.suppress(EndedEarly):
+                testbed.keep(finding.best.trial, finding.run(finding.best), self.command(finding))
         self._publish(finding)
 
     def _learn(self, results: Sequence[TrialResult]) -> None:

@@ -253,13 +253,16 @@ class SimulatedCore:
         return shlex.join([*self.simulate, "--trial", str(folder / TRIAL)])
 
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
-        """Write a trial as a run of the store, with its report."""
+        """Write a trial as a run of the store, with its report. Raises EndedEarly after a signal."""
         from capsize.campaign.simulated_run import keep
         from capsize.report.page.html import write_html
 
-        side = SideBySide(partial(open_core, self.core))  # a hunt may use the other one at the same time
-        (run,) = side.carry_out([self.start(trial, record=True)])
-        side.core.close()
+        # A hunt may use the other driver at the same time.
+        side = SideBySide(partial(open_core, self.core), meanwhile=give_up_if_ended)
+        try:
+            (run,) = side.carry_out([self.start(trial, record=True)])
+        finally:
+            side.core.close()
         keep(
             judge(run), run.history(), run.facts, [node.name for node in run.nodes.values()], folder,
             seed=trial.seed, schedule=trial.schedule, repeat=repeat, system=self.about,

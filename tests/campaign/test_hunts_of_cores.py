@@ -132,3 +132,22 @@ def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
     assert hunt.go_on(Limits(600, runs=1)) == "all runs done"
     assert (hunt.runs, hunt.findings) == (1, [])
+
+
+@pytest.mark.slow
+def test_a_signal_does_not_wait_for_a_report_and_the_next_session_writes_it(core: Core, tmp_path: Path) -> None:
+    hang = tmp_path / "hang"
+    signals = f"os.kill({os.getpid()}, {signal.SIGTERM:d}), time.sleep(600)"
+    hangs = f"        import os\n        if os.path.exists({str(hang)!r}):\n            {signals}\n"
+    core.write(READ, f"{hangs}{READ}            raise KeyError(f)\n")
+    testbed = simulated_core(core.command, faults=["kill"])
+    hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={}, say=lambda line: "found" in line and hang.touch())
+    assert hunt.go_on(Limits(600)) == "SIGTERM"
+    (finding,) = hunt.findings
+    assert not (finding.run(finding.best) / "report.html").exists()
+    assert as_text(hunt, "SIGTERM", 1.0, "").startswith("FOUND")
+    hang.unlink()
+    hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
+    hunt.go_on(Limits(600, runs=1))
+    assert [one.name for one in hunt.confirmed] == [finding.name]
+    assert (finding.run(hunt.findings[0].best) / "report.html").exists()
