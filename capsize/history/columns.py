@@ -89,7 +89,9 @@ class History(Sequence[Operation]):
     tied        some events share a nanosecond, so that operations of one process may seem to overlap (`own_order`)
     gave_up     row of an `info` operation -> when its client stopped waiting (ns); checkers ignore it
     source      the file it came from, or ""
-    first_lines, last_lines  the line of each operation's call and last event; empty if it was not made of events
+    first_lines, last_lines  the line of each operation's call and last event; both are its first line if the file has
+                one record for it. Empty or 0 without lines
+    files       the file of each operation, if the history is made of several files
     file_times  how the file writes its times
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
@@ -121,6 +123,7 @@ class History(Sequence[Operation]):
     options: tuple[str, ...] = ()
     sessions_only: bool = False
     first_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
+    files: Sequence[str] = ()
     file_times: FileTimes = field(default_factory=FileTimes)
 
     # --- constructors ---

@@ -52,6 +52,7 @@ def rearranged(history: History, rows: Ints) -> History:
         gave_up={int(new_row[row]): time_ns for row, time_ns in history.gave_up.items()},
         first_lines=history.first_lines[rows],
         last_lines=history.last_lines[rows],
+        files=[history.files[row] for row in rows.tolist()] if history.files else (),
     )
 
 

@@ -15,8 +15,8 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.errors import HistoryError
-from capsize.history.columns import Columns, History
-from capsize.history.formats.blocks import blocks_of_lines, read_text
+from capsize.history.columns import Columns, History, Ints
+from capsize.history.formats.blocks import blocks_of_lines
 from capsize.history.interning import NONE, ValueTable
 from capsize.history.operation import INFO, OK, Value
 from capsize.history.ordering import UNTIMED_NS
@@ -35,7 +35,7 @@ def read_bench(path: Path) -> History:
     for first, block in blocks_of_lines(path):
         lines = block.partition(b"\n")[2] if first == 1 and block.startswith(b"#") else block
         try:
-            parts.append(_columns(lines.split(), table, codes))
+            parts.append([*_columns(lines.split(), table, codes), _line_numbers(lines, first + (lines is not block))])
         except (KeyError, ValueError, OverflowError):
             numbered = enumerate(block.split(b"\n"), first)
             number, line = next((each for each in numbered if not _LINE.fullmatch(each[1])), (first, block))
@@ -44,20 +44,29 @@ def read_bench(path: Path) -> History:
     columns = [np.concatenate(column) for column in zip(*parts, strict=True)]
     if not columns or not len(columns[0]):
         raise HistoryError("no operation; expected one a line", where=f"{path}:1")
-    process, call, ret, _, outcome, *_ = columns
+    process, call, ret, _, outcome, *_, at = columns
     ended = np.where(ret < 0, np.iinfo(np.int64).max, ret)
-    _refuse(path, (outcome == OK) & (ret <= call), "returns before its call; expected a later position")
+    _refuse(path, at[(outcome == OK) & (ret <= call)], "returns before its call; expected a later position")
     order = np.lexsort((call, process))
     open_still = np.zeros(len(call), dtype=bool)
     open_still[order[1:]] = (np.diff(process[order]) == 0) & (ended[order[:-1]] > call[order[1:]])
-    _refuse(path, open_still, "its process already has an open operation; expected its return first")
+    _refuse(path, at[open_still], "its process already has an open operation; expected its return first")
     order = np.argsort(call, kind="stable")
-    process, call, ret, f, outcome, key, value, result = (column[order] for column in columns)
+    process, call, ret, f, outcome, key, value, result, at = (column[order] for column in columns)
     made = Columns.of(
         process=process, f=f, key=key, value=value, result=result, outcome=outcome, call=call, ret=ret,
         call_ns=call * UNTIMED_NS, return_ns=np.where(ret < 0, -1, ret * UNTIMED_NS), node=np.full(len(call), -1),
     )  # fmt: skip
-    return History(made, tuple(_WORDS.values()), (), table, timed=False, source=str(path))
+    words = tuple(_WORDS.values())
+    return History(made, words, (), table, timed=False, source=str(path), first_lines=at, last_lines=at)
+
+
+def _line_numbers(text: bytes, first: int) -> Ints:
+    """Return the line of each operation in `text`, which begins with line `first`."""
+    letters = np.frombuffer(b" " + text, np.uint8)
+    blank = (letters == ord(" ")) | ((letters >= ord("\t")) & (letters <= ord("\r")))
+    before_fields = np.flatnonzero(blank[:-1] & ~blank[1:])
+    return first + np.searchsorted(np.flatnonzero(letters == ord("\n")), before_fields[::_FIELDS], side="right")
 
 
 def _columns(tokens: list[bytes], table: ValueTable, codes: dict[bytes, int]) -> list[npt.NDArray[Any]]:
@@ -84,8 +93,7 @@ def _value(text: bytes) -> Value:
     return text[1:].decode() if text[:1] == b"=" else int(text) if text.lstrip(b"-").isdigit() else text.decode()
 
 
-def _refuse(path: Path, wrong: Any, problem: str) -> None:
-    """Raise HistoryError for the first operation that is wrong."""
-    if len(rows := np.flatnonzero(wrong)):
-        lines = [at for at, line in enumerate(read_text(path).split(b"\n"), 1) if line.strip() and line[:1] != b"#"]
-        raise HistoryError(problem, where=f"{path}:{lines[rows[0]]}")
+def _refuse(path: Path, lines: Ints, problem: str) -> None:
+    """Raise HistoryError for the first of these lines, if there is one."""
+    if len(lines):
+        raise HistoryError(problem, where=f"{path}:{lines[0]}")

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Iterator
+from itertools import accumulate
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from capsize.history.formats.sessions import Micro, Transaction, history_of
 
 _TRANSACTION = re.compile(rb"\s*\[([^\[\]]*)\](!?)")
 _EVENT = re.compile(rb"([A-Za-z_]\w*)(:=|==)(\d+|\?)$")
+_EVENTS = re.compile(rb'"events"\s*:')
 _TEXT_START = re.compile(rb"(?:\s|//[^\n]*\n|-+\n)*\[\s*[A-Za-z_]\w*(?::=|==)")
 
 
@@ -41,10 +43,19 @@ def read_dbcop(path: Path) -> History:
     text = read_text(path)
     if looks_like_dbcop_text(text):
         return history_of(_text(text, path), path)
-    return history_of(_json(path), path)
+    lines = _lines_of_events(text)
+    history = history_of(_json(path, iter(lines)), path)
+    if len(lines) != len(history):  # other objects have `events`, too
+        history.first_lines = history.last_lines = history.first_lines[:0]
+    return history
 
 
-def _json(path: Path) -> Iterator[Transaction]:
+def _lines_of_events(text: bytes) -> list[int]:
+    """Return the line of each name `events` in JSON; a transaction has one."""
+    return list(accumulate((part.count(b"\n") for part in _EVENTS.split(text)), initial=1))[1:-1]
+
+
+def _json(path: Path, lines: Iterator[int]) -> Iterator[Transaction]:
     sessions = list(json_values(path))
     if len(sessions) == 1 and isinstance(sessions[0][1], dict) and isinstance(sessions[0][1].get("data"), list):
         line, whole = sessions[0]
@@ -54,7 +65,7 @@ def _json(path: Path) -> Iterator[Transaction]:
             match transaction:
                 case {"events": [*events], "committed": bool() as ok} | {"events": [*events], "success": bool() as ok}:
                     micro = [_event(event, path, line) for event in events]
-                    yield number, ok, [event for event in micro if event is not None]
+                    yield number, ok, [event for event in micro if event is not None], next(lines, 0)
                 case _:
                     raise _wrong(transaction, "a transaction with `events` and `committed`", path, line)
 
@@ -95,7 +106,7 @@ def _text(data: bytes, path: Path) -> Iterator[Transaction]:
             if transaction is None or len(events) < len(words):
                 problem = f"{text[at : at + 60].decode('utf-8', 'replace')!r}; expected `[x:=1 y==2]`"
                 raise HistoryError(problem, where=f"{path}:{number}")
-            yield session, not transaction[2], [_written(event) for event in events]
+            yield session, not transaction[2], [_written(event) for event in events], number
             at = transaction.end()
 
 
@@ -128,4 +139,4 @@ def _binary(data: bytes, path: Path) -> Iterator[Transaction]:
                 writes, key, value, done = take("<?"), take("<q"), take("<q"), take("<?")
                 if done:
                     operations.append(("w" if writes else "r", key, value or None if not writes else value))
-            yield session, bool(take("<?")), operations
+            yield session, bool(take("<?")), operations, 0

@@ -16,6 +16,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.json_text import json_values
@@ -48,6 +50,9 @@ class _Reader:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.operations: list[Operation] = []
+        self.lines: list[int] = []
+        self.files: list[str] = []
+        """Where each operation stands."""
         self.claimed: set[int] = {1}
         self.by_leases: set[int] = set()
         """Revisions that the end of a lease may have made."""
@@ -58,7 +63,10 @@ class _Reader:
 
     def read(self, path: Path) -> None:
         """Add the operations of one client."""
+        name = f"{path.parent.name}/{path.name}"
         for line, record in json_values(path):
+            self.lines.append(line)
+            self.files.append(name)
             try:
                 self._add(record)
             except (KeyError, TypeError, ValueError, AttributeError) as reason:
@@ -91,8 +99,15 @@ class _Reader:
         if missing is not None:
             problem = f"no recorded operation can have made revision {missing}"
             raise HistoryError(f"{problem}; expected the folders client-* of all clients", where=str(self.path))
-        history = History.of(self.operations)
+        return self._history()
+
+    def _history(self) -> History:
+        """Return the operations in the order of their calls, each with its place in the files."""
+        order = sorted(range(len(self.operations)), key=lambda place: self.operations[place].call_ns)
+        history = History.of(self.operations[place] for place in order)
         history.source = str(self.path)
+        history.first_lines = history.last_lines = np.array(self.lines, dtype=np.int64)[order]
+        history.files = [self.files[place] for place in order] if len(set(self.files)) > 1 else ()
         return history
 
     def _add(self, record: Mapping[str, Any]) -> None:

@@ -13,8 +13,10 @@ from __future__ import annotations
 
 import re
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
+
+import numpy as np
 
 from capsize.errors import HistoryError
 from capsize.history.columns import History
@@ -27,8 +29,8 @@ ABORTED = -1
 INITIAL_WRITERS = (0xBEBEEBEE, 0xDEADBEEF)
 """The writer that Cobra's reads name for an initial value."""
 Micro = tuple[str, Value, Value]
-Transaction = tuple[int, bool, list[Micro]]
-"""(session, committed, operations)"""
+Transaction = tuple[int, bool, list[Micro], int]
+"""(session, committed, operations, first line); the line is 0 in a binary file."""
 
 
 def looks_like_sessions(head: bytes) -> bool:
@@ -46,7 +48,11 @@ def read_sessions(path: Path) -> History:
 def read_cobra(path: Path) -> History:
     """Return the transactions of all Cobra logs beside `path`. Raises HistoryError for an incomplete one."""
     logs = sorted(path.parent.glob("*.log"))
-    return history_of((one for session, log in enumerate(logs) for one in _log(log.read_bytes(), session, log)), path)
+    sessions = (_log(log.read_bytes(), session, log) for session, log in enumerate(logs))
+    history = history_of((transaction for session in sessions for transaction in session), path)
+    if len(names := [log.name for log in logs]) > 1:
+        history.files = [names[session] for session in history.columns.process.tolist()]
+    return history
 
 
 def _log(data: bytes, session: int, path: Path) -> Iterator[Transaction]:
@@ -66,47 +72,49 @@ def _log(data: bytes, session: int, path: Path) -> Iterator[Transaction]:
         elif word == "R":
             operations.append(("r", numbers[2], None if numbers[1] in INITIAL_WRITERS else numbers[1]))
         elif operations:
-            yield session, word == "C", operations
+            yield session, word == "C", operations, 0
             operations = []
 
 
-def _lines(data: bytes, pattern: re.Pattern[bytes], expected: str, path: Path) -> Iterator[re.Match[bytes]]:
+def _lines(data: bytes, pattern: re.Pattern[bytes], expected: str, path: Path) -> Iterator[tuple[int, re.Match[bytes]]]:
     for number, line in enumerate(data.splitlines(), 1):
         if line.strip():
             if (event := pattern.fullmatch(line)) is None:
                 raise HistoryError(f"{line[:60]!r}; expected {expected}", where=f"{path}:{number}")
-            yield event
+            yield number, event
 
 
 def _by_number(data: bytes, path: Path) -> Iterator[Transaction]:
-    transactions: dict[tuple[int, int], list[Micro]] = {}
-    for event in _lines(data, EVENT, "r(key,value,session,transaction)", path):
+    transactions: dict[tuple[int, int], Transaction] = {}
+    for line, event in _lines(data, EVENT, "r(key,value,session,transaction)", path):
         f, (key, value, session, transaction) = event[1].decode(), map(int, event.groups()[1:])
         micro = (f, key, None if f == "r" and value == 0 else value)
         if transaction == ABORTED:
-            yield session, False, [micro]
+            yield session, False, [micro], line
         else:
-            transactions.setdefault((session, transaction), []).append(micro)
-    for (session, _), operations in transactions.items():
-        yield session, True, operations
+            transactions.setdefault((session, transaction), (session, True, [], line))[2].append(micro)
+    yield from transactions.values()
 
 
 def _by_lines(data: bytes, path: Path) -> Iterator[Transaction]:
-    session, operations = 0, list[Micro]()
-    for event in _lines(data + b"\n=====", LINE, "r or w, a key and a value", path):
+    session, operations, first = 0, list[Micro](), 0
+    for line, event in _lines(data + b"\n=====", LINE, "r or w, a key and a value", path):
         if event[1]:
+            first = first if operations else line
             operations.append((event[1].decode(), int(event[2]), None if event[3] == b"?" else int(event[3])))
             continue
         if operations:
-            yield session, True, operations
+            yield session, True, operations, first
             operations = []
         session += event[4] is not None
 
 
-def history_of(transactions: Iterator[Transaction], path: Path) -> History:
+def history_of(transactions: Iterable[Transaction], path: Path) -> History:
     """Return the history of transactions, given session by session."""
     operations: list[Operation] = []
-    for at, (session, committed, micro) in enumerate(transactions):
+    lines: list[int] = []
+    for at, (session, committed, micro, line) in enumerate(transactions):
+        lines.append(line)
         request = tuple((f, key, None if f == "r" else value) for f, key, value in micro)
         result = tuple(micro) if committed else None
         outcome: Outcome = "ok" if committed else "fail"
@@ -114,4 +122,5 @@ def history_of(transactions: Iterator[Transaction], path: Path) -> History:
         operations.append(Operation(session, "txn", None, request, call, ret, outcome, result, call, ret))
     history = History.of(operations)
     history.source, history.timed, history.sessions_only = str(path), False, True
+    history.first_lines = history.last_lines = np.array(lines, dtype=np.int64)
     return history
