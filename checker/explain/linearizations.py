@@ -29,7 +29,8 @@ MOST_TRIED = 60_000
 class PartialLinearization:
     """Operations in an order that the model allows, by their places in the witness, with the state after each of them.
 
-    `refused` are the operations that would be next: (place, why it is impossible).
+    `refused` are the operations that would be next: (place, why it is impossible). One with an unknown outcome is
+    never among them: it need not take effect at all.
     """
 
     places: tuple[int, ...]
@@ -96,7 +97,7 @@ class _Ordering:
                 self.steps += 1
                 following = self.model.step(state, self.operations[place])
                 if isinstance(following, Inconsistent):
-                    refused.append((place, following.reason))
+                    refused += [(place, following.reason)] * (self.must >> place & 1)
                     continue
                 went_on = True
                 if (done | 1 << place, following) not in seen:
