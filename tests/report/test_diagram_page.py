@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 from collections.abc import Callable
 from pathlib import Path
@@ -86,3 +87,63 @@ def test_no_words_leave_the_diagram(report: Path, open_page: OpenPage, width: in
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert figure.locator(".logs").bounding_box()["width"] <= figure.locator(".moment").bounding_box()["width"] + 1
     assert figure.get_by_label("Next step").is_visible() == (media == "screen")
+
+
+LETTERS = """(svg) => {
+  const frame = svg.getBoundingClientRect();
+  const light = (colour) => colour.match(/[\\d.]+/g).slice(0, 3).map((part) => (part / 255) ** 2.2)
+    .reduce((sum, part, k) => sum + part * [0.2126, 0.7152, 0.0722][k], 0.05);
+  return [...svg.querySelectorAll('.event-text')].map((text) => {
+    const box = text.getBoundingClientRect();
+    const plate = light(getComputedStyle(svg.querySelector(`${text.getAttribute('filter').slice(4, -1)} feFlood`)).floodColor);
+    const inks = [text, ...text.children].map((part) => light(getComputedStyle(part).fill));
+    return {
+      text: text.textContent, contrast: Math.min(...inks.map((ink) => Math.max(ink / plate, plate / ink))),
+      box: [box.left - frame.left + 1, box.top - frame.top + 3, box.width - 2, box.height - 7].map(Math.round),
+    };
+  });
+}"""  # noqa: E501
+CHANGED = """async ([pictures, labels]) => {
+  const [one, other] = await Promise.all(pictures.map(async (picture) => {
+    const image = Object.assign(new Image(), { src: `data:image/png;base64,${picture}` });
+    await image.decode();
+    const pen = new OffscreenCanvas(image.width, image.height).getContext('2d', { willReadFrequently: true });
+    pen.drawImage(image, 0, 0);
+    return pen;
+  }));
+  return labels.filter(({ box }) => {
+    const [a, b] = [one, other].map((pen) => pen.getImageData(...box).data);
+    return a.some((part, k) => Math.abs(part - b[k]) > 24);
+  }).map(({ text }) => text);
+}"""
+
+
+@pytest.fixture(
+    scope="module", params=["read.follower_local", "term.no_stepdown", "log.truncate_always", "quorum.minority"]
+)
+def crowded(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("crowded")
+    keep(watched([request.param], 1), folder)
+    return write_html(folder)
+
+
+@pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (1280, "dark"), (700, "light")])
+def test_nothing_crosses_the_letters_of_a_label(crowded: Path, open_page: OpenPage, width: int, scheme: str) -> None:
+    """The letters have the same pixels when lanes, arrows, badges and every second label are hidden."""
+    page = open_page(crowded, width, 1200, color_scheme=scheme)
+    svg = page.locator("svg.messages").first
+    labels = svg.evaluate(LETTERS)
+    assert len(labels) > 5
+    assert [label["text"] for label in labels if label["contrast"] < 4.5] == []
+    svg.scroll_into_view_if_needed()
+    whole = base64.b64encode(page.screenshot(clip=svg.bounding_box())).decode()
+    for kept in (0, 1):
+        svg.evaluate(
+            """(svg, kept) => {
+              svg.style.visibility = 'hidden';
+              svg.querySelectorAll('.event-text').forEach((text, k) => { text.style.visibility = k % 2 === kept ? 'visible' : ''; });
+            }""",  # noqa: E501
+            kept,
+        )
+        alone = base64.b64encode(page.screenshot(clip=svg.bounding_box())).decode()
+        assert page.evaluate(CHANGED, [[whole, alone], labels[kept::2]]) == []

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from html import escape
-from itertools import groupby, pairwise
+from itertools import accumulate, groupby, pairwise
 
 from capsize.report.page.diagram.knowledge import Known
 from capsize.report.page.diagram.outages import Link
@@ -17,8 +17,12 @@ from capsize.report.plain import visible
 
 ROW, NUMBERED_ROW, TOP, LEFT = 23, 34, 58, 50
 """Pixels: height of a row and of a numbered row, the middle of the first row, the margin for times."""
+SIGNS, CROSSES = 16, 8
+"""Pixels between two rows that keep words away from a badge or the sign of a wall, and from the ✗ of a message."""
 WIDTH, LETTER = 700, 6.3
 """Pixels, to guess where words fit: the least width at which the page leaves them beside their dots; one letter."""
+PLATES = {"plate": "--card", "red-plate": "--invalid-soft"}
+"""Words stand on a plate in the colour of their row, which hides lanes and arrows. Only a filter knows their width."""
 PAUSE_NS = 100_000_000
 """A dotted line between two rows stands for a longer time."""
 WHOLE, RIGHTWARDS, LEFTWARDS, PARTLY = "whole", "rightwards", "leftwards", "partly"
@@ -48,7 +52,7 @@ def as_svg(diagram: Diagram, title: str, texts: Sequence[str] = (), name: str = 
         f"<title>{escape(title)}</title>",
         f'<marker id="{name}" viewBox="0 0 8 8" refX="10" refY="4" markerWidth="8" markerHeight="8" '
         'markerUnits="userSpaceOnUse" orient="auto"><path d="M0 0 8 4 0 8z" class="tip"/></marker>',
-        *parts, "</svg>",
+        *(_plate(f"{name}-{plate}", colour) for plate, colour in PLATES.items()), *parts, "</svg>",
     ])  # fmt: skip
 
 
@@ -88,6 +92,18 @@ def walls_of(nodes: Sequence[str], cut: frozenset[Link]) -> dict[int, str]:
     return walls
 
 
+def _plate(name: str, colour: str) -> str:
+    return (
+        f'<filter id="{name}" x="-.01" y="0" width="1.02" height="1" color-interpolation-filters="sRGB">'
+        f'<feFlood style="flood-color:var({colour})"/><feComposite in="SourceGraphic"/></filter>'
+    )
+
+
+def _owner(step: Step) -> str:
+    """Return the node that a step is about."""
+    return step.marks[0].peer if step.marks[0].kind == OUTAGE else step.node
+
+
 def _classes(step: Step) -> str:
     names = " ".join(filter(None, (step.marks[0].phase, "accused" * step.accused)))
     return f' class="{names}"' if names else ""
@@ -119,6 +135,17 @@ class Lanes:
         self._diagram, self._steps, self._row, self._name = diagram, diagram.steps, row, name
         self._number = {node: number for number, node in enumerate(diagram.nodes)}
         self._walls = [walls_of(diagram.nodes, step.outage.cut) for step in diagram.steps]
+        gaps = (row + self._room_above(number) for number in range(1, len(diagram.steps)))
+        self._ys = list(accumulate(gaps, initial=TOP))
+
+    def _room_above(self, number: int) -> int:
+        """Return the pixels that the badges, signs and crosses between a row and the one before it need."""
+        before, step = self._steps[number - 1 : number + 1]
+        others = (node for node in self._number if node != _owner(step) and step.role(node))
+        badge = any(_standing(before, node) != _standing(step, node) for node in others)
+        new_walls = {kind for _, kind in self._walls[number].items() - self._walls[number - 1].items()}
+        cross = any(flight.arrival is None for flight in before.flights)
+        return SIGNS * (badge or bool(new_walls & {RIGHTWARDS, LEFTWARDS})) + CROSSES * cross
 
     def x(self, lane: float) -> str:
         """Return the x of a lane by its number, or of a point between lanes."""
@@ -132,12 +159,23 @@ class Lanes:
 
     def y(self, step: float) -> float:
         """Return the y of a step by its number, or of a point between steps."""
-        return round(TOP + self._row * step)
+        number = min(max(int(step), 0), len(self._ys) - 1)
+        gap = self._ys[number + 1] - self._ys[number] if 0 <= step < len(self._ys) - 1 else self._row
+        return round(self._ys[number] + gap * (step - number))
 
-    def _span(self, first: int, last: int) -> str:
-        """Return the y of both ends of something that holds from step `first` until a step changes it."""
-        start = self.y(first) if first else TOP - 20
-        return f'y1="{start:g}" y2="{self.y(last + 1):g}"'
+    def _above(self, number: int) -> float:
+        """Return the y of a badge or a sign between a row and the one before it."""
+        return self.y(number) - SIGNS - 8
+
+    def _change(self, number: int, node: str) -> float:
+        """Return the y at which a step changes a lane: in its row, or above it if it is about another node."""
+        step = self._steps[number] if number < len(self._steps) else None
+        return self._above(number) if node and step and step.role(node) and node != _owner(step) else self.y(number)
+
+    def _span(self, first: int, last: int, node: str = "") -> str:
+        """Return the y of both ends of a wall, or a part of a lane, from step `first` until a step changes it."""
+        start = self._change(first, node) if first else TOP - 20
+        return f'y1="{start:g}" y2="{self._change(last + 1, node):g}"'
 
     def rows(self, texts: Sequence[str]) -> Iterator[str]:
         """Yield the stripes, and the times or numbers in the margin."""
@@ -165,7 +203,7 @@ class Lanes:
                 if kind is not None:
                     yield f'<line x1="{x}" x2="{x}" {self._span(numbers[0], numbers[-1])} class="wall {kind}"/>'
                 if kind in (RIGHTWARDS, LEFTWARDS):
-                    y, sign = self.y(numbers[0] + 0.75 if numbers[0] else -1), "→|" if kind == RIGHTWARDS else "|←"
+                    y, sign = self._above(numbers[0]) + 5 * bool(numbers[0]), "→|" if kind == RIGHTWARDS else "|←"
                     yield f'<text x="{x}" y="{y:g}" class="way {kind}">{sign}</text>'
 
     def lane(self, node: str) -> Iterator[str]:
@@ -174,11 +212,11 @@ class Lanes:
         yield f'<text x="{x}" y="14" class="who">{escape(visible(node, 16))}{leads}</text>'
         for role, same in groupby(range(len(self._steps)), key=lambda number: self._steps[number].role(node)):
             numbers = list(same)
-            yield f'<line x1="{x}" x2="{x}" {self._span(numbers[0], numbers[-1])} class="lane {_style(role)}"/>'
+            yield f'<line x1="{x}" x2="{x}" {self._span(numbers[0], numbers[-1], node)} class="lane {_style(role)}"/>'
 
     def roles(self, node: str) -> Iterator[str]:
         """Yield the role and term at the top of a lane, and a badge wherever they change."""
-        x, before, taken = self.x(self._number[node]), None, -1
+        x, before = self.x(self._number[node]), None
         for number, step in enumerate(self._steps):
             role, term = now = _standing(step, node)
             if now != before and role:
@@ -187,10 +225,7 @@ class Lanes:
                     more = "" if term is None else f'<tspan class="wide">, term</tspan> {term}'
                     yield f'<text x="{x}" y="29" class="role {_style(role)}">{words}{more}</text>'
                 else:
-                    own = node == (step.marks[0].peer if step.marks[0].kind == OUTAGE else step.node)
-                    own = own or taken == number - 1  # no room between the rows
-                    taken = number if own else -1
-                    yield _badge(x, self.y(number - (0 if own else 0.5)), role, term)
+                    yield _badge(x, self._change(number, node), role, term)
             before = now
 
     def arrow(self, number: int, flight: Flight) -> str:
@@ -211,10 +246,10 @@ class Lanes:
         """Return the dot and the words of a step."""
         step, y = self._steps[number], self.y(number)
         worded, outage = step.worded, step.marks[0].kind == OUTAGE
-        if outage and step.marks[0].peer not in self._number:
+        node, plate = _owner(step), f'filter="url(#{self._name}-{"red-" * step.accused}plate)"'
+        if node not in self._number:
             text = escape(visible(step.marks[0].text, 90))
-            return f'<text x="50%" y="{y + 4:g}" class="event-text outage centred">{text}</text>'
-        node = step.marks[0].peer if outage else step.node
+            return f'<text x="50%" y="{y + 4:g}" class="event-text outage centred" {plate}>{text}</text>'
         lane, labels = self._number[node], [label(mark, step) for mark in worded]
         x, dot = self.x(lane), ""
         if any(mark.kind == "client" for mark in worded):
@@ -228,11 +263,22 @@ class Lanes:
         badged = number and _standing(step, node) != _standing(self._steps[number - 1], node)
         away = 28 if outage else 18 if badged else 10
         way = self._side(number, lane, (away + LETTER * len(" · ".join(labels))) / WIDTH)
+        if self._arrives(number, lane, way):
+            away = max(away, 24)  # the tip of the arrow stays visible
         lifted = any(way * (self._number.get(flight.sent.peer, lane + 1) - lane) > 0 for flight in step.flights)
         side = f'dx="{away}"' if way > 0 else f'dx="{-away}" text-anchor="end"'
         return (
-            f'<g{_classes(step)}>{dot}<text x="{x}" {side} y="{y + (-3 if lifted else 4):g}" '
-            f'class="event-text{" lifted" * lifted}" style="--x:{self._share(lane):.2f}">{spans}</text></g>'
+            f'<g{_classes(step)}><text x="{x}" {side} y="{y + (-3 if lifted else 4):g}" {plate} '
+            f'class="event-text{" lifted" * lifted}" style="--x:{self._share(lane):.2f}">{spans}</text>{dot}</g>'
+        )
+
+    def _arrives(self, number: int, lane: int, way: int) -> bool:
+        """Return whether an arrow ends at the dot of a step, from the right (1) or the left (-1)."""
+        return any(
+            flight.lands == number and self._number.get(flight.sent.peer) == lane
+            for step in self._steps[:number]
+            if way * (self._number.get(step.node, lane) - lane) > 0
+            for flight in step.flights
         )
 
     def _side(self, number: int, lane: int, width: float) -> int:
