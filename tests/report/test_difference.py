@@ -117,12 +117,18 @@ def test_two_halves_explain_a_total_that_no_single_one_does(tmp_path: Path) -> N
     assert '"7 from a to b"' in page.read_text(), "the timeline has no pairs"
 
 
-def test_a_half_that_a_concurrent_transfer_overwrote_is_named(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("later", "lasts"), [(19, True), (14, False)])
+def test_a_half_that_is_gone_is_called_a_lost_update_only_if_the_total_stays_wrong(
+    tmp_path: Path, later: int, lasts: bool
+) -> None:
     moves = [transfer("a", "c", 1, 2, 9), transfer("a", "b", 5, 3, 4)]
     history = [accounts(20, 20, 20, 0), *moves, accounts(15, 25, 20, 5), accounts(19, 25, 21, 10)]
-    rows, sentences = table(report(tmp_path, history))
-    assert "earlier: transfer #2|*-5 undone*|+5 kept||" in rows
-    assert "fits if it saw all of #1 and the -5 of #2 on account a was undone." in sentences
+    rows, sentences = table(report(tmp_path, [*history, accounts(later, 25, 21, 12), accounts(14, 25, 21, 14)]))
+    assert rows[1:3] == ["earlier: transfer #2|*-5 no longer seen*|+5 still seen||", "before: read #3|15|25|20|60"]
+    assert rows[-1] == f"after: read #5|{later}|25|21|{'*65*' if lasts else 60}"
+    assert "fits if it saw all of #1 and it no longer saw the -5 of #2 on account a." in sentences
+    assert ("lost update" in sentences) == lasts
+    assert ("The next 2 reads have the right total again." in sentences) != lasts
 
 
 def test_transfers_during_an_unexplained_read_are_listed(tmp_path: Path) -> None:

@@ -49,32 +49,50 @@ def accounts(anomaly: ShownAnomaly, history: History) -> tuple[Difference, list[
     reads, transfers = _of_bank(op, history, range(max(row - REACH, 0), min(row + REACH, len(history))))
     right = [read for read in reads if sum(read.held.values()) == total]
     before = max((r for r in right if ends_before(r.op, op)), key=lambda read: read.op.call, default=None)
-    after = next((read for read in right if ends_before(op, read.op)), None)
+    later = [read for read in reads if ends_before(op, read.op)]
+    after = next(iter(later), None)
+    still_wrong = [sum(read.held.values()) != total for read in later]
     half = _half(wrong, total, before, transfers)
     legs = None if half or not before else fitting_legs(wrong, before, transfers)
     during = [] if half else _during(wrong, before, transfers, legs or [])
     names = _telling([read.held for read in (wrong, before, after) if read], half)
-    rows = [_balances(f"before: {before.op.f} #{before.row}", before, names)] if before else []
+    in_part = {leg.transfer.row: leg.transfer for leg in legs or []}
+    undone = {leg.transfer.row for leg in legs or [] if leg.undone}
+    rows = [_in_part(transfer, names, legs or []) for transfer in in_part.values() if transfer.row in undone]
+    rows += [_balances(f"before: {before.op.f} #{before.row}", before, names)] if before else []
     rows += [_moved(transfer, names) for transfer in (half.whole or () if half else ())]
     rows += [_moved(half.transfer, names, half.account)] if half else []
-    in_part = {leg.transfer.row: leg.transfer for leg in legs or []}
-    rows += [_in_part(transfer, names, legs or []) for transfer in in_part.values()]
+    rows += [_in_part(transfer, names, legs or []) for transfer in in_part.values() if transfer.row not in undone]
     rows += [(f"meanwhile: {label}", cells) for label, cells in (_moved(t, names) for t in during)]
     hidden = {half.transfer.giver, half.transfer.taker} - {half.account} if half else set[str]()
     rows.append(_balances(f"✗ {op.f} #{row}", wrong, names, marked={"", *hidden}))
-    rows += [_balances(f"after: {after.op.f} #{after.row}", after, names)] if after else []
+    rows += [_balances(f"after: {after.op.f} #{after.row}", after, names, [""] * still_wrong[0])] if after else []
     sentences = [*([_explained(half, wrong, before)] if half else []), _why(wrong, total, right, history)]
     if legs:
-        sentences.insert(0, explained_by_legs(wrong, legs))
+        sentences.insert(0, explained_by_legs(wrong, legs, lasts=any(still_wrong[:1])))
     elif during:
         sentences.insert(0, f"These transfers ran during #{row}; no halves were found that explain its balances.")
-    if after is None and (later := sum(ends_before(op, read.op) for read in reads)):
-        sentences.append(f"The next {'read has' if later == 1 else f'{later:,} reads have'} a wrong total, too.")
+    if later:
+        sentences.insert(-1, _afterwards(still_wrong))
     caption = "The accounts" if len(names) == len(wrong.held) else f"{len(names)} of the {len(wrong.held)} accounts"
     heads = ["account", *(visible(middle_out(name, 16)) for name in names), "total of all"]
     others = [one.row for one in (before, half.transfer if half else None, after) if one]
     others += in_part
     return Difference(f"{caption} around the wrong read.", heads, rows, sentences), others
+
+
+def _afterwards(still_wrong: Sequence[bool]) -> str:
+    """Return whether the error lasts, from whether each later read has a wrong total.
+
+    >>> _afterwards([False, True, False])
+    'The next read has the right total again. Of the next 3 reads, 1 has a wrong total.'
+    """
+    count, wrong = len(still_wrong), sum(still_wrong)
+    if wrong in (0, count):
+        reads = "read has" if count == 1 else f"{count:,} reads have"
+        return f"The next {reads} {'a wrong total, too' if wrong else 'the right total again'}."
+    have = "1 has" if wrong == 1 else f"{wrong:,} have"
+    return f"{_afterwards(still_wrong[:1])} Of the next {count:,} reads, {have} a wrong total."
 
 
 def banking_text(op: Operation) -> str:
@@ -119,7 +137,7 @@ def _in_part(transfer: Transfer, names: Sequence[str], legs: Sequence[Leg]) -> t
     for at, name in enumerate(names):
         if cells[at].text:
             seen = (name in its) != earlier
-            word = ("kept" if seen else "undone") if earlier else "seen" if seen else "not seen"
+            word = ("still seen" if seen else "no longer seen") if earlier else "seen" if seen else "not seen"
             cells[at] = Cell(f"{cells[at].text} {word}", "right" if seen else "wrong")
     return "earlier: " * earlier + label, cells
 

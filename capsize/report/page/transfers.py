@@ -74,8 +74,8 @@ def fitting_legs(wrong: Read, before: Read, transfers: Sequence[Transfer]) -> li
     return sorted(legs, key=lambda leg: leg.transfer.row) if is_small else None
 
 
-def explained_by_legs(wrong: Read, legs: Sequence[Leg]) -> str:
-    """Return the sentence for the result of `fitting_legs`."""
+def explained_by_legs(wrong: Read, legs: Sequence[Leg], *, lasts: bool) -> str:
+    """Return the sentence for the result of `fitting_legs`. `lasts`: the next read has a wrong total, too."""
     used = Counter(leg.transfer.row for leg in legs)
     parts: list[str] = []
     for leg in legs:
@@ -83,9 +83,9 @@ def explained_by_legs(wrong: Read, legs: Sequence[Leg]) -> str:
         change = changes_of(leg.transfer)[leg.account]
         half = f"the {'+' * (change > 0)}{amount_text(change)} of {name} on {account}"
         if used[leg.transfer.row] == 2:
-            parts.append(f"all of {name} was undone" if leg.undone else f"it saw all of {name}")
+            parts.append(f"it no longer saw {name}" if leg.undone else f"it saw all of {name}")
         else:
-            parts.append(f"{half} was undone" if leg.undone else f"it saw only {half}")
+            parts.append(f"it no longer saw {half}" if leg.undone else f"it saw only {half}")
     lost = " A transfer that ran at the same time may have overwritten that: a lost update."
     text = f"Every balance of #{wrong.row} fits if {joined(list(dict.fromkeys(parts)))}."
-    return text + lost * any(leg.undone for leg in legs)
+    return text + lost * (lasts and any(leg.undone for leg in legs))
