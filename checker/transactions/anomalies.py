@@ -101,7 +101,7 @@ class Explainer:
 
     def of_no_order(self, level: Level, transactions: Sequence[int], keys: Sequence[int]) -> Anomaly:
         """Return the anomaly of a level that every order of the writes to some keys breaks."""
-        where = ", ".join(plain(self._table.keys[key]) for key in keys)
+        where = ", ".join(_key(self._table.keys[key]) for key in keys)
         because = (HEADLINES[NO_ORDER], f"Every order of the writes to {where} breaks {level}.")
         return Anomaly(NO_ORDER, because, tuple(self.operation(one) for one in transactions))
 
@@ -124,11 +124,11 @@ class Explainer:
     def _step(self, step: Step, level: Level) -> str:
         first, then = self.number(step.first), self.number(step.then)
         if step.kind == TIME:
-            about = f"; both use {plain(self._table.keys[step.key])}" if step.key >= 0 else ""
+            about = f"; both use {_key(self._table.keys[step.key])}" if step.key >= 0 else ""
             return f"{first} was acknowledged before {then} was called{about}."
         if step.kind == SESSION:
             return f"{first} was acknowledged before its client p{self._table.process[step.first]} called {then}."
-        key = plain(self._table.keys[step.key])
+        key = _key(self._table.keys[step.key])
         if step.kind == KNOWN:
             knew = "had to see" if level.order else "knew of"
             return f"{first} comes before {then}: a transaction that {knew} {first} read the value of {then} in {key}."
@@ -169,9 +169,9 @@ class Explainer:
         if f in READS:
             its_f, _, its_value = self._part(other)
             shown = where_it_differs(value, its_value) if its_f in READS and other != place else _short(value)
-            return f"{self.number(owner)} read {plain(key)} as {shown}"
+            return f"{self.number(owner)} read {_key(key)} as {shown}"
         done = "appended {} to {}" if f == "append" else "wrote {} to {}"
-        return f"{self.number(owner)} {done.format(plain(value), plain(key))}"
+        return f"{self.number(owner)} {done.format(plain(value), _key(key))}"
 
     def _of_another_type(self, place: int) -> Iterator[str]:
         """Yield a hint if the value that was read differs from a written one only in its type."""
@@ -190,6 +190,12 @@ class Explainer:
 
 
 KINDS = {WW: "ww", WR: "wr", RW: "rw", SESSION: "session", TIME: "time", KNOWN: "known"}
+
+
+def _key(key: Value) -> str:
+    """Return a key for a sentence; one that looks like a value is "key 3"."""
+    name = plain(key)
+    return name if isinstance(key, str) and name[:1].isalpha() else f"key {name}"
 
 
 def _short(value: Value) -> str:

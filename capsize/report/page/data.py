@@ -32,7 +32,9 @@ LARGEST_EXACT = 2**53
 
 
 EVIDENCE = ("error", "term", "log_index", "served_by", "extra", "final")
-EMPTY = {"error": -1, "extra": -1, "final": 0, "call_rest_ns": 0, "end_rest_ns": 0, "line": 0, "more_lines": 0}
+EMPTY = {
+    "error": -1, "extra": -1, "final": 0, "call_rest_ns": 0, "end_rest_ns": 0, "line": 0, "more_lines": 0, "file": -1,
+}  # fmt: skip
 """A column with only this value is sent as one number."""
 
 
@@ -169,6 +171,8 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
         "outcome": shown.outcome.tolist(),
     }
     columns |= file_columns(history, rows, end_ns)
+    if history.files:
+        columns["file"] = [words.code(visible(history.files[row], 60)) for row in rows.tolist()]
     evidence = [_evidence(history.evidence(row), words) for row in rows.tolist()]
     return columns | {name: [line[place] for line in evidence] for place, name in enumerate(EVIDENCE)}
 

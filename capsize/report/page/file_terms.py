@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.report.page.drawings import Drawings
-from capsize.report.page.imported import has_lines, is_imported, own_times, time_text
+from capsize.report.page.imported import has_lines, is_imported, own_times, place_text, time_text
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import seconds
 
@@ -27,7 +27,7 @@ def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings
     for anomaly, drawn in zip(anomalies, drawings, strict=True):
         drawn.reasons = [(kind, in_file_times(why, history, [anomaly])) for kind, why in drawn.reasons]
         for bar in anomaly.bars:
-            bar.line = f"line {history.first_lines[bar.row]}" if has_lines(history) and bar.row is not None else ""
+            bar.line = "" if bar.row is None else place_text(history, bar.row)
         named: set[str] = set()
         timed = (_with_times(sentence, anomaly.bars, history) for sentence in anomaly.sentences)
         anomaly.sentences = [list(_with_lines(sentence, history, named)) for sentence in timed]
@@ -50,7 +50,7 @@ def _event_text(history: History, bar: Bar, time_ns: int) -> str:
         return time_text(history, time_ns)
     if bar.row is None or not has_lines(history):
         return ""
-    return f"line {(history.first_lines if time_ns == bar.op.call_ns else history.last_lines)[bar.row]}"
+    return place_text(history, bar.row, answer=time_ns != bar.op.call_ns)
 
 
 def _with_times(sentence: Sequence[Part], bars: Sequence[Bar], history: History) -> list[Part]:
@@ -102,14 +102,14 @@ def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) 
 
 
 def _with_lines(sentence: Sequence[Part], history: History, named: set[str]) -> Iterator[Part]:
-    """Yield the parts, with the line behind each operation that is not yet in `named`."""
-    before, lines = "", len(history.first_lines) if has_lines(history) else 0
+    """Yield the parts, with the place behind each operation that is not yet in `named`."""
+    before = ""
     for part in sentence:
         yield part
-        if part.text == f"#{part.target}" and part.target not in named and int(part.target) < lines:
+        if part.text == f"#{part.target}" and part.target not in named and int(part.target) < len(history):
             named.add(part.target)
-            line = f"line {history.first_lines[int(part.target)]}"
-            yield Part(f", {line}" if before.endswith("(") else f" ({line})")
+            if place := place_text(history, int(part.target)):
+                yield Part(f", {place}" if before.endswith("(") else f" ({place})")
         before = part.text
 
 
@@ -126,7 +126,7 @@ def _ticks(anomaly: ShownAnomaly, history: History) -> list[tuple[float, str]]:
     for x, text in sorted(texts.items()):
         width = LETTER_WIDTH * len(text)
         left = x if x <= 80 else x - width  # as the page writes it
-        if text and (not ticks or free <= left <= 104 - width):
+        if text and (not ticks or (text != ticks[-1][1] and free <= left <= 104 - width)):
             ticks.append((x, text))
             free = left + width
     return ticks

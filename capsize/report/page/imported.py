@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +15,8 @@ from capsize.report.plain import duration, seconds, visible
 
 SHORTEST_IN_SECONDS_NS = 10**9
 """Nanoseconds read better as seconds, unless the history is shorter than this."""
+SHORTEST_IN_MILLISECONDS_NS = 10**5
+"""Shorter histories keep their nanoseconds: these have at most five digits."""
 LATEST_IN_SECONDS_NS = 10**15
 """Later times do not count from the start of a run."""
 
@@ -25,7 +27,14 @@ def is_imported(history: History) -> bool:
 
 def has_lines(history: History) -> bool:
     """Return whether the lines of an imported file tell its operations apart; JSON may be one long line."""
-    return is_imported(history) and len(history.first_lines) > 0 and bool(history.last_lines.max() > 1)
+    lines = history.first_lines
+    return is_imported(history) and len(lines) > 0 and bool(history.last_lines.max() > lines.min())
+
+
+def place_text(history: History, row: int, *, answer: bool = False) -> str:
+    """Return where an operation's call or answer stands: "line 5", with the file if there are several; else ""."""
+    line = f"line {(history.last_lines if answer else history.first_lines)[row]}" if has_lines(history) else ""
+    return " of ".join(filter(None, (line, visible(history.files[row], 60) if history.files else "")))
 
 
 def own_times(history: History) -> FileTimes | None:
@@ -33,22 +42,25 @@ def own_times(history: History) -> FileTimes | None:
     if not is_imported(history) or not history.timed:
         return None
     times = history.file_times
-    return None if times.like_a_run and SHORTEST_IN_SECONDS_NS <= history.last_ns < LATEST_IN_SECONDS_NS else times
+    if times.like_a_run and SHORTEST_IN_SECONDS_NS <= history.last_ns < LATEST_IN_SECONDS_NS:
+        return None
+    is_short = SHORTEST_IN_MILLISECONDS_NS <= history.last_ns < SHORTEST_IN_SECONDS_NS
+    return _milliseconds(history) if times.like_a_run and times.unit == "ns" and is_short else times
+
+
+@lru_cache(maxsize=1)
+def _milliseconds(history: History) -> FileTimes:
+    """Return milliseconds, with decimals if the times have any: to the microsecond, unless that makes two equal."""
+    columns = history.columns
+    times = np.unique(np.concatenate([columns.call_ns, columns.return_ns[columns.ret >= 0]]))
+    decimals = 0 if not np.any(times % 10**6) else 3 if np.all(np.diff((times + 500) // 1000)) else 6
+    return FileTimes(unit_ns=10**6, unit="ms", decimals=decimals)
 
 
 def time_text(history: History, time_ns: int) -> str:
     """Return a time of `history` as the page writes it."""
     times = own_times(history)
-    if times is None:
-        return seconds(time_ns)
-    text = times.text(time_ns)
-    return re.sub(r"^\d{6,}", lambda digits: f"{int(digits[0]):,}", text) if _is_grouped(history) else text
-
-
-def _is_grouped(history: History) -> bool:
-    """Return whether long times get commas: nanoseconds that count from the start of a run."""
-    times = own_times(history)
-    return times is not None and times.like_a_run and times.unit == "ns" and history.last_ns < LATEST_IN_SECONDS_NS
+    return seconds(time_ns) if times is None else times.text(time_ns)
 
 
 def length_text(history: History) -> str:
@@ -63,11 +75,12 @@ def file_data(history: History) -> dict[str, Any] | None:
     """Return what the script needs to write the file's times; None for a run. Large numbers are texts."""
     if not is_imported(history):
         return None
-    times = history.file_times
+    own = own_times(history)
+    times = own or history.file_times
     return {
-        "name": visible(Path(history.source).name, 60), "own": own_times(history) is not None,
+        "name": visible(Path(history.source).name, 60), "own": own is not None,
         "zero_ns": str(times.zero_ns), "unit_ns": times.unit_ns, "unit": times.unit, "decimals": times.decimals,
-        "date": times.date, "adjusted": history.backwards > 0, "grouped": _is_grouped(history),
+        "date": times.date, "adjusted": history.backwards > 0, "from_ns": times != history.file_times,
         "clients": {number: visible(name, 40) for number, name in history.clients.items()},
     }  # fmt: skip
 

@@ -22,6 +22,10 @@ from capsize.report.page.sequence import Event
 from capsize.report.plain import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
 
 MOST_DRAWN = 40
+WRITES = frozenset({"write", "put", "append", "enqueue"})
+"""Their argument is a value, even if it is nil."""
+SILENT = WRITES | {"acquire", "release", "delete"}
+"""A result of nil is no answer of theirs."""
 TICK_WIDTH = 20.0
 """Percent of the axis that the text of a time may take."""
 
@@ -121,19 +125,21 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
 
     >>> describe("write", 18, None, "ok"), describe("read", None, 17, "ok"), describe("read", None, None, "info")
     ('write 18', 'read → 17', 'read → ?')
+    >>> describe("write", None, None, "ok"), describe("cas", (None, False), True, "ok")
+    ('write nil', 'cas nil to false → swapped')
     """
     word = visible(f, 40)
     if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
         return ", ".join(_part_text(*part) for part in parts) + ("" if outcome != "info" else " ?")
     if word == "cas" and isinstance(value, list | tuple) and len(value) == 2:
-        text = f"cas {_brief(value[0], 40)} → {_brief(value[1], 40)}"
+        text = f"cas {_brief(value[0], 40)} to {_brief(value[1], 40)}"
         if outcome == "ok":
-            text += " did" if result is not False else " did not match"
-    elif value is None:
+            text += " → swapped" if result is not False else " → no match"
+    elif value is None and word not in WRITES:
         text = word
     else:
         text = f"{word} {_brief(value, 60)}"
-    if word == "cas" or (result is None and (value is not None or word in ("acquire", "release"))):
+    if word == "cas" or (result is None and (value is not None or word in SILENT)):
         return text if outcome != "info" else f"{text} ?"
     if outcome == "ok":
         return f"{text} → {_brief(result, 60)}"
@@ -171,7 +177,7 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
     details = JsonObject(with_references(anomaly.details))
     accused = details.child("wrong").text("row")
     for bar in bars:
-        bar.wrong = bar.name == accused or len(anomaly.operations) == 1
+        bar.wrong = bar.name == accused or (len(anomaly.operations) == 1 and bar.op.outcome != "info")
     # The page shows the rule beside the name.
     because = [in_plain_words(line, anomaly) for line in anomaly.because] if "invariant" in details else anomaly.because
     synced = details.child("synced")

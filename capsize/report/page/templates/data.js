@@ -42,7 +42,7 @@ function column(name) {
 
 const ops = {};
 for (const name of ['index', 'call_us', 'took_us', 'process', 'f', 'key', 'argument', 'result', 'node', 'outcome',
-  'error', 'term', 'log_index', 'served_by', 'extra', 'final', 'lane', 'call_rest_ns', 'end_rest_ns', 'line', 'more_lines']) ops[name] = column(name);
+  'error', 'term', 'log_index', 'served_by', 'extra', 'final', 'lane', 'call_rest_ns', 'end_rest_ns', 'line', 'more_lines', 'file']) ops[name] = column(name);
 for (let i = 1; i < N; i++) ops.call_us[i] += ops.call_us[i - 1];
 const wholeCalls = raw.file ? ops.call_us.slice() : ops.call_us;
 for (let i = 0; raw.file && i < N; i++) {               // a file may count single nanoseconds
@@ -86,28 +86,32 @@ raw.anomalies.forEach((anomaly, a) => {
 const word = (code) => (code < 0 ? '' : String(raw.words[code]));
 const value = (code) => (code < 0 ? '' : String(raw.values[code]));
 
+const WRITES = ['write', 'put', 'append', 'enqueue'];   // as in witness.py, like `describe`
+const argumentOf = (i) => value(ops.argument[i]) || (WRITES.includes(word(ops.f[i])) ? 'nil' : '');
+const answerOf = (i) => (value(ops.result[i]) === 'nil' && (argumentOf(i) !== '' || ['acquire', 'release', 'delete'].includes(word(ops.f[i]))) ? '' : value(ops.result[i]));
+
 function describe(i, withKey) {
   const f = word(ops.f[i]);
-  const argument = value(ops.argument[i]);
+  const argument = argumentOf(i);
   const result = value(ops.result[i]);
   const key = withKey && ops.key[i] >= 0 ? ` [${brief(word(ops.key[i]))}]` : '';
   let text = f + key;
   if (f === 'txn') return `txn ${ops.outcome[i] === 0 ? result : argument}${ops.outcome[i] === 2 ? ' ?' : ''}`;
   if (f === 'cas') {
     const pair = /^\[(.*), (.*)\]$/.exec(argument);
-    text += ' ' + (pair ? `${pair[1]} → ${pair[2]}` : argument);
-    if (ops.outcome[i] === 0) return text + (result === 'false' ? ' did not match' : ' did');
+    text += ' ' + (pair ? `${pair[1]} to ${pair[2]}` : argument);
+    if (ops.outcome[i] === 0) return text + (result === 'false' ? ' → no match' : ' → swapped');
     return ops.outcome[i] === 2 ? text + ' ?' : text;
   }
   if (argument !== '') text += ' ' + argument;
-  if (ops.outcome[i] === 0 && result !== '' && !(result === 'nil' && (argument !== '' || ['acquire', 'release', 'delete'].includes(f)))) return `${text} → ${result}`;
+  if (ops.outcome[i] === 0 && answerOf(i) !== '') return `${text} → ${result}`;
   return ops.outcome[i] === 2 ? text + ' ?' : text;
 }
 
 function short(i) {                                     // for the inside of a bar
   const f = word(ops.f[i]);
   if (isRead[ops.f[i]]) return ops.outcome[i] === 0 ? value(ops.result[i]) : f;
-  const argument = value(ops.argument[i]);
+  const argument = argumentOf(i);
   return f === 'write' || f === 'put' ? '=' + argument : `${f} ${argument}`;
 }
 

@@ -67,12 +67,11 @@ function fillDetails(row) {
   const list = el('dl');
   const add = (name, text) => { if (text !== '' && text !== null) list.append(el('dt', name), el('dd', String(text))); };
   add('final read', ops.final[row] > 0 ? 'after recovery' : '');
-  add('in the file', linesOf(row) && `${linesOf(row)} of ${file.name}`);
+  add('in the file', placeOf(row));
   add('client', `${clientOf(row)}${ops.node[row] < 0 ? '' : ` on ${brief(word(ops.node[row]))}`}`);
   add('key', brief(word(ops.key[row]), 80));
-  add('request', value(ops.argument[row]) === '' ? word(ops.f[row]) : `${word(ops.f[row])} ${value(ops.argument[row])}`);
-  const result = value(ops.result[row]);
-  add('result', ops.outcome[row] === 0 ? (result === '' || (result === 'null' && !isRead[ops.f[row]]) ? 'done' : result) : '');
+  add('request', `${word(ops.f[row])} ${argumentOf(row)}`.trim());
+  add('result', ops.outcome[row] === 0 ? (isRead[ops.f[row]] ? value(ops.result[row]) : answerOf(row)) || 'done' : '');
   add('error', word(ops.error[row]));
   if (raw.timed) add('called', exactTime(row, false));
   if (raw.timed) add(outcome === 'info' ? 'gave up' : 'answered', took < 0 ? 'never' : `${exactTime(row, true)}, after ${length(took)}`);

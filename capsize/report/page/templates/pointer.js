@@ -63,7 +63,7 @@ function hover(event) {
   board.style.cursor = i >= 0 || band ? 'pointer' : '';
   if (i >= 0) {
     const client = `${clientOf(i)}${ops.node[i] < 0 ? '' : ` on ${brief(word(ops.node[i]))}`}`;
-    const facts = [OUTCOME[ops.outcome[i]], length(ops.took_us[i]), client, raw.timed && `at ${time(ops.call_us[i])}`, linesOf(i)];
+    const facts = [OUTCOME[ops.outcome[i]], length(ops.took_us[i]), client, raw.timed && `at ${time(ops.call_us[i])}`, ops.file[i] < 0 ? linesOf(i) : placeOf(i)];
     text = `${nameOf(i)} ${brief(describe(i, true), 200)}\n${facts.filter(Boolean).join(' · ')}`;
   } else if (band) text = `${brief(band.text, 200)}\nfrom ${time(band.start)}; click for details`;
   else if (row && row.kind === 'node' && row.node) text = nodeText(row.node, tOf(x), x);

@@ -11,7 +11,7 @@ function fileTime(ns, decimals = file.decimals) {       // as `FileTimes.text`, 
   return `${at < 0n ? '-' : ''}${whole}${decimals ? `.${String(steps % scale).padStart(decimals, '0')}` : ''}`;
 }
 
-const withUnit = (text) => `${file.grouped ? text.replace(/\d{6,}/, thousands) : text} ${file.unit}`.trim();
+const withUnit = (text) => `${text} ${file.unit}`.trim();
 const inNs = (us) => BigInt(Math.floor(us)) * 1000n + BigInt(Math.round((us - Math.floor(us)) * 1000));
 
 function placeInFile(us) {                              // without times: the line of the nearest call or answer
@@ -34,7 +34,9 @@ function time(us, digits) {                             // digits: after the poi
 function exactTime(row, ended) {                        // of a call or its end, with all the digits of the file
   const us = wholeCalls[row] + (ended ? raw.columns.took_us[row] : 0);
   if (!file) return time(us, 6);
-  const own = withUnit(fileTime(BigInt(us) * 1000n + BigInt((ended ? ops.end_rest_ns : ops.call_rest_ns)[row])));
+  const ns = BigInt(us) * 1000n + BigInt((ended ? ops.end_rest_ns : ops.call_rest_ns)[row]);
+  const own = withUnit(fileTime(ns));
+  if (file.from_ns) return `${own} (${ns} ns)`;
   return file.own || file.unit === 's' ? own : `${time(us)} (${own})`;
 }
 
@@ -50,6 +52,11 @@ function length(us) {
 function linesOf(row) {
   const [line, more] = [ops.line[row], ops.more_lines[row]];
   return !line ? '' : more ? `lines ${line} and ${line + more}` : `line ${line}`;
+}
+
+function placeOf(row) {                                 // with the name of the file, which may be one of several
+  const [lines, name] = [linesOf(row), word(ops.file[row])];
+  return lines ? `${lines} of ${name || file.name}` : name;
 }
 
 function ticks(from, to, most) {                        // [time, text] at round times between two moments
