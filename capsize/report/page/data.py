@@ -172,7 +172,7 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
     }
     columns |= file_columns(history, rows, end_ns)
     if history.files:
-        columns["file"] = [words.code(visible(history.files[row], 60)) for row in rows.tolist()]
+        columns["file"] = [words.code(visible(history.files[int(row)], 60)) for row in rows]
     evidence = [_evidence(history.evidence(row), words) for row in rows.tolist()]
     return columns | {name: [line[place] for line in evidence] for place, name in enumerate(EVIDENCE)}
 
