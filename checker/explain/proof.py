@@ -136,8 +136,8 @@ def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *,
     judged = [item.judged for item in case.proof]
     name, summary = NOT_LINEARIZABLE, _no_order(len(judged))
     if is_register and not any(observed(op) and written(op) and op.ret is not None for op in judged):
-        name, operations = "stale-read", counted(len(judged), "operation")
-        summary = f"Whatever the order of these {operations}, a client read a value that had been replaced."
+        name = "stale-read"
+        summary = "Whatever the order of these operations, a client read a value that had been replaced."
     reads = [item.shown for item in case.proof if item.shown.f in READS]
     wrong = reads[0] if len(reads) == 1 else None
     if wrong is not None:

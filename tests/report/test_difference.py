@@ -124,7 +124,7 @@ def test_a_half_that_is_gone_is_called_a_lost_update_only_if_the_total_stays_wro
     moves = [transfer("a", "c", 1, 2, 9), transfer("a", "b", 5, 3, 4)]
     history = [accounts(20, 20, 20, 0), *moves, accounts(15, 25, 20, 5), accounts(19, 25, 21, 10)]
     rows, sentences = table(report(tmp_path, [*history, accounts(later, 25, 21, 12), accounts(14, 25, 21, 14)]))
-    assert rows[1:3] == ["earlier: transfer #2|*-5 no longer seen*|+5 still seen||", "before: read #3|15|25|20|60"]
+    assert rows[1:3] == ["earlier: transfer #2|*-5 no longer seen*|+5||", "before: read #3|15|25|20|60"]
     assert rows[-1] == f"after: read #5|{later}|25|21|{'*65*' if lasts else 60}"
     assert "fits if it saw all of #1 and it no longer saw the -5 of #2 on account a." in sentences
     assert ("lost update" in sentences) == lasts

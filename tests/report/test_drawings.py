@@ -159,6 +159,15 @@ def test_a_stale_read_is_a_cycle_of_two() -> None:
     assert cycle[1].why == "#2 read the value of #0, so #1 replaced it later"
 
 
+def test_a_value_that_a_write_outside_the_witness_may_have_written_makes_no_arrow() -> None:
+    witness = [op(1, "cas", (0, 4), True, 2, 3), op(1, "write", 0, None, 4, 5), op(2, "read", None, 4, 6, 7)]
+    earlier = [op(3, "write", 4, None, -4, -3), op(3, "write", 0, None, 0, 1)]
+    cycle = shortest_cycle(witness, named(witness), earlier)
+    assert [arrow.why for arrow in cycle] == [
+        "#1 was answered before #2 was called", "#2 read the value of #0, so #1 replaced it later",
+    ]  # fmt: skip
+
+
 def test_reads_that_disagree_about_two_writes_are_a_cycle() -> None:
     clash = [
         op(1, "write", 1, None, 0, 9), op(2, "write", 2, None, 1, 10),

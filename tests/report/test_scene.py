@@ -50,7 +50,7 @@ CAUSES = {
     "dedup.none": [r"(?s)(\w+ \S+ on key \S+ \(#\d+\)) \d.*✗ applies entry \d+ of term \d+: \1 "],
     "dedup.evict_early": ["2 other clients or more had come between", r"a repeat of entry \d+ that took effect"],
     "snap.no_sessions": ["got the earlier entry only as a part of a snapshot"],
-    "snap.index_mismatch": [r"claims to end at entry 5, but has the data that n\d had after entry 6"],
+    "snap.index_mismatch": ["claims to end at entry 5, but has the data after entry 6. n4 had already applied entry 6"],
     "snap.nonatomic_write": [r"(?s)has discarded its log up to entry 6.*it has no snapshot"],
     "snap.boundary_ae": ["term 0 cannot match its entry", "its snapshot ends at"],
     "sm.map_order": ["Not deterministic", r"No other entry from \d+ to \d+ was for this key"],
@@ -59,6 +59,8 @@ CAUSES = {
     "recover.append_after_torn_tail": ["hit by torn-tail .* had started after that"],
     "log.ack_own_last_index": ["has up to 21.* more than it has sent: its log ends at entry 20"],
     "log.no_tail_truncate": ["keeps the end of its old log"],
+    "read.lease_no_margin": [r"used a lease until [4-9]\d\d ms after its round began"],
+    "term.no_stepdown": ["✗ receives from n2: pre-vote refused"],
     "vote.carried_to_new_term": ["Not in memory either"],
     "vote.count_duplicates": ["vote granted, term 1, the same message again"],
 }

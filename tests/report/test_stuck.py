@@ -57,7 +57,7 @@ def test_an_answer_of_an_older_term_does_not_count_and_a_sound_cluster_has_no_se
 def test_a_follower_refuses_the_same_append_again_and_again(tmp_path: Path) -> None:
     follower = "follower", {"last": [7, 1]}, IDLE
     assert stuck(tmp_path, n1=("leader", {}, [APPEND, answer(ok=False)]), n2=follower) == (
-        "n2 refused 4 AppendEntries of leader n1, which sent the one after entry 8 of term 2 4 times; "
+        "n2 refused 4 AppendEntries of leader n1, which tried 4 times to append after entry 8 of term 2; "
         "n2's log stayed at entry 7 of term 1, the leader's ends at entry 9 of term 2."
     )
     silent = stuck(tmp_path, n1=("leader", {}, [APPEND]), n2=follower)

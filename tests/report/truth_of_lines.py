@@ -61,7 +61,8 @@ def _appended(outcome: Watched, row: str, node: str, index: str, term: str, at: 
 def _fate(outcome: Watched, node: str, row: str, answer: str) -> bool:
     op, everywhere = outcome.history[int(row)], (_applied(outcome, name) for name in list(outcome.run.inside))
     applied = any(_is_of(outcome, entry, row) for log in everywhere for its in log.values() for entry in its)
-    return (op.node, op.outcome, applied) == (node, answer, answer == "fail")
+    own = _applied_operation(outcome, node, str(op.meta.get("log_index", 0)), row)
+    return (op.node, op.outcome) == (node, answer) and (applied if answer == "fail" else not own)
 
 
 def _never_without(outcome: Watched, absent: str) -> bool:

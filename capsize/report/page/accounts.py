@@ -137,8 +137,9 @@ def _in_part(transfer: Transfer, names: Sequence[str], legs: Sequence[Leg]) -> t
     for at, name in enumerate(names):
         if cells[at].text:
             seen = (name in its) != earlier
-            word = ("still seen" if seen else "no longer seen") if earlier else "seen" if seen else "not seen"
-            cells[at] = Cell(f"{cells[at].text} {word}", "right" if seen else "wrong")
+            if not (earlier and seen):  # later transfers may have moved that money on
+                word = "no longer seen" if earlier else "seen" if seen else "not seen"
+                cells[at] = Cell(f"{cells[at].text} {word}", "right" if seen else "wrong")
     return "earlier: " * earlier + label, cells
 
 

@@ -159,8 +159,12 @@ def _shifted(loaded: JsonObject, applications: _Applications) -> str:
     ]  # fmt: skip
     if not alike or any(other == index for _, other in alike):
         return ""
-    node, other = alike[0]
-    return f"It claims to end at entry {word_text(index, 20)}, but has the data that {node} had after entry {other}."
+    text = f"It claims to end at entry {word_text(index, 20)}, but has the data after entry {alike[0][1]}."
+    taken = [e for e in applications.traces.between(0, at_ns, ["snapshot_taken"]) if e.word == "snapshot_taken"]
+    for event in [event for event in taken if event.digest == loaded["h"]][:1]:
+        if event.state.whole("applied") == alike[0][1] and event.extra.array("base")[:1] == [index]:
+            text += f" {visible(event.node, 40)} had already applied entry {alike[0][1]} when it chose that index."
+    return text
 
 
 def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:

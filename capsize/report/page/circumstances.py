@@ -12,6 +12,7 @@ from capsize.history.verdict import Anomaly
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import open_requests, request_ids
 from capsize.report.page.faults import FaultRow
+from capsize.report.page.lease_use import lease_use
 from capsize.report.page.sequence import Event
 from capsize.report.page.traces import MOST_LINES
 from capsize.report.plain import answer_text, count, duration, middle_out, seconds, visible, word_text
@@ -50,6 +51,8 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
             yield "Not in memory either", f"{promise.node} was candidate with {held}, not with a vote for itself."
         elif at_ns is not None and kind in ("RV", "RVR") and vote:
             yield from _sync_of_vote(promise, traces)
+    elif anomaly.name == "lease-broken" and anomaly.events and anomaly.events[-1].get("ev") == "read_index":
+        yield "How long leases lasted", lease_use(traces)
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
         restart = Event.of(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
         if restart.word in ("recover", "boot"):

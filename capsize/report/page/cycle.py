@@ -11,7 +11,7 @@ write and the read of its value, so an arrow into that gap forces another arrow.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from html import escape
@@ -42,14 +42,17 @@ class Arrow:
     why: str
 
 
-def shortest_cycle(operations: Sequence[Operation], names: Sequence[str]) -> list[Arrow]:
+def shortest_cycle(
+    operations: Sequence[Operation], names: Sequence[str], others: Iterable[Operation] = ()
+) -> list[Arrow]:
     """Return the shortest cycle of arrows among `operations`, or [] if these arrows have no cycle.
 
-    `names` are the operations' names in sentences, such as "#93".
+    `names` are the operations' names in sentences, such as "#93". `others` are further operations of the history: a
+    value that one of them may have written does not say which write was read.
     """
     if len(operations) > MOST_OPERATIONS:
         return []
-    graph = _Arrows(operations, names)
+    graph = _Arrows(operations, names, others)
     graph.close()
     cycles: list[list[int]] = []
     for before, after in graph.graph.edges:
@@ -89,8 +92,9 @@ def observed(op: Operation) -> Contents:
 class _Arrows:
     """The known arrows, each with its first reason."""
 
-    def __init__(self, operations: Sequence[Operation], names: Sequence[str]) -> None:
+    def __init__(self, operations: Sequence[Operation], names: Sequence[str], others: Iterable[Operation]) -> None:
         self.operations, self.names = operations, names
+        self.others = [(op, cell, value) for op in others for cell, value in written(op)]
         self.graph: nx.DiGraph[int] = nx.DiGraph()
         self.graph.add_nodes_from([START, *range(len(operations))])
         self.several = any(op.f == "txn" for op in operations)
@@ -115,9 +119,21 @@ class _Arrows:
             for place, wrote in enumerate(self.writes)
             if place != reader and any(same(where, cell) and same(new, value) for where, new in wrote)
         ]
+        rivals = (op for op, where, new in self.others if same(where, cell) and same(new, value))
+        if any(self._may_be_read(op, cell, self.operations[reader]) for op in rivals):
+            return None
         if value is None and not writers:
             return START
         return writers[0] if len(writers) == 1 and value is not None else None
+
+    def _may_be_read(self, write: Operation, cell: Value, reader: Operation) -> bool:
+        """Return whether a write began in time, and no write of the witness certainly replaced it before the read."""
+        if reader.ret is not None and reader.ret < write.call:
+            return False
+        return write.ret is None or not any(
+            op.ret is not None and write.ret < op.call and op.ret < reader.call and same(where, cell)
+            for op, wrote in zip(self.operations, self.writes, strict=True) for where, _ in wrote
+        )  # fmt: skip
 
     def add(self, before: int, after: int, kind: str, why: str) -> bool:
         if before == after or self.graph.has_edge(before, after):

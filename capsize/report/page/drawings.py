@@ -6,10 +6,12 @@ A drawing that fails becomes a note; the rest of the report is written.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+import numpy as np
 
 from capsize.checker.explain.linearizations import (
     PartialLinearization,
@@ -18,7 +20,7 @@ from capsize.checker.explain.linearizations import (
 )
 from capsize.checker.models import MODELS, infer_model
 from capsize.checker.models.containers import Container, Counter
-from capsize.history.columns import History
+from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
@@ -91,7 +93,7 @@ def draw(
         if proven:
             tried(partial(_draw_orders, made, anomaly, bars, model), notes, f"{name}: no order drawn")
         if proven or anomaly.details.get("cycle"):
-            tried(partial(_draw_cycle, made, anomaly, bars), notes, f"{name}: no cycle drawn")
+            tried(partial(_draw_cycle, made, anomaly, bars, traces.history), notes, f"{name}: no cycle drawn")
         if traces.files and len(pictures) < MOST_PICTURES and (place in opened or name not in pictures):
             messages = partial(_draw_messages, made, anomaly, bars, traces, f"tip{place}")
             tried(messages, notes, f"{name}: no messages drawn")
@@ -155,14 +157,28 @@ def _line(order: PartialLinearization, bars: Sequence[Bar]) -> OrderLine:
 # -- the cycle ---------------------------------------------------------------------------------------------------------
 
 
-def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar]) -> None:
+def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], history: History) -> None:
     from capsize.report.page.cycle import cycle_svg, shortest_cycle  # networkx takes longer to load than most pages
 
     names = [bar.name for bar in bars]
-    cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle([bar.op for bar in bars], names)
+    cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle(
+        [bar.op for bar in bars], names, _other_changes(bars, history)
+    )
     if len(cycle) > 1:
         made.cycle = cycle_svg(cycle, bars)
         made.reasons = [(arrow.kind, arrow.why) for arrow in cycle]
+
+
+def _other_changes(bars: Sequence[Bar], history: History) -> Iterator[Operation]:
+    """Yield the other operations on the keys of these bars that may have written before one of them ended."""
+    from capsize.report.page.cycle import WRITES
+
+    columns, rows = history.columns, [bar.row for bar in bars if bar.row is not None]
+    words = [code for code, word in enumerate(history.words) if word in (*WRITES, "txn")]
+    chosen = np.isin(columns.key, columns.key[rows]) & np.isin(columns.f, words) & (columns.outcome != FAIL)
+    chosen &= columns.call <= columns.ret[rows].max(initial=-1)
+    chosen[rows] = False
+    return (history[row] for row in np.flatnonzero(chosen).tolist())
 
 
 def _cycle_of_transactions(anomaly: Anomaly, names: Sequence[str]) -> list[Arrow]:

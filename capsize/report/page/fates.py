@@ -37,21 +37,28 @@ def _fate(request: Request, traces: Traces) -> str:
     node = visible(str(op.node), 40)
     if not appended:
         return ""
-    stored = f"{appended[0][0].node} appended it as {_place(appended[0][1])} at {seconds(appended[0][0].at_ns)}"
     if op.outcome == "fail" and applied:
         replies = [event for event in during if event.word == "client_reply" and event.request in ids]
         traced = visible(replies[-1].extra.text("outcome"), 20) if replies else ""
-        own = f", although its own trace has the outcome {traced}" if traced not in ("", "fail") else ""
+        unlike = f", although its own trace has the outcome {traced}" if traced not in ("", "fail") else ""
         return (
-            f"{node} answered {name} with fail after {duration(op.return_ns - op.call_ns)}{own}. {stored}, and "
-            f"{applied[0][0].node} applied it at {seconds(applied[0][0].at_ns)}."
+            f"{node} answered {name} with fail after {duration(op.return_ns - op.call_ns)}{unlike}. "
+            f"{_stored(*appended[0])}, and {applied[0][0].node} applied it at {seconds(applied[0][0].at_ns)}."
         )
-    if op.outcome == "ok" and not applied and (other := _applied_at(op.meta.get("log_index"), node, during)):
-        return (
-            f"{node} answered {name} with ok after it had applied {_place(other)}, which is not this request. "
-            f"{stored}; no node applied that entry."
-        )
-    return ""
+    other = _applied_at(op.meta.get("log_index"), node, during) if op.outcome == "ok" else None
+    if other is None or session_of(other) == session:
+        return ""
+    own = [(event, entry) for event, entry in appended if event.node == node and entry.get("i") == other.get("i")]
+    if not own or any(entry == own[0][1] for _, entry in applied):
+        return ""
+    return (
+        f"{node} answered {name} with ok after it had applied {_place(other)}, which is not this request. "
+        f"{_stored(*own[0])}; no node applied that entry."
+    )
+
+
+def _stored(append: Event, entry: JsonObject) -> str:
+    return f"{visible(append.node, 40)} appended it as {_place(entry)} at {seconds(append.at_ns)}"
 
 
 def _applied_at(index: object, node: str, events: Sequence[Event]) -> JsonObject | None:

@@ -25,6 +25,9 @@ LATEST = 1 << 60
 LATE_NS = 20_000_000
 STARTS = ("recover", "boot")
 OF_DISKS = frozenset({"promised-before-durable", "forgot-a-promise", "ran-backwards"})
+SEEN_LATER = frozenset({"ignored-a-newer-term"})
+"""The first event broke the rule; the last one only shows that."""
+OF_ROUNDS = frozenset({"unsafe-read", "lease-broken"})
 STOPPED = frozenset({"unavailable", "did-not-recover"})
 LOST = frozenset({"lost-write", "lost-element"})
 Kind = Literal["breach", "proof", "context"]
@@ -129,10 +132,12 @@ def _at_the_end(nodes: Sequence[NodeLane], trail: Trail) -> Iterator[Step]:
 
 
 def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: Trail) -> Iterator[Step]:
-    breach, letters = events[-1], hash_names(anomaly)
+    breach, letters = events[0 if anomaly.name in SEEN_LATER else -1], hash_names(anomaly)
     context = [*_leading_to(breach, anomaly.name, events[0], trail)]
     for event in (*events, *context):
         step = _step(event, "breach" if event is breach else "proof" if event in events else "context")
+        if event["ev"] == "config":
+            step = replace(step, facts=event_facts(event, "last", "commit"))
         if event["ev"] == "recv" and (sent := trail.sending(event)):
             yield _step(sent, "context")
             stepped_down = trail.before(sent, lambda event: event["ev"] == "become_follower", reach=1)
@@ -141,6 +146,9 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: Trail) -> 
             step = replace(step, text=step.text + ", the same message again" * again)
             late = f"{duration(event['at'] - sent['at'])} under way" * (event["at"] - sent["at"] >= LATE_NS)
             step = replace(step, facts=", ".join(filter(None, (late, step.facts))))
+        number = (event.child("msg") or event.child("x")).whole("round")
+        if anomaly.name in OF_ROUNDS and number is not None:
+            step = replace(step, text=f"{step.text}, round {number}")
         if event is breach:
             step = replace(step, text=step.text + "".join(reaction(breach, earlier) for earlier in context))
         if event is breach and anomaly.name == "ran-backwards" and breach["ev"] not in STARTS:
@@ -189,6 +197,8 @@ def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: Trail) 
         found.append(trail.before(breach, lambda event: event["ev"] in ("recv", "client_submit"), reach=1))
     if breach.whole("inc") != first.whole("inc") and breach["node"] == first["node"] and word not in STARTS:
         found.append(trail.before(breach, lambda event: event["ev"] in STARTS))
+    if name == "unsafe-membership-change":
+        found += (trail.before(breach, lambda event: event["ev"] == "config"), _cut_since_config(breach, trail))
     if name in OF_DISKS and (word in STARTS or name == "promised-before-durable") and word != "client_reply":
         of_log = breach.child("msg").get("type") == "AER" or first.child("msg").get("type") == "AER"
 
@@ -200,6 +210,11 @@ def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: Trail) 
         found.append(cut if cut and synced and place_of(cut) > place_of(synced) else None)
         found.append(None if word in STARTS else trail.after(breach, syncs))
     return (event for event in found if event)
+
+
+def _cut_since_config(breach: JsonObject, trail: Trail) -> JsonObject | None:
+    last = trail.before(breach, lambda event: event["ev"] in ("config", "truncate"))
+    return last if last is not None and last["ev"] == "truncate" else None
 
 
 def _election(won: JsonObject, trail: Trail) -> list[JsonObject | None]:

@@ -25,7 +25,7 @@ WORDS = {
     "append": "appends", "commit": "commits", "apply": "applies", "persist": "syncs",
     "read_index": "accepts a read", "read_served": "serves a read",
     "client_reply": "answers its client", "client_submit": "receives a request",
-    "term_changed": "learns a newer term",
+    "term_changed": "enters a newer term",
 }  # fmt: skip
 NAMES = {
     "AE": "AppendEntries", "AER": "AppendEntries reply", "RV": "RequestVote", "RVR": "vote", "PV": "RequestPreVote",

@@ -162,8 +162,8 @@ def _not_replicated(leader: str, events: Events) -> Iterator[str]:
         if len(refused) >= OFTEN and previous:
             after, often = previous.most_common(1)[0]
             yield (
-                f"{node} refused {len(refused):,} AppendEntries of leader {leader}, which sent the one after {after} "
-                f"{count(often, 'time')}; {logs}."
+                f"{node} refused {len(refused):,} AppendEntries of leader {leader}, which tried "
+                f"{count(often, 'time')} to append after {after}; {logs}."
             )
         elif sent and _index(theirs[-1], "last") < _index(its[0], "last"):
             snapshots = sum(event.message["type"] == "IS" for event in sent)

@@ -1,0 +1,65 @@
+"""How long leaders used their leases: tells a lease that is too long from one that begins late, or never ends."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import NamedTuple
+
+from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.sequence import Event
+from capsize.report.page.traces import MOST_LINES
+
+MS = 1_000_000
+
+
+class Read(NamedTuple):
+    """A read at a leader, and the age of the newest round that a majority had answered."""
+
+    leased: bool
+    since_sent_ns: int
+    since_answered_ns: int
+
+
+def lease_use(traces: Traces) -> str:
+    """Return the oldest lease that was used, and whether any was seen to end; "" if the traces do not show it."""
+    events = traces.between(0, traces.history.last_ns, ["AE", "AER", "read_index"])
+    if max(Counter(event.node for event in events).values(), default=0) >= MOST_LINES:
+        return ""
+    led = sorted((event for event in events if event.state.get("role") == "L"), key=_leadership)
+    reads = [read for _, its in groupby(led, key=_leadership) for read in _reads(list(its))]
+    leased = [read for read in reads if read.leased]
+    if not leased:
+        return ""
+    sent_ns, answered_ns = max(read.since_sent_ns for read in leased), max(read.since_answered_ns for read in leased)
+    text = (
+        f"In this run, leaders used a lease until {sent_ns // MS:,} ms after its round began, and until "
+        f"{answered_ns // MS:,} ms after a majority had answered."
+    )
+    if ended := [read.since_answered_ns for read in reads if not read.leased and read.since_answered_ns > answered_ns]:
+        return f"{text} Leases did end: {min(ended) // MS:,} ms after the answers, a read needed a new round."
+    return f"{text} No leader got a later read, so the run does not show when a lease ends."
+
+
+def _leadership(event: Event) -> tuple[str, int, int]:
+    return event.node, event.place[0], event.state.whole("term") or 0
+
+
+def _reads(events: Sequence[Event]) -> Iterator[Read]:
+    """Yield the reads of one leadership."""
+    began: dict[int, int] = {}
+    answered: dict[str, int] = {}
+    confirmed, confirmed_ns = -1, 0
+    for event in events:
+        message, voters, number = event.message, event.state.texts("cfg"), event.message.whole("round")
+        if event.word == "send" and number is not None:
+            began.setdefault(number, event.at_ns)
+        elif event.word == "recv" and number is not None and message.get("term") == event.state.get("term") and voters:
+            answered[message.text("from")] = max(number, answered.get(message.text("from"), -1))
+            answered[event.node] = max(began, default=-1)
+            newest = sorted((answered.get(voter, -1) for voter in voters), reverse=True)[len(voters) // 2]
+            if newest > confirmed:
+                confirmed, confirmed_ns = newest, event.at_ns
+        elif event.word == "read_index" and confirmed in began and len(voters) > 1:
+            yield Read(bool(event.extra.get("lease")), event.at_ns - began[confirmed], event.at_ns - confirmed_ns)
