@@ -199,8 +199,8 @@ class QuorumCommit(Invariant):
         if len(holders) < need:
             missing = ", ".join(f"{node} {reason}" for node, reason in why_not.items())
             self.report(
-                f"{event.node}, leader of term {state.term}, committed index {index} with copies on only "
-                f"{len(holders)} of {len(state.cfg)} servers; a majority is {need} "
+                f"{event.node}, leader of term {state.term}, committed index {index} with confirmed copies on only "
+                f"{len(holders)} of {len(state.cfg)} voters; a majority is {need} "
                 f"({', '.join(holders) or 'no server'} held it; {missing})",
                 event,
                 index=index,

@@ -36,7 +36,7 @@ class Monotonic(Invariant):
         if event.ev == "recover":  # it may lose what was neither durable nor sent; I13 checks what was sent
             if replica.meta is not None and new.term < replica.meta[0]:
                 self.report(
-                    f"{event.node} restarted in term {new.term} although term {replica.meta[0]} was on its disk",
+                    f"{event.node} restarted in term {new.term} after it had reported a sync of term {replica.meta[0]}",
                     before,
                     event,
                     deed="restarted in an earlier term than that on its disk",
@@ -245,7 +245,7 @@ class PersistBeforeSend(Invariant):
             if message.get("granted"):
                 self._meta(event, replica, (message["term"], message["to"]), f"granted its vote to {message['to']}")
         elif kind == "RV":
-            self._meta(event, replica, (message["term"], event.node), "voted for itself and asked for votes")
+            self._meta(event, replica, (message["term"], event.node), "asked for votes")
         elif kind == "AER" and message.get("ok"):
             self._log(event, replica, message)
         elif kind == "ISR" and message.get("idx"):
@@ -260,7 +260,7 @@ class PersistBeforeSend(Invariant):
             self.report(
                 f"{event.node} {deed} in term {needed[0]} while its disk held term {term} and {vote_words(vote)}",
                 event,
-                deed="answered in an election before its term and vote were on its disk",
+                deed="asked for votes, or gave one, before its term and vote were on its disk",
             )
 
     def _snapshot(self, event: TraceEvent, replica: Replica, index: int) -> None:

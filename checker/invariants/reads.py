@@ -195,7 +195,7 @@ class ReadIndex(Invariant):
                     "own term; its commit index could be out of date",
                     asked,
                     event,
-                    deed="served reads as a new leader before it had committed an entry of its own term",
+                    deed="chose read indices as a new leader before it had committed an entry of its own term",
                 )
         cfg, number = asked.state.cfg, asked.x.get("round")
         answered_term, rounds = self.answered.get(event.node, (0, {}))

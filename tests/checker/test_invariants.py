@@ -156,7 +156,7 @@ CASES = [
         n2 persist log
         """,
         "n2 commit 1",
-        "committed index 1 with copies on only 1 of 3 servers; a majority is 2",
+        "committed index 1 with confirmed copies on only 1 of 3 voters; a majority is 2",
     ),
     Case(
         "I17",  # §2

@@ -77,6 +77,12 @@ def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_not
         assert header(render(folder))[0].startswith(f"{node} ended")
 
 
+@pytest.mark.slow
+def test_a_rule_that_was_broken_after_the_wrong_answer_is_not_called_earlier(tmp_path: Path) -> None:
+    keep(simulated(["dedup.none"], 204), tmp_path)
+    assert header(render(tmp_path))[1].startswith("Seen later, perhaps from the same bug: n1 applied requests again")
+
+
 def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:
     keep(simulated(["commit.regress"], 1), tmp_path)
     assert header(render(tmp_path))[1].startswith("What a client suffered: No wrong answer was found")

@@ -33,7 +33,7 @@ def first_screen(page: str) -> str:
 
 
 CAUSES = {
-    "commit.regress": ["✗ its commit index falls from", r"receives from n\d: AppendEntries.* ms under way"],
+    "commit.regress": ["✗ its commit index falls from", r"receives from n\d: AppendEntries.* ms earlier"],
     "log.no_prev_check": [r"receives from n\d: AppendEntries.*\(after entry.*its log ends at", "has no entry 56"],
     "vote.reply_before_persist": [r"(?s)✗ sends n\d: vote granted.*syncs term \d+ and its vote", "Synced too late"],
     "term.no_persist": ["Not late, but missing: n2 never stored term 1 with its vote", "in memory it has term 1"],
@@ -42,7 +42,7 @@ CAUSES = {
     "read.follower_local": ["as a follower", r"#\d+ ✗ read → "],
     "quorum.minority": [r"with only \d of \d votes", "✗ becomes leader", "later lost", 'wrote "a" at'],
     "term.accept_stale_ae": ["it accepts the message of an older term"],
-    "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed from its log.*hash B", "0 changed its"],
+    "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed after a restart.*hash B", "0 changed its"],
     "disk.leader_no_fsync": [r"must not count for entry \d+ .* held its log durably"],
     "disk.rename_unsynced": ["cannot start again", "lost data written to .*/raft/meta"],
     "quorum.unsorted_match": ["n2 and n3, a majority .* had entry 469 of its own term 4, but .* stayed at 145"],

@@ -65,11 +65,24 @@ def _fate(outcome: Watched, node: str, row: str, answer: str) -> bool:
     return (op.node, op.outcome) == (node, answer) and (applied if answer == "fail" else not own)
 
 
+def _commits(outcome: Watched) -> list[Any]:
+    return [event for event in outcome.recorded if event.ev == "commit" and event.state.role == "L"]
+
+
+def _counted(outcome: Watched, early: str, total: str) -> bool:
+    """A commit at which most voters lacked the entry cannot have had their confirmations."""
+    lacking = [
+        2 * sum(max(state.last for state in outcome.run.states(node, event.mono)) < event.state.commit
+                for node in event.state.cfg if outcome.run.states(node, event.mono)) >= len(event.state.cfg)
+        for event in _commits(outcome)
+    ]  # fmt: skip
+    return sum(lacking) <= int(early.replace(",", "")) and f"{len(lacking):,}" == total
+
+
 def _never_without(outcome: Watched, absent: str) -> bool:
-    commits = (event for event in outcome.recorded if event.ev == "commit" and event.state.role == "L")
     return all(
         max(state.last for state in outcome.run.states(node, event.mono)) >= event.state.commit
-        for event in commits for node in re.findall(r"n\d+", absent) if node in event.state.cfg
+        for event in _commits(outcome) for node in re.findall(r"n\d+", absent) if node in event.state.cfg
     )  # fmt: skip
 
 
@@ -79,6 +92,7 @@ CLAIMS = {
     r"key: (n\d+) applied (entry .*?)\. No other entry from (\d+) to (\d+)": _no_other,
     r"answered #(\d+) .*?\. (n\d+) appended it as entry (\d+) of term (\d+) at (\S+) s": _appended,
     r"(n\d+) answered #(\d+) with (ok|fail) after": _fate,
+    r"([\d,]+) of ([\d,]+) commits? lacked a majority": _counted,
     r"but never without ([^.]*)": _never_without,
 }
 """Words of a line, and what must hold for them."""

@@ -13,7 +13,6 @@ from capsize.history.verdict import Anomaly
 from capsize.report.page.circumstances import Labelled, command_of
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import session_of
-from capsize.report.page.traces import MOST_LINES
 from capsize.report.plain import count, visible, word_text
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
@@ -68,15 +67,15 @@ class _Applications:
 
     def __init__(self, traces: Traces) -> None:
         self.traces = traces
-        self._events = traces.between(0, traces.history.last_ns, ["apply", "client_submit", *RELOADS])
+        self._events = traces.whole_run(["apply", "client_submit", *RELOADS])
         self.of = cache(self._of)
 
     def _of(self, node: str) -> list[Applied]:
-        """Return all that a node applied, in its order; nothing if its trace was not read to the end."""
+        """Return all that a node applied, in its order."""
         events = [event for event in self._events if event.node == node]
         applied: list[Applied] = []
         digest, reloads = "", 0
-        for event in events if len(events) < MOST_LINES else ():
+        for event in events:
             if event.word in RELOADS:
                 digest, reloads = event.digest, reloads + 1
             elif event.word == "apply":

@@ -9,6 +9,7 @@ from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
+from capsize.report.page.commits import commits_of, how_leaders_counted
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import open_requests, request_ids
 from capsize.report.page.faults import FaultRow
@@ -51,6 +52,8 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
             yield "Not in memory either", f"{promise.node} was candidate with {held}, not with a vote for itself."
         elif at_ns is not None and kind in ("RV", "RVR") and vote:
             yield from _sync_of_vote(promise, traces)
+    elif anomaly.name == "committed-without-a-majority":
+        yield "How leaders counted", how_leaders_counted(commits_of(traces))
     elif anomaly.name == "lease-broken" and anomaly.events and anomaly.events[-1].get("ev") == "read_index":
         yield "How long leases lasted", lease_use(traces)
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:

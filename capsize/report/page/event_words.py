@@ -113,8 +113,9 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
     if kind in ("recover", "boot") and state.array("base")[:1] == state.array("last")[:1] == [0]:
         facts.append("it has no snapshot")
     voters = state.texts("cfg") if kind == "commit" and state.get("role") == "L" else []
-    if voters and (recorded.get("node") not in voters or state.texts("learners")):
-        facts.append(f"the voters are only {visible(joined(voters), 60)}")
+    if voters:
+        learners = f", without a vote: {joined(state.texts('learners'))}" if state.texts("learners") else ""
+        facts.append(visible(f"it knows the voters as {joined(voters)}{learners}", 100))
     for field in fields or MATTERS.get(kind, ()):
         value = state.get(field)
         if field == "last" and state.array(field)[:1] == [0]:

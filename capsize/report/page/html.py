@@ -146,7 +146,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
         summary=_summary(folder, run, history, faults, anomalies),
-        opening=lines_under_the_headline(run, history, anomalies, added or []),
+        opening=lines_under_the_headline(run, history, anomalies, added or [], traces),
         scene=scene,
         network=network,
         differences=differences,

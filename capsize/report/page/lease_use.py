@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import groupby
 from typing import NamedTuple
 
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.sequence import Event
-from capsize.report.page.traces import MOST_LINES
 
 MS = 1_000_000
 
@@ -24,11 +21,7 @@ class Read(NamedTuple):
 
 def lease_use(traces: Traces) -> str:
     """Return the oldest lease that was used, and whether any was seen to end; "" if the traces do not show it."""
-    events = traces.between(0, traces.history.last_ns, ["AE", "AER", "read_index"])
-    if max(Counter(event.node for event in events).values(), default=0) >= MOST_LINES:
-        return ""
-    led = sorted((event for event in events if event.state.get("role") == "L"), key=_leadership)
-    reads = [read for _, its in groupby(led, key=_leadership) for read in _reads(list(its))]
+    reads = [read for events in traces.leaderships(["AE", "AER", "read_index"]) for read in _reads(events)]
     leased = [read for read in reads if read.leased]
     if not leased:
         return ""
@@ -40,10 +33,6 @@ def lease_use(traces: Traces) -> str:
     if ended := [read.since_answered_ns for read in reads if not read.leased and read.since_answered_ns > answered_ns]:
         return f"{text} Leases did end: {min(ended) // MS:,} ms after the answers, a read needed a new round."
     return f"{text} No leader got a later read, so the run does not show when a lease ends."
-
-
-def _leadership(event: Event) -> tuple[str, int, int]:
-    return event.node, event.place[0], event.state.whole("term") or 0
 
 
 def _reads(events: Sequence[Event]) -> Iterator[Read]:

@@ -30,6 +30,7 @@ from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 
 CAUSE = "Earlier, and able to cause it"
+SEEN_LATER = "Seen later, perhaps from the same bug"
 SUFFERED = "What a client suffered"
 NOTHING_SEEN = "No wrong answer was found in this run; only the nodes' own events show the bug."
 MOST_OTHERS = 2
@@ -58,13 +59,15 @@ def what_the_traces_add(
 
 
 def lines_under_the_headline(
-    run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly], added: Sequence[tuple[str, str]]
-) -> list[Line]:
+    run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly], added: Sequence[tuple[str, str]],
+    traces: Traces,
+) -> list[Line]:  # fmt: skip
     """Return the cause or the effect that the headline lacks, the run's other problems, and reasons for doubt."""
     story = run.story
     if not story.chapters:
         return [Line(label, parts_of(text)) for label, text in added if text]
-    lines = [(CAUSE, _in_full(story.chapters[0]))] if story.effect is not None else []
+    label = CAUSE if story.effect is None or _came_first(story.chapters[0].lead, story.effect, traces) else SEEN_LATER
+    lines = [(label, _in_full(story.chapters[0]))] if story.effect is not None else []
     lines += [*added, *_effect(story, run.verdict)]
     others = [chapter for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
     lines += [_also(chapter, story.chapters[0]) for chapter in others[:MOST_OTHERS]]
@@ -75,6 +78,13 @@ def lines_under_the_headline(
     lines.append(("Note", suspect_client(run.verdict, run.facts)))
     texts = [(label, in_file_times(visible(sentence, 600), history, anomalies)) for label, sentence in lines]
     return [Line(label, parts_of(text)) for label, text in texts if text]
+
+
+def _came_first(cause: Anomaly, effect: Anomaly, traces: Traces) -> bool:
+    """Return whether a rule was broken before the last answer of an anomaly; unknown times count as yes."""
+    at_ns = traces.time_ns(cause.events[-1]) if cause.events else None
+    ends = [op.return_ns for op in effect.operations if op.return_ns is not None]
+    return at_ns is None or not ends or at_ns <= max(ends)
 
 
 def _also(chapter: Chapter, first: Chapter) -> tuple[str, str]:

@@ -144,7 +144,7 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: Trail) -> 
             yield from [_step(stepped_down, "context")] if stepped_down and breach["ev"] == "client_reply" else ()
             again = any(_is_copy(event, other) for other in context)
             step = replace(step, text=step.text + ", the same message again" * again)
-            late = f"{duration(event['at'] - sent['at'])} under way" * (event["at"] - sent["at"] >= LATE_NS)
+            late = f"sent {duration(event['at'] - sent['at'])} earlier" * (event["at"] - sent["at"] >= LATE_NS)
             step = replace(step, facts=", ".join(filter(None, (late, step.facts))))
         number = (event.child("msg") or event.child("x")).whole("round")
         if anomaly.name in OF_ROUNDS and number is not None:
@@ -182,7 +182,8 @@ def _with_command(step: Step, applied: JsonObject, first_ns: int, trail: Trail) 
     command = command_of(entry, first_ns, trail.traces)
     role = ROLES.get(applied.child("st").text("role"))
     replayed = start is not None and is_replayed(applied, start, trail.traces)
-    how = ", ".join(filter(None, (role and f"as {role}", "replayed from its log after a restart" * replayed)))
+    last = ", whose last entry it was" * (start is not None and _index(start, "last") == entry.get("i"))
+    how = ", ".join(filter(None, (role and f"as {role}", f"replayed after a restart from its log{last}" * replayed)))
     text = f"{step.text.partition(': ')[0]}: {command}" if command else step.text
     return replace(step, text=text, facts="; ".join(filter(None, (how, step.facts))))
 
@@ -197,6 +198,11 @@ def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: Trail) 
         found.append(trail.before(breach, lambda event: event["ev"] in ("recv", "client_submit"), reach=1))
     if breach.whole("inc") != first.whole("inc") and breach["node"] == first["node"] and word not in STARTS:
         found.append(trail.before(breach, lambda event: event["ev"] in STARTS))
+    if name in ("unsafe-read", "committed-without-a-majority") and breach.child("st").get("role") == "L":
+        old = trail.before(breach, lambda event: _is_old_answer(event) or event["ev"] == "become_leader", reach=3)
+        found.append(old if old and old["ev"] == "recv" else None)
+    if name == "leader-rewrote-its-log":
+        found.append(trail.before(breach, lambda event: event["ev"] == "become_follower", reach=2))
     if name == "unsafe-membership-change":
         found += (trail.before(breach, lambda event: event["ev"] == "config"), _cut_since_config(breach, trail))
     if name in OF_DISKS and (word in STARTS or name == "promised-before-durable") and word != "client_reply":
@@ -208,8 +214,16 @@ def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: Trail) 
         found.append(synced := trail.before(breach, syncs))
         cut = trail.before(breach, lambda event: event["ev"] == "truncate") if of_log and synced else None
         found.append(cut if cut and synced and place_of(cut) > place_of(synced) else None)
-        found.append(None if word in STARTS else trail.after(breach, syncs))
+        vote = None if of_log else breach.child("st").get("vote")
+        if word not in STARTS:
+            found.append(trail.after(breach, syncs))
+            found.append(trail.after(breach, lambda event: syncs(event) and event.child("x").get("vote") == vote))
     return (event for event in found if event)
+
+
+def _is_old_answer(event: JsonObject) -> bool:
+    message, term = event.child("msg"), event.child("st").whole("term") or 0
+    return (event["ev"], message.get("type")) == ("recv", "AER") and (message.whole("term") or term) < term
 
 
 def _cut_since_config(breach: JsonObject, trail: Trail) -> JsonObject | None:

@@ -144,7 +144,7 @@ def _event_text(event: Event) -> str:
     elif word == "snapshot_installed" and (base := extra.array("base") or state.array("base")):
         text += f" up to {_short(base[0])}"
     elif word == "persist" and extra.text("what") in SYNCED:
-        text += SYNCED[extra.text("what")]
+        text += " its term, with no vote" if extra.get("vote", True) is None else SYNCED[extra.text("what")]
         text += f" up to {_short(state['dur'][0])}" if extra["what"] == "log" and state.array("dur") else ""
     elif word == "client_submit" and "f" in extra:
         text += f": {_short(extra['f'])} {_short(extra.text('key'))}".rstrip()

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from capsize.checker.linearizability.enumeration import joined
+from capsize.report.page.commits import commits_of, needed_before
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import entry_text
 from capsize.report.page.nodes import NodeLane
@@ -40,7 +41,7 @@ def what_is_stuck(nodes: Sequence[NodeLane], traces: Traces) -> str:
         else:
             found = [*_not_applied(events)]
             found += _of_leaders(events, traces) if "leader" in roles else _of_elections(events)
-        text = " ".join(found[:MOST_SENTENCES])
+        text = " ".join([*filter(None, found)][:MOST_SENTENCES])
         return text and visible(f"In the last {(end_ns - start_ns) / 1e9:.2g} s, {text}", 600)
     return ""
 
@@ -118,33 +119,13 @@ def _not_committed(leader: str, term: int, its: Sequence[Event], traces: Traces)
             f"leader {leader} knew that {holders}, a majority of {joined(voters)}, had entry {index}{of_term}, "
             f"but its commit index stayed at {commit}."
         )
-        yield from _needed_before([voter for voter in voters if held.get(voter, 0) <= commit], traces)
+        yield needed_before([voter for voter in voters if held.get(voter, 0) <= commit], commits_of(traces))
     elif its[0].state.array("last") and not any(event.word == "append" for event in its):
         requests = [event for event in its if event.word == "client_submit" and event.extra.get("f") != "read"]
         if len(requests) >= OFTEN:
             yield f"leader {leader} received {count(len(requests), 'request')} and appended no entry."
     elif _index(its[0], "last") > (durable := _index(its[-1], "dur")) and its[-1].state.array("dur"):
         yield f"leader {leader} had its log on its disk only up to entry {durable}; it ends at {_log(its)}."
-
-
-def _needed_before(behind: Sequence[str], traces: Traces) -> Iterator[str]:
-    """Yield whether earlier commits of the run went on without the nodes that are behind now, or without others."""
-    events = traces.between(0, traces.history.last_ns, ["commit"])
-    if not behind or max(Counter(event.node for event in events).values(), default=0) >= MOST_LINES:
-        return
-    ends: dict[str, int] = {}
-    without = Counter[str]()
-    for event in events:
-        if event.state.array("last"):
-            ends[event.node] = _index(event, "last")
-        if event.word == "commit" and event.state.get("role") == "L":
-            commit = event.state.whole("commit") or 0
-            without.update(voter for voter in event.state.texts("cfg") if ends.get(voter, commit) < commit)
-    if without and not any(without[node] for node in behind):
-        yield (
-            f"Earlier, leaders committed {count(without.total(), 'time')} without {' or '.join(sorted(without))}, but "
-            f"never without {' or '.join(behind)}."
-        )
 
 
 def _not_replicated(leader: str, events: Events) -> Iterator[str]:

@@ -72,7 +72,7 @@ class Bar:
         """The outcome, with the node, term and index of the answer, or the error."""
         meta = self.op.meta
         facts = [] if meta.get("served_by") is None else [f"served by {visible(str(meta['served_by']), 40)}"]
-        facts += [f"{w.replace('_', ' ')} {value_text(meta[w], 40)}" for w in ("term", "log_index") if w in meta]
+        facts += [f"{w.replace('_', ' ')} {value_text(meta[w], 40)}" for w in ("term", "log_index") if meta.get(w)]
         return " · ".join(filter(None, (self.line, self.op.outcome, ", ".join(facts), visible(self.op.error or ""))))
 
     @property

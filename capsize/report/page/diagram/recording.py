@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -14,7 +15,7 @@ from capsize.history.json_object import JsonObject
 from capsize.report.page.diagram.knowledge import Knowledge
 from capsize.report.page.diagram.outages import Outage, outages_of
 from capsize.report.page.sequence import Event, Mark, mark_of
-from capsize.report.page.traces import events_between, message_event
+from capsize.report.page.traces import MOST_LINES, events_between, message_event
 
 
 @dataclass(frozen=True)
@@ -37,6 +38,19 @@ class Traces:
             return []
         events = events_between(self.files, self.origin + start_ns, self.origin + end_ns, self.shifts, words)
         return [Event.of(event, event["mono"] - self.origin) for event in events]
+
+    def whole_run(self, words: Iterable[str]) -> list[Event]:
+        """Return the events of all lines that have one of `words`; none if a trace has too many to read."""
+        events = self.between(0, self.history.last_ns, words)
+        return events if max(Counter(event.node for event in events).values(), default=0) < MOST_LINES else []
+
+    def leaderships(self, words: Iterable[str]) -> list[list[Event]]:
+        """Return the events of `whole_run` that leaders recorded, for each leader and term."""
+        led: dict[tuple[str, int, int | None], list[Event]] = {}
+        for event in self.whole_run(words):
+            if event.state.get("role") == "L":
+                led.setdefault((event.node, event.place[0], event.state.whole("term")), []).append(event)
+        return list(led.values())
 
     def other_end(self, mark: Mark) -> Mark | None:
         """Return the first arrival of a message that is sent, or the sending of one that arrives; None if unknown."""

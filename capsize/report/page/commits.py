@@ -1,0 +1,84 @@
+"""Which acknowledgements the leaders had at each commit of a run: tells the mistakes in counting a majority apart."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import NamedTuple
+
+from capsize.checker.linearizability.enumeration import joined
+from capsize.report.page.diagram.recording import Traces
+from capsize.report.page.sequence import Event
+from capsize.report.plain import count, visible
+
+ENOUGH = 5
+"""So many commits make a pattern."""
+
+
+class Commit(NamedTuple):
+    """A leader's commit. `holders` had acknowledged the entry in this term, or are the leader."""
+
+    leader: str
+    term: int
+    voters: frozenset[str]
+    holders: frozenset[str]
+    exactly: frozenset[str]
+    """The followers that had acknowledged up to this entry, and no further."""
+
+    @property
+    def confirmed(self) -> int:
+        return len(self.holders & self.voters)
+
+    @property
+    def is_early(self) -> bool:
+        return 2 * self.confirmed <= len(self.voters)
+
+
+def commits_of(traces: Traces) -> list[Commit]:
+    """Return the commits of all leaders; none if the traces are too long to read."""
+    return [commit for events in traces.leaderships(["AER", "ISR", "commit"]) for commit in _commits(events)]
+
+
+def _commits(events: Sequence[Event]) -> Iterator[Commit]:
+    acknowledged: dict[str, int] = {}
+    for event in events:
+        message, index, term = event.message, event.state.whole("commit") or 0, event.state.whole("term") or 0
+        if event.word == "recv" and message.get("type") in ("AER", "ISR") and message.get("term") == term:
+            its = (message.whole("idx") or 0) if message.get("ok") else 0
+            acknowledged[message.text("from")] = max(its, acknowledged.get(message.text("from"), 0))
+        elif event.word == "commit" and (voters := event.state.texts("cfg")):
+            holders = {event.node, *(node for node, its in acknowledged.items() if its >= index)}
+            exactly = frozenset(node for node, its in acknowledged.items() if its == index)
+            yield Commit(event.node, term, frozenset(voters), frozenset(holders), exactly)
+
+
+def how_leaders_counted(commits: Sequence[Commit]) -> str:
+    """Return what the commits without a majority have in common; "" if there are none."""
+    early = [commit for commit in commits if commit.is_early]
+    if not early:
+        return ""
+    fewest = {len(commit.voters): commit.confirmed for commit in sorted(commits, key=lambda commit: -commit.confirmed)}
+    least = joined([f"{number} of {count(voters, 'voter')}" for voters, number in sorted(fewest.items())])
+    text = f"{len(early):,} of {count(len(commits), 'commit')} lacked a majority."
+    text += f" The fewest confirmations were {least}."
+    if all(2 * len(commit.holders) > len(commit.voters) for commit in early):
+        others = sorted({node for commit in early for node in commit.holders - commit.voters})
+        return visible(f"{text} Each had a majority if nodes without a vote count, too: {joined(others)}.", 400)
+    for (leader, term), group in groupby(commits, key=lambda commit: commit[:2]):
+        its = list(group)
+        followed = frozenset[str].intersection(*(commit.exactly for commit in its))
+        if len(its) >= ENOUGH and len(followed) == 1 and len(its[0].voters) > 2 and any(c.is_early for c in its):
+            pattern = f"All {len(its):,} commits of {leader} in term {term} went exactly as far as {min(followed)}"
+            return visible(f"{text} {pattern} had acknowledged, whatever the others had.", 400)
+    return text
+
+
+def needed_before(behind: Sequence[str], commits: Sequence[Commit]) -> str:
+    """Return that earlier commits went on without other voters, but never without those that are behind now."""
+    without = Counter(node for commit in commits for node in commit.voters - commit.holders)
+    if not behind or not without or any(without[node] for node in behind):
+        return ""
+    times = count(sum(bool(commit.voters - commit.holders) for commit in commits), "time")
+    absent, needed = (" or ".join(sorted(nodes)) for nodes in (without, behind))
+    return f"Earlier, leaders committed {times} without {absent}, but never without {needed}."
