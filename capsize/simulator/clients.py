@@ -131,7 +131,7 @@ class Clients:
         elif outcome == "ok" and self._is_lost(request):
             self._unanswered(request, "the answer was lost")
         else:
-            self.end(request, outcome, result, meta=meta)
+            self.end(request, outcome, result, meta={**meta, "sent_again": True} if request.tries > 1 else meta)
 
     def _is_lost(self, request: Request) -> bool:
         if not self.load.lost or request.f == "read" or request.tries > 1:

@@ -17,6 +17,7 @@ from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.explain.smallest import Allowance
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
+from capsize.checker.origin import place_of
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
@@ -149,6 +150,9 @@ def _wrong_answer(
             if isinstance(its := other.meta.get("term"), int) and its > term and ends_before(other, op)
         ]
         facts |= {"term": term} | ({"after": list(max(newer))} if newer else {})
+    own, others = place_of(op), [place_of(other) for other in witness if other.outcome == "ok" and other is not op]
+    if own is not None and others and all(place is not None and place[0] <= own[0] for place in others):
+        facts["up_to_date"] = True  # so the node's role does not explain the answer
     return {"wrong": facts | ({} if roles is None else roles.answered(op, case.everything))}
 
 

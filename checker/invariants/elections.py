@@ -328,7 +328,7 @@ class NewerTermTaken(Invariant):
             self.checks += 1
             if 0 < term < newer.msg["term"]:
                 self.report(
-                    f"{event.node} stayed in term {term} after it had received a message of term {newer.msg['term']} "
+                    f"{event.node} was only in term {term} after it had received a message of term {newer.msg['term']} "
                     f"from {newer.msg['from']}",
                     newer,
                     event,

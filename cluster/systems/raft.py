@@ -300,6 +300,7 @@ class ReferenceClient(Client):
             if op.f in READS:
                 raise
             result, meta = self._retry(op, error)
+            meta = {**meta, "sent_again": True}
         return Reply(freeze(result), {name: freeze(value) for name, value in meta.items()})
 
     def _retry(self, op: Invocation, error: Exception) -> tuple[Any, dict[str, Any]]:

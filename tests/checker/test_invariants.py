@@ -230,7 +230,7 @@ CASES = [
         "n1 term_changed term=3\nn2 send AE>n1 #b term=3\nn1 recv #b",
         "n1 recover term=2\nn2 send PVR>n1 #a term=3\nn1 recv #a\nn3 send AER>n1 #b term=2\nn1 recv #b",
         "n1 recover term=2",
-        "n1 stayed in term 2 after it had received a message of term 3 from n2",
+        "n1 was only in term 2 after it had received a message of term 3 from n2",
     ),
     Case(
         "I24",  # §5.3: a log that is too short refuses by right, and so does one in a newer term

@@ -83,6 +83,22 @@ def test_a_rule_that_was_broken_after_the_wrong_answer_is_not_called_earlier(tmp
     assert header(render(tmp_path))[1].startswith("Seen later, perhaps from the same bug: n1 applied requests again")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "seed", "false"),
+    [
+        ("dedup.none", 302, "only as a part of a snapshot"),  # it applied both entries itself, and later replayed one
+        ("read.index_no_wait_apply", 302, "wrote 40001"),  # the answer to that write names the entry of its repeat
+        ("reply.index_only", 311, "as a follower"),  # the follower had applied more than the missing write
+    ],
+)
+def test_the_first_lines_blame_no_innocent_part(bug: str, seed: int, false: str, tmp_path: Path) -> None:
+    keep(simulated([bug], seed), tmp_path)
+    lines = header(render(tmp_path))
+    assert lines
+    assert [line for line in lines if false in line] == []
+
+
 def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:
     keep(simulated(["commit.regress"], 1), tmp_path)
     assert header(render(tmp_path))[1].startswith("What a client suffered: No wrong answer was found")

@@ -61,6 +61,9 @@ CAUSES = {
     "log.no_tail_truncate": ["keeps the end of its old log"],
     "read.lease_no_margin": [r"used a lease until [4-9]\d\d ms after its round began"],
     "term.no_stepdown": ["✗ receives from n2: pre-vote refused"],
+    "sm.local_error": ["always after a restart of that node"],
+    "sm.random": ["as follower and leader, also without any restart"],
+    "apply.twice_after_restart": [r"(?s)restarts in term .* its log ends at entry (\d+) .*✗ applies entry \1 "],
     "vote.carried_to_new_term": ["Not in memory either"],
     "vote.count_duplicates": ["vote granted, term 1, the same message again"],
 }

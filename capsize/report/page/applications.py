@@ -8,11 +8,13 @@ from functools import cache, cached_property
 from itertools import islice
 
 from capsize.checker.explain.story import Chapter
+from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.circumstances import Labelled, command_of
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import session_of
+from capsize.report.page.sequence import ROLES
 from capsize.report.plain import count, visible, word_text
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
@@ -30,6 +32,7 @@ class Applied:
     boot: int
     index: int
     entry: JsonObject
+    role: str
     before: str
     after: str
     reloads: int
@@ -53,6 +56,7 @@ def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -
     if cause.name == "state-machines-differ":
         events = [JsonObject(event) for event in cause.events]
         yield "Not deterministic", _equal_inputs(events, applications)
+        yield "Skipped entries", _skipped(applications)
         yield "The snapshot", _shifted(events[-1], applications)
     repeats = (one for one in (*chapter.shown_by, *chapter.follow) if one.name == "request-applied-twice")
     for repeat in islice(repeats, 1):
@@ -81,8 +85,8 @@ class _Applications:
             elif event.word == "apply":
                 hashes = [*[""] * len(event.entries), *(event.extra.texts("hashes") or [event.digest])]
                 for entry, after in zip(event.entries, hashes[-len(event.entries) :], strict=False):
-                    index = entry.whole("i") or 0
-                    applied.append(Applied(event.at_ns, event.place[0], index, entry, digest, after, reloads))
+                    index, role = entry.whole("i") or 0, ROLES.get(event.state.text("role"), "")
+                    applied.append(Applied(event.at_ns, event.place[0], index, entry, role, digest, after, reloads))
                     digest = after
         return applied
 
@@ -115,7 +119,8 @@ def _repeats(node: str, applications: _Applications) -> str:
             continue
         clients = {request[0] for index in range(earlier[-1], entry.index) if (request := log.get(index))}
         if entry.changed or entry.index not in effective:
-            repeats[entry.index] = len(clients) - 1, (earlier[-1], entry.reloads) not in own
+            from_snapshot = (earlier[-1], entry.reloads) not in own and repeats.get(entry.index, (0, True))[1]
+            repeats[entry.index] = len(clients) - 1, from_snapshot
     harmful = [gap for index, gap in repeats.items() if index in effective]
     if not harmful:
         return ""
@@ -124,12 +129,12 @@ def _repeats(node: str, applications: _Applications) -> str:
     if all(from_snapshot for _, from_snapshot in harmful):
         return f"{text} Each time, it had got the earlier entry only as a part of a snapshot."
     fewest = min(others for others, _ in harmful)
+    if not fewest:
+        return f"{text} No snapshot was needed for that, nor a request of another client."
+    text += f" Each time, requests of {count(fewest, 'other client')} or more had come between the two entries"
     if closer := sum(others < fewest for others, _ in repeats.values()):
-        return (
-            f"{text} Each time, requests of {count(fewest, 'other client')} or more had come between the two "
-            f"entries; the {closer:,} with fewer clients between them changed nothing."
-        )
-    return f"{text} No snapshot was needed for that{', nor a request of another client' * (not fewest)}."
+        return f"{text}; the {closer:,} with fewer clients between them changed nothing."
+    return f"{text}; the run has no repeat with fewer, so this may be chance."
 
 
 def _equal_inputs(events: Sequence[JsonObject], applications: _Applications) -> str:
@@ -144,6 +149,23 @@ def _equal_inputs(events: Sequence[JsonObject], applications: _Applications) -> 
     if (sides[0].before, sides[0].entry) != (sides[1].before, sides[1].entry):
         return ""
     return f"Both times, the data was the same before entry {sides[0].index}. The entry changed it in two ways."
+
+
+def _skipped(applications: _Applications) -> str:
+    """Return when entries had no effect, although they changed equal data on another node or in another boot."""
+    effective = {(entry.index, entry.before) for entry in applications.everywhere if entry.changed}
+    skips = [
+        (node, entry) for node in applications.traces.files for entry in applications.of(node)
+        if entry.changed is False and (entry.index, entry.before) in effective
+    ]  # fmt: skip
+    if not skips:
+        return ""
+    nodes, roles = (joined(sorted(names)) for names in ({n for n, _ in skips}, {entry.role for _, entry in skips}))
+    restarts = "always after a restart" if all(entry.boot > 1 for _, entry in skips) else "also without any restart"
+    return visible(
+        f"{count(len(skips), 'time')}, an entry had no effect although it changed the same data at another time: on "
+        f"{nodes}, as {roles}, {restarts} of that node.", 300,
+    )  # fmt: skip
 
 
 def _shifted(loaded: JsonObject, applications: _Applications) -> str:

@@ -129,10 +129,12 @@ def _failing_disk(node: str, at_ns: int, faults: Sequence[FaultRow], traces: Tra
     if not periods:
         return
     first_ns = min(periods)[0]
+    since = "since its start at" if first_ns == since_ns else "from"
     syncs = [e for e in _syncs(node, first_ns, at_ns, traces) if any(a < e.at_ns < b for a, b, _ in periods)]
     names = joined(sorted({name for _, _, name in periods}))
     went_on = f" {node} still reported {count(len(syncs), 'sync')} as done meanwhile." if syncs else ""
-    yield "Before that", f"Writes to the disk of {node} were made to fail ({names}, from {seconds(first_ns)}).{went_on}"
+    failing = f"Writes to the disk of {node} were made to fail ({names}, {since} {seconds(first_ns)})."
+    yield "Before that", failing + went_on
 
 
 def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Labelled]:

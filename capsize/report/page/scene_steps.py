@@ -102,7 +102,8 @@ def _crash(anomaly: Anomaly, trail: Trail) -> Iterator[Step]:
     last = {"sync": trail.before(end, lambda event: event["ev"] == "persist"), "event": trail.before(end, bool)}
     for word, event in last.items():
         if event is not None:
-            facts = [f"its last {word} before that", event_facts(event, "last") * (word == "event")]
+            fields = ("last", "base") if _index(event, "base") else ("last",)
+            facts = [f"its last {word} before that", event_facts(event, *fields) * (word == "event")]
             yield replace(_step(event, "context"), facts="; ".join(filter(None, facts)))
     if (arrival := trail.before(end, _acknowledges_too_much, reach=3)) is not None:
         yield replace(_step(arrival, "proof"), facts=f"more than it has sent: {event_facts(arrival, 'last')}")
@@ -142,8 +143,7 @@ def _of_a_rule(anomaly: Anomaly, events: Sequence[JsonObject], trail: Trail) -> 
             yield _step(sent, "context")
             stepped_down = trail.before(sent, lambda event: event["ev"] == "become_follower", reach=1)
             yield from [_step(stepped_down, "context")] if stepped_down and breach["ev"] == "client_reply" else ()
-            again = any(_is_copy(event, other) for other in context)
-            step = replace(step, text=step.text + ", the same message again" * again)
+            step = replace(step, text=step.text + ", the same message again" * trail.came_before(event, sent))
             late = f"sent {duration(event['at'] - sent['at'])} earlier" * (event["at"] - sent["at"] >= LATE_NS)
             step = replace(step, facts=", ".join(filter(None, (late, step.facts))))
         number = (event.child("msg") or event.child("x")).whole("round")
@@ -171,11 +171,6 @@ def _index(event: JsonObject, field: str) -> int:
     return index if isinstance(index, int) else 0
 
 
-def _is_copy(arrival: JsonObject, other: JsonObject) -> bool:
-    same = other["ev"] == "recv" and other.child("msg").get("id") == arrival.child("msg").get("id")
-    return same and place_of(other) < place_of(arrival)
-
-
 def _with_command(step: Step, applied: JsonObject, first_ns: int, trail: Trail) -> Step:
     """Return the step of an applied entry with its command, the node's role, and whether a restart replayed it."""
     entry, start = applied.children("e")[0], trail.before(applied, lambda event: event["ev"] in STARTS)
@@ -196,7 +191,8 @@ def _leading_to(breach: JsonObject, name: str, first: JsonObject, trail: Trail) 
         found += _election(breach, trail)
     elif word not in (*STARTS, "recv") and name not in OF_DATA:
         found.append(trail.before(breach, lambda event: event["ev"] in ("recv", "client_submit"), reach=1))
-    if breach.whole("inc") != first.whole("inc") and breach["node"] == first["node"] and word not in STARTS:
+    restarted = breach.whole("inc") != first.whole("inc") and breach["node"] == first["node"]
+    if word not in STARTS and (restarted or (name == "applied-out-of-order" and (breach.whole("inc") or 0) > 1)):
         found.append(trail.before(breach, lambda event: event["ev"] in STARTS))
     if name in ("unsafe-read", "committed-without-a-majority") and breach.child("st").get("role") == "L":
         old = trail.before(breach, lambda event: _is_old_answer(event) or event["ev"] == "become_leader", reach=3)

@@ -128,7 +128,8 @@ def _event_text(event: Event) -> str:
     word, state, extra, indices = event.word, event.state, event.extra, event.indices
     text = WORDS.get(word) or visible(word, 40).replace("_", " ")
     if word in ("append", "apply") and indices:
-        text += f" {indices[0]}" + (f" to {indices[-1]}" if len(indices) > 1 else "")
+        text += f" {indices[0]}" + (f" to {indices[-1]}" if indices[-1] != indices[0] else "")
+        text += ", one of them twice" * (1 < len(set(indices)) < len(indices)) + " twice" * (indices[1:] == indices[:1])
     elif word == "commit" and "commit" in state:
         text += f" up to {_short(state['commit'])}"
     elif word == "truncate" and "to" in extra:

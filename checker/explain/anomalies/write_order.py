@@ -75,8 +75,11 @@ def order_of(evidence: Evidence, one: Operation, other: Operation) -> WriteOrder
 
 
 def in_log_order(first: Operation, second: Operation) -> bool:
-    """Return whether the answers place `first` before `second` in the log."""
-    earlier, later = place_of(first), place_of(second)
+    """Return whether the answers place `first` before `second` in the log.
+
+    A request that was sent again may have taken effect at an earlier entry than the one that its answer names.
+    """
+    earlier, later = place_of(first), None if second.meta.get("sent_again") else place_of(second)
     return earlier is not None and later is not None and earlier[0] < later[0] and earlier[1] <= later[1]
 
 

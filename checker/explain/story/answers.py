@@ -60,6 +60,7 @@ class Wrong:
         """Return it from the details that the explanation left."""
         wrong = JsonObject.of(anomaly.details.get("wrong"))
         f, node, role, leader, through = map(wrong.text, ("f", "node", "role", "leader", "through"))
+        role = "" if role != "L" and wrong.get("up_to_date") else role
         after = (int(wrong["after"][0]), str(wrong["after"][1])) if wrong.get("after") else None
         return cls(anomaly, f, node, role, wrong.get("term"), leader, wrong.get("led"), through, after)
 
