@@ -58,10 +58,11 @@ class NemesisLines:
             self._outages = outages
             self.note("outages", outages)
 
-    def lost_writes(self, node: SimulatedNode) -> None:
-        """Note what the disk of a node has just lost, if anything."""
+    def lost_writes(self, node: SimulatedNode, by: str) -> None:
+        """Note what the disk of a node has just lost, if anything: `by` its "end" or a "failed sync"."""
         if parts := lost_parts(node.disk.data, node.disk.lost):
-            self.note("lost-writes", {"node": node.name, **{word: names[:MOST_LOST] for word, names in parts.items()}})
+            names = {word: names[:MOST_LOST] for word, names in parts.items()}
+            self.note("lost-writes", {"node": node.name, "by": by, **names})
 
     def landed(
         self, number: int, kind: str, fault: Mapping[str, Any], targets: Sequence[str],

@@ -425,7 +425,7 @@ class Run:
         """Lose what was not synced. Tell the core, if it can continue; else stop it until the disk works again."""
         if token is not None and "failed" in self.about.accepts:
             node.disk.lose(reordered=False)
-            self.nemesis.lines.lost_writes(node)
+            self.nemesis.lines.lost_writes(node, "failed sync")
             node.disk.broken = True
             self.after(ERROR_US, self._tell_failed, (node, node.life, token))
             return None
@@ -506,7 +506,7 @@ class Run:
                 node.disk.end()
             if node.disk.lost:
                 self._note_loss(node)
-                self.nemesis.lines.lost_writes(node)
+                self.nemesis.lines.lost_writes(node, "end")
             if node.applied:
                 self._note_applied(node, commit=None)
             node.end()

@@ -143,9 +143,8 @@ def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
         early = [node for node, when in had.items() if when <= acknowledged_ns + slack]
         where = joined(sorted(early)) or "no node"
         if early or not unsure:
-            sentences.append(
-                f"According to the traces, entry {index} of term {term} was on {where} when it was acknowledged."
-            )
+            appended = f"{where} had appended entry {index} of term {term}"  # a node may have died before its sync
+            sentences.append(f"According to the traces, {appended} when it was acknowledged.")
     if led:
         sentences.append(led[0] + ".")
     if lost:

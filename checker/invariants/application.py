@@ -149,6 +149,7 @@ class Ordering(Invariant):
             lower = (name, value)
 
 
+AGAIN = "applied requests again that had already taken effect"
 IGNORED = "ignored commands that changed the data of other nodes"
 
 
@@ -295,9 +296,10 @@ class Session(Invariant):
                 f"had been applied at index {first}"
             )
             self.again[place] = Again(len(self.anomalies), reason, [event.node])
-            self.report(reason, when, event, deed="applied requests again that had already taken effect")
+            self.report(reason, when, event, deed=AGAIN)
             return
         self.broken += 1
+        self.deeds[AGAIN].setdefault(event.node, 1)
         if event.node in known.nodes or known.at >= len(self.anomalies):
             return
         known.nodes.append(event.node)

@@ -259,7 +259,7 @@ def test_the_nodes_own_events_say_where_the_entry_was_and_how_it_went() -> None:
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces))
     text = " ".join(told.because)
     assert told.name == "lost-write"
-    assert "entry 93 of term 4 was on n2 when it was acknowledged" in text
+    assert "n2 had appended entry 93 of term 4 when it was acknowledged" in text
     assert "n3 became leader of term 5 at" in text
     assert "its last log entry was 92 of term 4" in text
     assert "truncated its log at 0.050 s to index 92" in text
@@ -292,7 +292,7 @@ def test_a_node_that_came_back_without_an_entry_is_named_and_one_that_had_cut_it
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, MODELS["kv"](), context)
     assert told.name == "stale-read"
     assert told.because[-2:] == (
-        "According to the traces, entry 93 of term 4 was on n1 and n2 when it was acknowledged.",
+        "According to the traces, n1 and n2 had appended entry 93 of term 4 when it was acknowledged.",
         "n2 restarted at 0.026 s with a log that ended at index 92: entry 93 was gone there.",
     )
 

@@ -15,7 +15,8 @@ def test_commits_with_a_majority_need_no_sentence() -> None:
 
 def test_the_fewest_confirmations_are_given_for_each_number_of_voters() -> None:
     assert how_leaders_counted([commit("123", "123"), commit("123", "12"), commit("1234", "12")]) == (
-        "1 of 3 commits lacked a majority. The fewest confirmations were 2 of 3 voters and 2 of 4 voters."
+        "1 of 3 commits lacked a majority. "
+        "Among all commits, the fewest confirmations were 2 of 3 voters and 2 of 4 voters."
     )
 
 

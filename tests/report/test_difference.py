@@ -113,7 +113,7 @@ def test_two_halves_explain_a_total_that_no_single_one_does(tmp_path: Path) -> N
     page = report(tmp_path, [accounts(20, 20, 20, 0), *moves, accounts(20, 27, 23, 5)])
     rows, sentences = table(page)
     assert rows[2:4] == ["transfer #1|*-7 not seen*|+7 seen||", "transfer #2||*-3 not seen*|+3 seen|"]
-    assert "fits if it saw only the +7 of #1 on account b and it saw only the +3 of #2 on account c." in sentences
+    assert "follows if it saw only the +7 of #1 on account b and it saw only the +3 of #2 on account c." in sentences
     assert '"7 from a to b"' in page.read_text(), "the timeline has no pairs"
 
 
@@ -126,7 +126,7 @@ def test_a_half_that_is_gone_is_called_a_lost_update_only_if_the_total_stays_wro
     rows, sentences = table(report(tmp_path, [*history, accounts(later, 25, 21, 12), accounts(14, 25, 21, 14)]))
     assert rows[1:3] == ["earlier: transfer #2|*-5 no longer seen*|+5||", "before: read #3|15|25|20|60"]
     assert rows[-1] == f"after: read #5|{later}|25|21|{'*65*' if lasts else 60}"
-    assert "fits if it saw all of #1 and it no longer saw the -5 of #2 on account a." in sentences
+    assert "follows if it saw all of #1 and it no longer saw the -5 of #2 on account a." in sentences
     assert ("lost update" in sentences) == lasts
     assert ("The next 2 reads have the right total again." in sentences) != lasts
 

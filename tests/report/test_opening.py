@@ -80,7 +80,7 @@ def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_not
 @pytest.mark.slow
 def test_a_rule_that_was_broken_after_the_wrong_answer_is_not_called_earlier(tmp_path: Path) -> None:
     keep(simulated(["dedup.none"], 204), tmp_path)
-    assert header(render(tmp_path))[1].startswith("Seen later, perhaps from the same bug: n1 applied requests again")
+    assert header(render(tmp_path))[1].startswith("Seen later, perhaps from the same bug: All nodes applied requests")
 
 
 @pytest.mark.slow
@@ -90,6 +90,7 @@ def test_a_rule_that_was_broken_after_the_wrong_answer_is_not_called_earlier(tmp
         ("dedup.none", 302, "only as a part of a snapshot"),  # it applied both entries itself, and later replayed one
         ("read.index_no_wait_apply", 302, "wrote 40001"),  # the answer to that write names the entry of its repeat
         ("reply.index_only", 311, "as a follower"),  # the follower had applied more than the missing write
+        ("log.no_tail_truncate", 401, "Earlier"),  # one event broke both rules
     ],
 )
 def test_the_first_lines_blame_no_innocent_part(bug: str, seed: int, false: str, tmp_path: Path) -> None:
@@ -97,6 +98,15 @@ def test_the_first_lines_blame_no_innocent_part(bug: str, seed: int, false: str,
     lines = header(render(tmp_path))
     assert lines
     assert [line for line in lines if false in line] == []
+
+
+@pytest.mark.slow
+def test_a_counter_that_is_too_high_is_shown_with_the_failed_increment_that_was_applied(tmp_path: Path) -> None:
+    keep(simulated(["reply.timeout_as_fail"], 401), tmp_path)
+    page = render(tmp_path)
+    assert first_anomaly(page) == "double-increment"
+    assert re.match(r"The answer and the log: n\d answered #\d+ with fail .* applied it", header(page)[1])
+    assert "It would fit if changes that failed took effect" in page
 
 
 def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:

@@ -264,7 +264,7 @@ def test_a_story_with_the_wrong_node_or_moment_or_a_missing_operation_is_seen_to
 @pytest.mark.parametrize(
     ("said", "instead"),
     [
-        (r"was on n1, n2, n3, n4 and n5 when", "was on n1, n2, n3 and n5 when"),
+        (r"n1, n2, n3, n4 and n5 had appended", "n1, n2, n3 and n5 had appended"),
         (r"(n\d) restarted at 3\.900 s", r"\1 restarted at 3.910 s"),
         (r"(n\d) restarted at (\S+) s with a log that ended at", r"\1 truncated its log at \2 s to"),
         (r"n\d became leader of term", "n9 became leader of term"),

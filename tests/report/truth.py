@@ -19,7 +19,7 @@ TOLD = re.compile(r"(p\d+)(?: on (n\d+))? [^()]*\(#(\d+)([^()]*)\)")
 """What is told of one operation: who, on which node, its number, and where it was answered."""
 SERVED = re.compile(r"served by (n\d+) in term (\d+) at log index (\d+)")
 MOMENT = re.compile(r"(called|answered) at (\d+\.\d{3}) s")
-HELD = re.compile(r"entry (\d+) of term (\d+) was on (no node|n\d[n\d, and]*) when it was acknowledged")
+HELD = re.compile(r"(no node|n\d[n\d, and]*) had appended entry (\d+) of term (\d+) when it was acknowledged")
 SHORTER = re.compile(
     r"(n\d+) (truncated its log|restarted) at (\d+\.\d{3}) s (?:to|with a log that ended at) index (\d+)"
 )
@@ -83,7 +83,7 @@ def _untrue(line: re.Match[str], op: Operation | None, recorded: Sequence[TraceE
 def _untrue_of_nodes(sentence: str, witness: Sequence[Operation], recorded: Sequence[TraceEvent]) -> list[str]:
     """Return what one sentence says about the nodes' logs and offices that their traces contradict."""
     wrong = []
-    for index, term, nodes in HELD.findall(sentence):
+    for nodes, index, term in HELD.findall(sentence):
         place = int(index), int(term)
         told = [op for op in witness if (op.meta.get("log_index"), op.meta.get("term")) == place]
         holders = {frozenset(_holders(op, recorded)) for op in told if op.return_ns is not None}

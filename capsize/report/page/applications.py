@@ -19,7 +19,7 @@ from capsize.report.plain import count, visible, word_text
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = ("recover", "boot", "snapshot_installed")
-MOST_ENTRIES = 2
+MOST_ENTRIES, MOST_SKIPPED = 2, 8
 Request = tuple[str, str]
 """A client's session, and the number of a request in it."""
 
@@ -162,9 +162,11 @@ def _skipped(applications: _Applications) -> str:
         return ""
     nodes, roles = (joined(sorted(names)) for names in ({n for n, _ in skips}, {entry.role for _, entry in skips}))
     restarts = "always after a restart" if all(entry.boot > 1 for _, entry in skips) else "also without any restart"
+    indices = sorted({entry.index for _, entry in skips})
+    which = joined([*map(str, indices[:MOST_SKIPPED]), *["more"] * (len(indices) > MOST_SKIPPED)])
     return visible(
-        f"{count(len(skips), 'time')}, an entry had no effect although it changed the same data at another time: on "
-        f"{nodes}, as {roles}, {restarts} of that node.", 300,
+        f"{'Entries' if len(indices) > 1 else 'Entry'} {which} had no effect, but changed the same data at another "
+        f"time. That happened on {nodes}, as {roles}, {restarts} of that node.", 400,
     )  # fmt: skip
 
 

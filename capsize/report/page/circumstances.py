@@ -105,7 +105,8 @@ def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Itera
     for line in [line for line in lines if line.value.get("node") == node and start_ns <= line.time_ns <= end_ns][-1:]:
         lost = JsonObject(line.value)
         parts = [words.format(_some(names)) for field, words in LOST.items() if (names := lost.texts(field))]
-        yield "Lost on its disk", f"At {seconds(line.time_ns)}, {visible(node, 40)} lost {'; and '.join(parts)}."
+        when = "When a sync failed" if lost.get("by") == "failed sync" else "When it went down"
+        yield "Lost on its disk", f"{when} at {seconds(line.time_ns)}, {visible(node, 40)} lost {'; and '.join(parts)}."
 
 
 def _some(names: Sequence[str]) -> str:

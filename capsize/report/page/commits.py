@@ -61,7 +61,7 @@ def how_leaders_counted(commits: Sequence[Commit]) -> str:
     fewest = {len(commit.voters): commit.confirmed for commit in sorted(commits, key=lambda commit: -commit.confirmed)}
     least = joined([f"{number} of {count(voters, 'voter')}" for voters, number in sorted(fewest.items())])
     text = f"{len(early):,} of {count(len(commits), 'commit')} lacked a majority."
-    text += f" The fewest confirmations were {least}."
+    text += f" Among all commits, the fewest confirmations were {least}."
     if all(2 * len(commit.holders) > len(commit.voters) for commit in early):
         others = sorted({node for commit in early for node in commit.holders - commit.voters})
         return visible(f"{text} Each had a majority if nodes without a vote count, too: {joined(others)}.", 400)

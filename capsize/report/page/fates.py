@@ -4,61 +4,77 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+import numpy as np
+
+from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
-from capsize.report.page.circumstances import Labelled
+from capsize.report.page.circumstances import REACH_NS
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import Request, request_ids, session_of
 from capsize.report.page.event_words import entry_text
 from capsize.report.page.sequence import Event
+from capsize.report.page.witness import ShownAnomaly
 from capsize.report.plain import duration, seconds, visible
 
+MOST_FAILED = 12
+"""Failed increments that are looked for in the logs, if a counter is too high."""
+Placed = tuple[Event, JsonObject]
+"""A log entry, and the event that names it."""
 
-def contradicted_answers(requests: Sequence[Request], traces: Traces) -> Iterator[Labelled]:
-    """Yield a line for the first of these writes whose answer does not fit its log entry."""
+
+def contradicted_answer(anomalies: Sequence[ShownAnomaly], traces: Traces) -> str:
+    """Return the first write of these anomalies whose answer does not fit its log entry; "" if there is none."""
+    requests = [Request(bar.name, bar.op) for anomaly in anomalies for bar in anomaly.bars]
+    requests += [request for anomaly in anomalies for request in _failed_increments(anomaly, traces.history)]
     writes = (request for request in requests if request.op.value is not None and request.op.outcome != "info")
-    text = next(filter(None, (_fate(request, traces) for request in writes)), "")
-    yield "The answer and the log", text
+    return next(filter(None, (_fate(request, traces) for request in writes)), "")
+
+
+def _failed_increments(anomaly: ShownAnomaly, history: History) -> Iterator[Request]:
+    rows, columns = [bar.row for bar in anomaly.bars if bar.row is not None], history.columns
+    if anomaly.name == "double-increment" and rows and "incr" in history.words:
+        failed = (columns.outcome == FAIL) & (columns.f == history.words.index("incr"))
+        failed &= (columns.key == columns.key[rows[0]]) & (columns.call <= columns.ret[rows].max())
+        yield from (Request(f"#{row}", history[row]) for row in np.flatnonzero(failed)[-MOST_FAILED:].tolist())
 
 
 def _fate(request: Request, traces: Traces) -> str:
-    name, op = request.name, request.op
+    name, op, node = request.name, request.op, visible(str(request.op.node), 40)
     if op.return_ns is None:
         return ""
     during = traces.between(op.call_ns, op.return_ns, ["client_submit", "client_reply", "apply"])
     ids = request_ids([request], during)
-    submits = [event for event in during if event.word == "client_submit" and event.request in ids]
-    if not submits or (session := session_of(submits[0].extra)) is None:
+    own = [event for event in during if event.request in ids]
+    session = next((session_of(event.extra) for event in own if event.word == "client_submit"), None)
+    other = _applied_at(op.meta.get("log_index"), node, during)
+    if session is None or (op.outcome == "ok" and (other is None or session_of(other) == session)):
         return ""
     its = [
-        (event, entry) for event in traces.between(op.call_ns, traces.history.last_ns, [session[0]])
+        (event, entry) for event in traces.between(op.call_ns, op.return_ns + REACH_NS, [session[0]])
         for entry in event.entries if session_of(entry) == session
     ]  # fmt: skip
-    appended, applied = ([pair for pair in its if pair[0].word == word] for word in ("append", "apply"))
-    node = visible(str(op.node), 40)
-    if not appended:
-        return ""
-    if op.outcome == "fail" and applied:
-        replies = [event for event in during if event.word == "client_reply" and event.request in ids]
-        traced = visible(replies[-1].extra.text("outcome"), 20) if replies else ""
-        unlike = f", although its own trace has the outcome {traced}" if traced not in ("", "fail") else ""
+    appended, applied = ([placed for placed in its if placed[0].word == word] for word in ("append", "apply"))
+    if op.outcome == "fail" and appended and applied:
+        traced = next((event.extra.text("outcome") for event in reversed(own) if event.word == "client_reply"), "fail")
+        unlike = f", although its own trace has the outcome {visible(traced, 20)}" * (traced != "fail")
         return (
             f"{node} answered {name} with fail after {duration(op.return_ns - op.call_ns)}{unlike}. "
-            f"{_stored(*appended[0])}, and {applied[0][0].node} applied it at {seconds(applied[0][0].at_ns)}."
+            f"{_stored(appended[0])}, and {applied[0][0].node} applied it at {seconds(applied[0][0].at_ns)}."
         )
-    other = _applied_at(op.meta.get("log_index"), node, during) if op.outcome == "ok" else None
-    if other is None or session_of(other) == session:
+    if op.outcome == "fail" or other is None:
         return ""
-    own = [(event, entry) for event, entry in appended if event.node == node and entry.get("i") == other.get("i")]
-    if not own or any(entry == own[0][1] for _, entry in applied):
+    replaced = [(event, entry) for event, entry in appended if event.node == node and entry.get("i") == other.get("i")]
+    if not replaced or any(entry == replaced[0][1] for _, entry in applied):
         return ""
     return (
         f"{node} answered {name} with ok after it had applied {_place(other)}, which is not this request. "
-        f"{_stored(*own[0])}; no node applied that entry."
+        f"{_stored(replaced[0])}; no node applied that entry."
     )
 
 
-def _stored(append: Event, entry: JsonObject) -> str:
-    return f"{visible(append.node, 40)} appended it as {_place(entry)} at {seconds(append.at_ns)}"
+def _stored(appended: Placed) -> str:
+    event, entry = appended
+    return f"{visible(event.node, 40)} appended it as {_place(entry)} at {seconds(event.at_ns)}"
 
 
 def _applied_at(index: object, node: str, events: Sequence[Event]) -> JsonObject | None:

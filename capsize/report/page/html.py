@@ -65,7 +65,7 @@ MOST_EXPLAINED = 50
 MOST_ALIKE = 2
 """Folded anomalies of one name and cause that have their whole proof; further ones have their first sentence."""
 LARGEST_SIMULATED = 330_000
-"""Bytes of a simulated run's page; above this, folded anomalies lose their proofs and diagrams."""
+"""Bytes of a simulated run's page; above this, folded anomalies lose their proofs, then tables for look-up go."""
 LONGEST_ISSUE = 200_000
 
 AXES = {
@@ -173,8 +173,11 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     in_full = [place for chapter in shown_chapters[:1] for place in chapter.open]
     fewer = [drawn if place in in_full else replace(drawn, messages="") for place, drawn in enumerate(drawings)]
     text = ""
-    for most_alike, drawn in ((MOST_ALIKE, drawings), (1, drawings), (1, fewer), (0, fewer)):
-        text = page(most_alike=most_alike, drawings=drawn)
+    smallest: dict[str, Any] = {"figures": {}, "schedule": []}  # verdict.json and schedule.json have them
+    for most_alike, drawn, without in (
+        (MOST_ALIKE, drawings, {}), (1, drawings, {}), (1, fewer, {}), (0, fewer, {}), (0, fewer, smallest),
+    ):  # fmt: skip
+        text = page(most_alike=most_alike, drawings=drawn, **without)
         if not _is_simulated(run) or len(text.encode(errors="backslashreplace")) <= LARGEST_SIMULATED:
             break
     return text

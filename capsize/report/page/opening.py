@@ -11,13 +11,12 @@ from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.accounts import accounts, banking_text
-from capsize.report.page.applications import what_was_applied
+from capsize.report.page.applications import OF_DATA, what_was_applied
 from capsize.report.page.bands import bands
 from capsize.report.page.circumstances import circumstances
 from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.diagram.requests import Request
 from capsize.report.page.difference import Difference, difference, name_the_gaps
-from capsize.report.page.fates import contradicted_answers
+from capsize.report.page.fates import contradicted_answer
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.file_terms import in_file_times
 from capsize.report.page.nodes import NodeLane
@@ -30,6 +29,7 @@ from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 
 CAUSE = "Earlier, and able to cause it"
+SAME_EVENT = "In the same step"
 SEEN_LATER = "Seen later, perhaps from the same bug"
 SUFFERED = "What a client suffered"
 NOTHING_SEEN = "No wrong answer was found in this run; only the nodes' own events show the bug."
@@ -50,8 +50,10 @@ def what_the_traces_add(
     lines: list[tuple[str, str]] = []
     for chapter in run.story.chapters[:1]:
         lines += circumstances(chapter.lead, faults, traces)
-        lines += what_was_applied(chapter, run.story.effect or chapter.seen, traces)
-        lines += contradicted_answers([Request(bar.name, bar.op) for one in opened for bar in one.bars], traces)
+        of_data = next((one for one in run.story.chapters if one.lead.name in OF_DATA), chapter)
+        if of_data is chapter or chapter.lead.operations:  # wrong answers that no broken rule explains
+            lines += what_was_applied(of_data, run.story.effect or chapter.seen or chapter.lead, traces)
+        lines.append(("The answer and the log", contradicted_answer(opened, traces)))
     liveness = run.verdict.axes.get(Axis.LIVENESS)
     if liveness is not None and liveness.valid is False:
         lines.append(("What is stuck", what_is_stuck(nodes, traces)))
@@ -66,8 +68,8 @@ def lines_under_the_headline(
     story = run.story
     if not story.chapters:
         return [Line(label, parts_of(text)) for label, text in added if text]
-    label = CAUSE if story.effect is None or _came_first(story.chapters[0].lead, story.effect, traces) else SEEN_LATER
-    lines = [(label, _in_full(story.chapters[0]))] if story.effect is not None else []
+    first = story.chapters[0]
+    lines = [] if story.effect is None else [(_relation(first.lead, story.effect, traces), _in_full(first))]
     lines += [*added, *_effect(story, run.verdict)]
     others = [chapter for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
     lines += [_also(chapter, story.chapters[0]) for chapter in others[:MOST_OTHERS]]
@@ -80,11 +82,13 @@ def lines_under_the_headline(
     return [Line(label, parts_of(text)) for label, text in texts if text]
 
 
-def _came_first(cause: Anomaly, effect: Anomaly, traces: Traces) -> bool:
-    """Return whether a rule was broken before the last answer of an anomaly; unknown times count as yes."""
+def _relation(cause: Anomaly, effect: Anomaly, traces: Traces) -> str:
+    """Return the label of a broken rule that can lead to the anomaly of the headline, by their order in time."""
+    if cause.events and cause.events[-1:] == effect.events[-1:]:
+        return SAME_EVENT
     at_ns = traces.time_ns(cause.events[-1]) if cause.events else None
     ends = [op.return_ns for op in effect.operations if op.return_ns is not None]
-    return at_ns is None or not ends or at_ns <= max(ends)
+    return SEEN_LATER if at_ns is not None and ends and at_ns > max(ends) else CAUSE
 
 
 def _also(chapter: Chapter, first: Chapter) -> tuple[str, str]:

@@ -87,5 +87,5 @@ def explained_by_legs(wrong: Read, legs: Sequence[Leg], *, lasts: bool) -> str:
         else:
             parts.append(f"it no longer saw {half}" if leg.undone else f"it saw only {half}")
     lost = " A transfer that ran at the same time may have overwritten that: a lost update."
-    text = f"Every balance of #{wrong.row} fits if {joined(list(dict.fromkeys(parts)))}."
+    text = f"From the read before, every balance of #{wrong.row} follows if {joined(list(dict.fromkeys(parts)))}."
     return text + lost * (lasts and any(leg.undone for leg in legs))

@@ -162,12 +162,21 @@ def _explain(case: Case, initial: int, increments: Increments, counting: Sequenc
         beside = (later,)
         fate = "They were not lost" if counting else "Nothing was lost"
         because.append(f"{fate}: {case.describe(later)}.")
-    if not counting:
+    failed = _failed(case, increments) if anomaly == "double-increment" and only_grows else []
+    if failed and sum(map(_amount, failed)) >= increments.excess:
+        because.append(f"It would fit if changes that failed took effect all the same: {case.several(failed)}.")
+    elif not counting:
         because.append(f"No change {since} can explain the difference.")
     if not too_much and acknowledged:
         because += case.fate(acknowledged[-1], end.return_ns)
     wrong = (behind or end) if anomaly == "stale-read" and only_grows else None
     return Match(anomaly, because, *_proof(initial, increments, counting), beside, wrong)
+
+
+def _failed(case: Case, increments: Increments) -> list[Operation]:
+    """Return the increments that failed before the later answer. One may take effect long after its own answer."""
+    failed = (op for op in by_call(case.everything) if op.outcome == "fail" and op.f == "incr")
+    return [op for op in failed if isinstance(op.value, int | None) and not ends_before(increments.end, op)]
 
 
 def _still_there(case: Case, initial: int, increments: Increments) -> Operation | None:
