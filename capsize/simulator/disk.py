@@ -12,6 +12,9 @@ from typing import Any
 
 Batch = dict[str, Any]
 """A write: key -> data, or None for a deleted key."""
+Move = tuple[Batch, list[Batch | str]]
+"""A write that replaces one key by another, as a rename does, and what was not durable at that time."""
+MOVES = 8
 FATES = 512
 """Random numbers of a disk. How long a sync takes depends on its time only, so that a run can be shrunk."""
 
@@ -21,7 +24,7 @@ class Disk:
 
     __slots__ = (
         "_fates", "_loose", "_pending", "_seed", "broken", "damaged", "data", "failing", "frozen", "losses", "lost",
-        "range_ms", "synced", "syncs", "waiting", "written",
+        "moves", "range_ms", "synced", "syncs", "waiting", "written",
     )  # fmt: skip
 
     def __init__(self, seed: str) -> None:
@@ -45,6 +48,7 @@ class Disk:
         """How many times writes were lost. A sync that began before fails."""
         self.lost: list[Batch] = []
         """What was lost the last time."""
+        self.moves: deque[Move] = deque(maxlen=MOVES)
         self.syncs = 0
         """How many syncs its core has asked for."""
         self.waiting: list[Any] = []
@@ -58,6 +62,8 @@ class Disk:
 
     def write(self, batch: Batch) -> None:
         """Write a batch; it is not durable yet."""
+        if len(batch) == 2 and None in batch.values():
+            self.moves.append((batch, [*self._loose, *self._pending]))
         self._pending.append(batch)
         self.written += 1
 

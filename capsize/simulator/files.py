@@ -25,6 +25,7 @@ from typing import Any
 
 from capsize.errors import AdapterError
 from capsize.raft.files import Files
+from capsize.simulator.disk import Batch, Move
 
 BLOCK = 128
 """Bytes that reach the disk together. Fewer than a real sector has, so that short records are torn, too."""
@@ -196,10 +197,11 @@ class SimulatedFiles(Files):
         """Contents stay in memory: there are few."""
 
 
-def lost_parts(disk: Mapping[str, Any], lost: Iterable[Mapping[str, Any]]) -> dict[str, list[str]]:
+def lost_parts(disk: Batch, lost: Sequence[Batch], moves: Iterable[Move] = ()) -> dict[str, list[str]]:
     """Return the paths of the `names` and `contents` in lost writes, or the `keys` of a core that keeps no files.
 
-    A file that has no name on the disk is left out of `contents`: nothing will read it.
+    A file that was renamed after a lost write to it is under `renamed`, not `contents`. One that has no name on
+    the disk is left out: nothing will read it.
     """
     writes = [(key, data) for batch in lost for key, data in batch.items()]
     named = {number: _parts(key)[1:] for key, number in disk.items() if NAME.match(key) and isinstance(number, int)}
@@ -213,9 +215,15 @@ def lost_parts(disk: Mapping[str, Any], lost: Iterable[Mapping[str, Any]]) -> di
         return f"/{name}"
 
     files = [int(_parts(key)[1]) for key, _ in writes if CONTENTS.match(key)]
+    gone = set(map(id, lost))
+    renamed = {
+        number for move, unsynced in moves for key, number in move.items() if NAME.match(key)
+        for batch in unsynced if id(batch) in gone and any(name.startswith(f"file {number} ") for name in batch)
+    }  # fmt: skip
     parts = {
         "names": {path(*_parts(key)[1:]) for key, data in writes if NAME.match(key) and data is not None},
-        "contents": {path(*named[number]) for number in files if number in named},
+        "contents": {path(*named[number]) for number in files if number in named and number not in renamed},
+        "renamed": {path(*named[number]) for number in files if number in named and number in renamed},
         "keys": {key for key, _ in writes if not NAME.match(key) and not CONTENTS.match(key)},
     }
     return {word: sorted(names) for word, names in parts.items() if names}

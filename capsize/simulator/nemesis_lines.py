@@ -60,7 +60,7 @@ class NemesisLines:
 
     def lost_writes(self, node: SimulatedNode, by: str) -> None:
         """Note what the disk of a node has just lost, if anything: `by` its "end" or a "failed sync"."""
-        if parts := lost_parts(node.disk.data, node.disk.lost):
+        if parts := lost_parts(node.disk.data, node.disk.lost, node.disk.moves):
             names = {word: names[:MOST_LOST] for word, names in parts.items()}
             self.note("lost-writes", {"node": node.name, "by": by, **names})
 

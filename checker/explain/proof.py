@@ -141,8 +141,7 @@ def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *,
     reads = [item.shown for item in case.proof if item.shown.f in READS]
     wrong = reads[0] if len(reads) == 1 else None
     if wrong is not None:
-        others = counted(len(judged) - 1, "other operation")
-        summary = f"{case.opening(wrong)}, but no order of the {others} here allows that."
+        summary = f"{case.opening(wrong)}, but no order of the other operations here allows that."
     because = [summary, *case.account(case.proof), "No other operation can have written the values that they found."]
     because += [f"Before that, {case.describe(op)}." for op in writers]
     return Match(name, because, case.proof, model, tuple(writers), wrong)

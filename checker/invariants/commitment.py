@@ -210,5 +210,7 @@ class QuorumCommit(Invariant):
                 if len(state.cfg) - silent < need
                 else "counted its own copy of entries before it was on its disk"
                 if why_not.get(event.node, "").startswith("held its log durably")
+                else "committed entries that followers had acknowledged although they held other entries there"
+                if any(why.startswith("held an entry") for why in why_not.values())
                 else "committed entries that followers had acknowledged but did not have on their disks",
             )

@@ -21,7 +21,7 @@ def test_the_fewest_confirmations_are_given_for_each_number_of_voters() -> None:
 
 
 def test_a_learner_that_made_the_majority_is_named() -> None:
-    assert how_leaders_counted([commit("12", "13")]).endswith("if nodes without a vote count, too: n3.")
+    assert how_leaders_counted([commit("12", "13")]).endswith("if nodes count that had no vote then: n3.")
 
 
 def test_a_follower_is_named_only_if_it_decided_every_commit() -> None:

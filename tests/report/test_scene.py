@@ -44,7 +44,7 @@ CAUSES = {
     "term.accept_stale_ae": ["it accepts the message of an older term"],
     "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed after a restart.*hash B", "0 changed its"],
     "disk.leader_no_fsync": [r"must not count for entry \d+ .* held its log durably"],
-    "disk.rename_unsynced": ["cannot start again", "lost data written to .*/raft/meta"],
+    "disk.rename_unsynced": ["cannot start again", r"the data of /raft/meta \(it had renamed a new file"],
     "quorum.unsorted_match": ["n2 and n3, a majority .* had entry 469 of its own term 4, but .* stayed at 145"],
     "vote.prevote_counts": [r"(?s)becomes candidate.*pre-vote granted.*✗ becomes leader"],
     "dedup.none": [r"(?s)(\w+ \S+ on key \S+ \(#\d+\)) \d.*✗ applies entry \d+ of term \d+: \1 "],

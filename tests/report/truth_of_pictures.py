@@ -24,7 +24,7 @@ from capsize.report.page.witness import shown_anomalies
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate"}
 CLAIMS = (
     (r"(?:becomes|is) ([a-z-]+)", lambda state: ROLES[state.role]),
-    (r"(?:becomes|enters|starts).*, term (\d+)", lambda state: state.term),
+    (r"(?:becomes|enters|starts).*, (?:now in )?term (\d+)", lambda state: state.term),
     (r"appends (?:\d+ to )?(\d+)", lambda state: state.last),
     (r"(?:truncates its log back to|starts, its log ends at) (\d+)", lambda state: state.last),
     (r"commits up to (\d+)", lambda state: state.commit),

@@ -97,3 +97,6 @@ def test_lost_writes_are_named_by_their_paths_or_else_their_keys() -> None:
     assert lost_parts(disk, lost) == {"names": ["/raft/new"], "contents": ["/raft/meta"]}
     assert lost_parts({}, [{"vote": "a", "names of members": "b"}]) == {"keys": ["names of members", "vote"]}
     assert lost_parts(disk, []) == {}
+    rename = {"names -1 meta.tmp": None, "names -1 meta": 1}
+    assert lost_parts(disk, lost[:1], [(rename, lost[:1])]) == {"renamed": ["/raft/meta"]}
+    assert lost_parts(disk, lost[:1], [(rename, [])]) == {"contents": ["/raft/meta"]}, "written after the rename"

@@ -165,8 +165,8 @@ def _skipped(applications: _Applications) -> str:
     indices = sorted({entry.index for _, entry in skips})
     which = joined([*map(str, indices[:MOST_SKIPPED]), *["more"] * (len(indices) > MOST_SKIPPED)])
     return visible(
-        f"{'Entries' if len(indices) > 1 else 'Entry'} {which} had no effect, but changed the same data at another "
-        f"time. That happened on {nodes}, as {roles}, {restarts} of that node.", 400,
+        f"At least {'entries' if len(indices) > 1 else 'entry'} {which} had no effect, but changed the same data at "
+        f"another time. That happened on {nodes}, as {roles}, {restarts} of that node.", 400,
     )  # fmt: skip
 
 

@@ -26,6 +26,7 @@ DAMAGES = {"bit-flip": "it changes a bit in a file", "torn-tail": "it leaves hal
 LOST = {
     "names": "the creation or renaming of {} (no sync of the folder had succeeded since)",
     "contents": "data written to {} (the name was on disk, but no sync of the file had succeeded since)",
+    "renamed": "the data of {} (it had renamed a new file to this name before that file was synced)",
     "keys": "its unsynced writes of {}",
 }
 MOST_NAMES = 3

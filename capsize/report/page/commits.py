@@ -64,7 +64,7 @@ def how_leaders_counted(commits: Sequence[Commit]) -> str:
     text += f" Among all commits, the fewest confirmations were {least}."
     if all(2 * len(commit.holders) > len(commit.voters) for commit in early):
         others = sorted({node for commit in early for node in commit.holders - commit.voters})
-        return visible(f"{text} Each had a majority if nodes without a vote count, too: {joined(others)}.", 400)
+        return visible(f"{text} Each had a majority if nodes count that had no vote then: {joined(others)}.", 400)
     for (leader, term), group in groupby(commits, key=lambda commit: commit[:2]):
         its = list(group)
         followed = frozenset[str].intersection(*(commit.exactly for commit in its))

@@ -145,4 +145,7 @@ def small_timeline(
         str(band["text"]) for band in bands(faults, last_us)
         if band["name"] == "network" and any(band["start"] <= at <= band["end"] for at in times)
     )  # fmt: skip
-    return scene(steps, nodes, faults, traces.outages, last_us), next(network, "")
+    meanwhile = next(network, "")
+    if meanwhile and any(outage.exact for outage in traces.outages):
+        meanwhile += "; the simulator can also replay much older messages"
+    return scene(steps, nodes, faults, traces.outages, last_us), meanwhile

@@ -42,9 +42,11 @@ def roles_of(node: NodeLane, hits: Sequence[FaultRow], outages: Sequence[Outage]
         elif role != "unknown" and (end > start or role == "leader"):
             text, short = role + f", term {term}" * (term >= 0), role[0].upper() + str(term) * (term >= 0)
             bands.append(Band(start, end, role.removeprefix("pre-"), text, short))
+    up_us = 0  # a fault that struck before the node's last start has not ended it this time
     for start, end in _joined(downs):
         bands = [part for band in bands for part in _outside(band, start, end)]
-        during = (fault.name for fault in hits if fault.start_us <= end and _end(fault, last_us) > start)
+        during = [fault.name for fault in hits if up_us <= fault.start_us <= end and _end(fault, last_us) > start]
+        up_us = end + 1
         names = ", ".join(dict.fromkeys(name for name in during if any(word in name for word in ENDINGS)))
         bands.append(Band(start, end, "down", f"down: {names}" if names else "down", "down"))
     return sorted(bands)

@@ -158,7 +158,7 @@ def _event_text(event: Event) -> str:
     elif word == "status":
         text = f"is {ROLES.get(state.text('role')) or _short(state.text('role') or 'running')}"
     if "term" in state and word in (*WITH_TERM, "recover", "status"):
-        text += f", term {_short(state['term'])}"
+        text += f", {'now in ' * (word == 'recover')}term {_short(state['term'])}"
     return text
 
 
