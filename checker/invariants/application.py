@@ -299,7 +299,7 @@ class Session(Invariant):
             self.report(reason, when, event, deed=AGAIN)
             return
         self.broken += 1
-        self.deeds[AGAIN].setdefault(event.node, 1)
+        self.deeds.setdefault(AGAIN, {}).setdefault(event.node, 1)
         if event.node in known.nodes or known.at >= len(self.anomalies):
             return
         known.nodes.append(event.node)
