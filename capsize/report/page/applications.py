@@ -12,13 +12,14 @@ from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.circumstances import Labelled, command_of
+from capsize.report.page.diagram.knowledge import STARTS
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import session_of
 from capsize.report.page.sequence import ROLES
 from capsize.report.plain import count, visible, word_text
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
-RELOADS = ("recover", "boot", "snapshot_installed")
+RELOADS = (*STARTS, "snapshot_installed")
 MOST_ENTRIES, MOST_SKIPPED = 2, 8
 Request = tuple[str, str]
 """A client's session, and the number of a request in it."""
@@ -193,7 +194,7 @@ def _shifted(loaded: JsonObject, applications: _Applications) -> str:
 def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
     """Return the unusual entries for the key that a node had applied when it gave the wrong answer.
 
-    If there is none, return all entries for the key since the change that the answer misses.
+    Without unusual entries, list all entries for the key, from the write that the answer lacks.
     """
     placed = [(index, op) for op in anomaly.operations if isinstance(index := op.meta.get("log_index"), int)]
     wrong_ns = JsonObject(anomaly.details).child("wrong").get("call_ns")

@@ -10,6 +10,7 @@ from capsize.checker.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.commits import commits_of, how_leaders_counted
+from capsize.report.page.diagram.knowledge import STARTS
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import open_requests, request_ids
 from capsize.report.page.faults import FaultRow
@@ -59,7 +60,7 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
         yield "How long leases lasted", lease_use(traces)
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
         restart = Event.of(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
-        if restart.word in ("recover", "boot"):
+        if restart.word in STARTS:
             since_ns = traces.time_ns(anomaly.events[0]) or 0
             yield from _damage(restart.node, since_ns, restart.at_ns, faults, traces)
             yield from _lost_writes(restart.node, since_ns, restart.at_ns, traces)
@@ -84,8 +85,8 @@ def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:
 
 
 def _last_start_ns(node: str, at_ns: int, traces: Traces) -> int:
-    starts = traces.between(0, at_ns - 2 * ROUNDED_NS, ["recover", "boot"])
-    return max((e.at_ns for e in starts if e.node == node and e.word in ("recover", "boot")), default=0)
+    starts = traces.between(0, at_ns - 2 * ROUNDED_NS, STARTS)
+    return max((e.at_ns for e in starts if e.node == node and e.word in STARTS), default=0)
 
 
 def _damage(node: str, start_ns: int, end_ns: int, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
@@ -94,8 +95,7 @@ def _damage(node: str, start_ns: int, end_ns: int, faults: Sequence[FaultRow], t
     damages = [fault for fault in hits if fault.name in DAMAGES]
     texts = [f"{fault.name} at {seconds(fault.start_us * 1000)} ({DAMAGES[fault.name]})" for fault in damages]
     if texts:
-        starts = traces.between(damages[-1].start_us * 1000, end_ns - 2 * ROUNDED_NS, ["recover", "boot"])
-        ran = any(event.node == node and event.word in ("recover", "boot") for event in starts)
+        ran = _last_start_ns(node, end_ns, traces) >= damages[-1].start_us * 1000
         since = " It had started after that, and had gone on with these files." * ran
         yield "Damage to its files", f"{visible(node, 40)} was hit by {joined(texts[-MOST_NAMES:])}.{since}"
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
+from capsize.report.page.diagram.knowledge import STARTS
 from capsize.report.page.sequence import ELECTIONS, Event, mark_of, sent_entries
 from capsize.report.plain import value_text, visible, word_text
 
@@ -37,7 +38,7 @@ def event_text(recorded: JsonObject) -> str:
         return f"syncs term {word_text(extra['term'], 20)} and {vote} to its disk"
     if word == "persist" and extra.get("what") == "log" and (durable := entry_text(event.state.array("dur"))):
         return f"syncs its log up to {durable}"
-    if word in ("recover", "boot") and "term" in event.state:
+    if word in STARTS and "term" in event.state:
         return f"{'restarts' if event.place[0] > 1 else 'starts'} in term {word_text(event.state['term'], 20)}"
     if word == "read_index" and "index" in extra:
         return f"accepts a read at index {word_text(extra['index'], 20)}{' under its lease' * bool(extra.get('lease'))}"
@@ -110,7 +111,7 @@ def event_facts(recorded: JsonObject, *fields: str) -> str:
             facts.append(f"but in memory it has term {own} and {f'its vote for {vote}' if vote else 'no vote'}")
     if kind == "send AE" and _lacks_term(recorded.child("msg")) and (base := entry_text(state.array("base"))):
         facts.append(f"its snapshot ends at {base}")
-    if kind in ("recover", "boot") and state.array("base")[:1] == state.array("last")[:1] == [0]:
+    if kind in STARTS and state.array("base")[:1] == state.array("last")[:1] == [0]:
         facts.append("it has no snapshot")
     voters = state.texts("cfg") if kind == "commit" and state.get("role") == "L" else []
     if voters:

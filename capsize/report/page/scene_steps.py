@@ -11,6 +11,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.applications import OF_DATA
 from capsize.report.page.circumstances import ROUNDED_NS, at_its_start, command_of, crash_ns, is_replayed
+from capsize.report.page.diagram.knowledge import STARTS
 from capsize.report.page.diagram.outages import outage_at
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_facts, event_text, reaction, went_back
@@ -23,7 +24,6 @@ MOST_OPERATIONS, MOST_EVENTS, MOST_VOTES = 6, 4, 4
 LATEST = 1 << 60
 """A boot after all others: to search from a time, not from an event."""
 LATE_NS = 20_000_000
-STARTS = ("recover", "boot")
 OF_DISKS = frozenset({"promised-before-durable", "forgot-a-promise", "ran-backwards"})
 SEEN_LATER = frozenset({"ignored-a-newer-term"})
 """The first event broke the rule; the last one only shows that."""

@@ -51,14 +51,12 @@ class Trail:
         sender, name = map(arrival.child("msg").text, ("from", "id"))
         if not name or sender not in self.traces.files:
             return None
-        offset_ns = self.traces.shifts.get(sender, 0) - (self.traces.origin or 0)
+        offset_ns = self.traces.offset_ns(sender)
         event = message_event(self.traces.files[sender], "send", name, arrival["at"] - offset_ns)
         return None if event is None else JsonObject({**event, "node": sender, "at": event["mono"] + offset_ns})
 
     def came_before(self, arrival: JsonObject, sent: JsonObject) -> bool:
         """Return whether the message of an arrival had reached its node before: a network may repeat it much later."""
-        node = arrival.text("node")
-        offset_ns = self.traces.shifts.get(node, 0) - (self.traces.origin or 0)
-        name = arrival.child("msg").text("id")
-        first = message_event(self.traces.files.get(node, ()), "recv", name, sent["at"] - offset_ns)
+        node, name = arrival.text("node"), arrival.child("msg").text("id")
+        first = message_event(self.traces.files.get(node, ()), "recv", name, sent["at"] - self.traces.offset_ns(node))
         return first is not None and place_of(JsonObject(first)) < place_of(arrival)

@@ -56,7 +56,7 @@ class Traces:
         """Return the first arrival of a message that is sent, or the sending of one that arrives; None if unknown."""
         if not mark.message or mark.peer not in self.files:
             return None
-        word, offset_ns = "recv" if mark.kind == "send" else "send", self._offset_ns(mark.peer)
+        word, offset_ns = "recv" if mark.kind == "send" else "send", self.offset_ns(mark.peer)
         event = message_event(self.files[mark.peer], word, mark.message, mark.at_ns - offset_ns)
         if event is None:
             return None
@@ -65,11 +65,12 @@ class Traces:
     @cached_property
     def knowledge(self) -> dict[str, Knowledge]:
         """The states of each node."""
-        return {node: Knowledge(paths, self._offset_ns(node)) for node, paths in self.files.items()}
+        return {node: Knowledge(paths, self.offset_ns(node)) for node, paths in self.files.items()}
 
     @cached_property
     def outages(self) -> list[Outage]:
         return outages_of(Timeline.of(self.history))
 
-    def _offset_ns(self, node: str) -> int:
+    def offset_ns(self, node: str) -> int:
+        """Return what to add to a time in a node's trace to get the time of the run."""
         return self.shifts.get(node, 0) - (self.origin or 0)
