@@ -21,6 +21,8 @@ from capsize.cluster.backends.local import why_no_fuse
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE / "fakes"), str(HERE / "selftest" / "scenarios")]  # modules that tests of several folders use
 
+os.environ["CAPSIZE_MIRROR"] = "off"  # no test contacts the makers' hosts or an image registry, nor does its subprocess
+
 REQUIRE_ALL = os.environ.get("CAPSIZE_REQUIRE_ALL") == "1"
 SLOW_S = 5.0
 """A test function that takes longer on a quiet machine, all its parameters together, is marked `slow`."""
