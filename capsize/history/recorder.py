@@ -10,7 +10,7 @@ import errno
 import os
 import threading
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +30,8 @@ class Recorder:
         self.outcomes: Counter[str] = Counter()
         self.keys: dict[str, Value] = {}
         """All requested keys in order of first appearance, by their text, because 1 == True in Python."""
+        self.listeners: list[Callable[[Invocation, str, Outcome, str | None], object]] = []
+        """Called with the operation, node, outcome and error of each completion."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -66,6 +68,8 @@ class Recorder:
         with self._lock:
             self._event(event)
             self.outcomes[outcome] += 1
+        for listener in self.listeners:
+            listener(op, node, outcome, error)
 
     def nemesis(self, word: str, value: Mapping[str, Any]) -> None:
         """Record a fault, a phase of the run, or a change of leader."""

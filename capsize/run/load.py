@@ -91,14 +91,14 @@ class Load:
 
     def read_finally(
         self, keys: Iterable[Value], *, timeout_s: float, interrupted: threading.Event,
-        look: Callable[[str], object] = lambda missing: None,
+        look: Callable[[str], object] = lambda missing: None, patient: bool = True,
     ) -> int:  # fmt: skip
         """Read every key on every node until it answers, for at most `timeout_s`; return the number of missing answers.
 
         `look` is called a few times a second with what is still missing, such as "12 answers from n2".
 
         A node that keeps refusing a read which another node answers is skipped: perhaps only the leader serves reads.
-        The threads of one node share its keys.
+        Without `patient`, one such refusal is enough for all its keys. The threads of one node share its keys.
         """
         requests = self.workload.final_reads(keys)
         deadline_ns = self._clock.now_ns() + int(timeout_s * 1e9)
@@ -117,6 +117,8 @@ class Load:
                             answered.add(left.popleft().key)
                         case None:  # abandoned: another thread continues with what is left
                             return
+                        case _ if not patient and worker.refusals and left[0].key in answered:
+                            left.clear()
                         case _ if worker.refusals >= REFUSED_ENOUGH and left[0].key in answered:
                             left.popleft()
                         case _:
