@@ -204,6 +204,9 @@ class Etcd(System):
             wrong=self._broken_promise(node),
         )
 
+    def release(self, node: Node) -> str:
+        return str(post_json(node.reach("client"), "/v3/maintenance/status", {})["version"])
+
     def _broken_promise(self, node: Node) -> str:
         """Return what etcd did wrong with the lease and the watch that are kept open through this node."""
         if node.name not in self._kept:

@@ -200,6 +200,9 @@ class Nats(System):
             base_index=max(0, int(group.get("wal", {}).get("first_seq", 0)) - 1) if self._compacts_logs else None,
         )
 
+    def release(self, node: Node) -> str:
+        return str(get_json(node.reach("monitor"), "/varz")["version"])
+
     def transfer_leadership(self, leader: Node, to: Node) -> None:
         """Ask the leaders of all streams to hand over to `to`."""
         request = json.dumps({"placement": {"preferred": to.name}}).encode()

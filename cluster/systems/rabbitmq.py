@@ -98,17 +98,18 @@ class RabbitMQ(System):
         """The queues that clients have created, the newest first."""
 
     def prepare(self) -> None:
-        require_release(self.version or self.release, self.release, f"Debian's {PACKAGE}", ANOTHER_DEBIAN)
+        packaged = self.packaged_release
+        require_release(self.version or packaged, packaged, f"Debian's {PACKAGE}", ANOTHER_DEBIAN)
 
     @cached_property
-    def release(self) -> str:
+    def packaged_release(self) -> str:
         """The release in Debian's package, which is downloaded if necessary."""
         return _folder("lib/rabbitmq/lib/rabbitmq_server-*", "").rpartition("-")[2]
 
     @property
     def queue_arguments(self) -> Mapping[str, str | int]:
         """The arguments for creating a queue."""
-        unlimited = int(self.release.partition(".")[0]) >= 4
+        unlimited = int(self.packaged_release.partition(".")[0]) >= 4
         return {"x-queue-type": "quorum", **(NO_LIMIT if unlimited else {})}
 
     def install(self, node: Node) -> None:
