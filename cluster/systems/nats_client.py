@@ -22,7 +22,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.revisions import Versioned, change, create
 from capsize.cluster.protocols.stream import Stream
-from capsize.cluster.systems.nats_repeats import Repeats
+from capsize.cluster.systems.nats_repeats import WINDOW_S, Repeats
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
@@ -38,6 +38,7 @@ resources" and "store failed" may come from one replica while the others store t
 WRONG_LAST_ID = 10070
 NO_MESSAGE = 10037
 NO_STREAM = 10059
+INVALID_CONFIG = 10052
 NO_LEADER = 10008
 UNREADY_S = 0.2
 """How long a client waits after a refusal because there is no server or no leader.
@@ -205,8 +206,23 @@ class JetStreamClient(Client):
         config = {"name": self.stream, "storage": "file", "num_replicas": self.replicas, **self.shape}
         if "max_msgs_per_subject" in config:
             config["max_msgs_per_subject"] = self.history
-        answer = self.ask(f"$JS.API.STREAM.CREATE.{self.stream}", json.dumps(config).encode())
+        if self.repeats is None:
+            answer = self._create(config)
+        else:
+            answer = self._create_with_long_window(config)
+            self.repeats.window_s = answer["config"].get("duplicate_window", 0) / 1e9
         return str(answer.get("cluster", {}).get("raft_group", ""))
+
+    def _create_with_long_window(self, config: Mapping[str, Any]) -> Any:
+        try:
+            return self._create({**config, "duplicate_window": WINDOW_S * 10**9})
+        except JetStreamError as error:
+            if error.code != INVALID_CONFIG:
+                raise
+        return self._create(config)  # the user's own server limits the window
+
+    def _create(self, config: Mapping[str, Any]) -> Any:
+        return self.ask(f"$JS.API.STREAM.CREATE.{self.stream}", json.dumps(config).encode())
 
     def compact(self) -> None:
         """Let all replicas of the stream take a snapshot and compact their Raft logs, by filling these up."""
@@ -329,8 +345,9 @@ class JetStreamClient(Client):
         if self.repeats is None:
             return self.ask(subject, payload)
         message = subject, payload, {"Nats-Msg-Id": secrets.token_hex(8)}
+        sent_s = time.monotonic()
         answer = self.ask(*message)
-        self.repeats.add(answer["seq"], message)
+        self.repeats.add(answer["seq"], message, sent_s)
         again = self.repeats.next()
         if again is not None and self.connection is not None:
             self.connection.publish(*again)

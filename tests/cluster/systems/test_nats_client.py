@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator, Mapping
 from types import SimpleNamespace
 from typing import Any, cast
@@ -161,14 +162,47 @@ def test_the_last_but_one_message_of_each_subject_is_repeated_with_its_old_id() 
     assert other in (first, third)
 
 
+class Limited(Deduplicating):
+    """A set on a server that remembers ids for at most `limit_s`; the test sets the time."""
+
+    def __init__(self, limit_s: float) -> None:
+        super().__init__()
+        self.limit_s, self.now_s = limit_s, 0.0
+
+    def ask(self, subject: str, payload: bytes, headers: Mapping[str, str] | None = None) -> Any:
+        if ".STREAM.CREATE." not in subject:
+            return super().ask(subject, payload, headers)
+        window_ns = json.loads(payload).get("duplicate_window", min(120, self.limit_s) * 1e9)
+        if window_ns > self.limit_s * 1e9:
+            raise JetStreamError(10052, "duplicates window can not be larger then server limit")
+        return {"config": {"duplicate_window": window_ns}}
+
+
+@pytest.mark.parametrize(
+    ("limit_s", "later_s", "repeated"),
+    [(10, 4, True), (10, 6, False), (600, 59, True), (600, 61, False), (1e9, 1700, True), (1e9, 1900, False)],
+)
+def test_a_message_is_repeated_only_in_the_first_half_of_the_streams_window(
+    monkeypatch: pytest.MonkeyPatch, limit_s: float, later_s: float, repeated: bool
+) -> None:
+    stream = Limited(limit_s)
+    monkeypatch.setattr("time.monotonic", lambda: stream.now_s)
+    stream.create()
+    stream.invoke(Invocation("add", 1, 0))
+    stream.invoke(Invocation("add", 1, 1))
+    stream.now_s = later_s
+    stream.invoke(Invocation("add", 2, 2))
+    assert (stream.ids[-1] == stream.ids[0]) is repeated
+
+
 def test_messages_that_the_stream_drops_are_not_repeated() -> None:
     repeats = Repeats()
     for sequence in (2, 1, 3):
-        repeats.add(sequence, ("s", b"%d" % sequence, {}))
+        repeats.add(sequence, ("s", b"%d" % sequence, {}), time.monotonic())
     assert repeats.next() == ("s", b"2", {})
     repeats.forget()
     assert repeats.next() is None
     repeats.forget(for_good=True)
     for sequence in (4, 5):
-        repeats.add(sequence, ("s", b"", {}))
+        repeats.add(sequence, ("s", b"", {}), time.monotonic())
     assert repeats.next() is None
