@@ -3,9 +3,9 @@
     member-refused   all faults were healed and the system had a leader, but it refused to add a removed node again
 
 A sound system refuses for a while: etcd adds no member until all others are connected, and Raft makes only one change
-at a time. So capsize repeats the request until the recovery timeout ends, and records only a refusal that lasts. A
-request without an answer, or one that found no leader, accuses nobody here. While a process is down, or the host has no
-free processor time, the refusal may be right: then the verdict is unknown.
+at a time. So capsize repeats the request until the recovery timeout ends, and records only a refusal that the leader
+kept up for `MIN_REFUSED_S`. While a process is down, or the host has no free processor time, the refusal may be right:
+then the verdict is unknown.
 """
 
 from __future__ import annotations
@@ -22,6 +22,8 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 NAME = "readmission"
 LINE = "member-refused"
 """The word of the nemesis line, and the name of the anomaly."""
+MIN_REFUSED_S = 10.0
+"""A shorter refusal proves nothing: etcd refuses until its members have been connected for 5 s."""
 
 
 def judge_readmission(history: History) -> Verdict:
@@ -48,6 +50,9 @@ def _excuse(line: Mapping[str, Any], *, starved: bool) -> str:
     refused = f"the system did not take {line['node']} back"
     if down := names(line.get("down")):
         return f"{refused}, but {joined(down)} {'was' if len(down) == 1 else 'were'} down"
+    tried_s = line.get("tried_s")
+    if isinstance(tried_s, int | float) and tried_s < MIN_REFUSED_S:
+        return f"{refused}, but capsize tried for only {tried_s:g} s"
     return f"{refused}, but its machine had hardly any free processor time" if starved else ""
 
 

@@ -60,6 +60,8 @@ class Cluster:
         self.system = system
         self.backend = backend
         self.nodes: tuple[Node, ...] = tuple(nodes)
+        self.emptied: set[str] = set()
+        """Removed members whose data was deleted, until they are added again."""
         self._pool = ThreadPoolExecutor(max(1, 4 * len(self.nodes)), thread_name_prefix="cluster")
         self._polls: dict[str, Future[Poll]] = {}
         self._status_errors: dict[str, Exception] = {}
@@ -257,7 +259,13 @@ class Cluster:
 
     # -- one node --------------------------------------------------------------------------------------------
     def restart(self, node: Node) -> int:
-        """Start the system on the node again, unless it is running; return its pid."""
+        """Start the system on the node again, unless it is running; return its pid.
+
+        A node in `emptied` stays down, and the result is 0: it would start as its old self, without its votes and log.
+        """
+        if node.name in self.emptied:
+            log.info("%s is not started: its data was deleted, and it is not a member again", node.name)
+            return 0
         return node.start(self.system.command(node))
 
     def last_words(self, node: Node) -> str:

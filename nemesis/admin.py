@@ -11,12 +11,13 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
+from capsize.checker.readmission import MIN_REFUSED_S
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus
-from capsize.errors import CapsizeError, DefiniteError
+from capsize.errors import CapsizeError, DefiniteError, in_words
 from capsize.raft.client import NotDone
 
 log = logging.getLogger(__name__)
@@ -24,26 +25,38 @@ T = TypeVar("T")
 
 AGAIN_S = 0.2
 """Wait between two attempts of a refused request: another change may be in progress."""
+MIN_PATIENCE_S = 1.5 * MIN_REFUSED_S
+"""A removed member is offered for at least this long at the end of a run, whatever the recovery timeout."""
+
+
+class MemberRefused(CapsizeError):
+    """The leader refused to add a member until the time was over, and for `MIN_REFUSED_S` or longer."""
 
 
 def is_refusal(error: BaseException | None) -> bool:
     """Return whether the system answered a request, and refused it. A timeout that a server reports is no answer.
 
-    An adapter's error may wrap the answer, as its cause.
+    An adapter's error may wrap the answer, as its cause. A DefiniteError that wraps an OSError reached no server.
 
     >>> is_refusal(HttpStatusError(503, "etcdserver: unhealthy cluster")), is_refusal(TimeoutError())
     (True, False)
     """
     if isinstance(error, HttpStatusError):
         return error.status != 504 and "timed out" not in str(error.body)
-    return isinstance(error, DefiniteError | NotDone) or (error is not None and is_refusal(error.__cause__))
+    if isinstance(error, DefiniteError | NotDone):
+        return not _is_unreachable(error)
+    return error is not None and is_refusal(error.__cause__)
+
+
+def _is_unreachable(error: BaseException | None) -> bool:
+    return error is not None and (isinstance(error, OSError) or _is_unreachable(error.__cause__))
 
 
 class ClusterAdmin:
     """Sends requests to one cluster. Safe from any thread; every request has a time limit."""
 
     def __init__(self, cluster: Cluster, *, patience_s: float = 30.0) -> None:
-        self.patience_s = patience_s
+        self.patience_s = max(patience_s, MIN_PATIENCE_S)
         """How long the system may refuse a removed member after all faults are healed."""
         self.system = cluster.system
         self._cluster = cluster
@@ -143,19 +156,51 @@ class ClusterAdmin:
             name, lambda through: self.system.remove_member(through, self.node(name)), lambda: False, within_s
         )
 
+    def wipe(self, name: str) -> None:
+        """Delete the data of a removed node. It stays down until a request to add it is accepted."""
+        self._cluster.emptied.add(name)
+        self.node(name).wipe()
+
+    def is_emptied(self, name: str) -> bool:
+        """Return whether `name` was wiped, and not added again."""
+        return name in self._cluster.emptied
+
     def add(self, name: str, *, within_s: float = 10.0, voting: bool = True) -> None:
-        """Add `name` to the cluster, and wait until it votes; without `voting`, only until a request is accepted."""
+        """Add `name` to the cluster, and wait until it votes; without `voting`, only until a request is accepted.
+
+        Raises MemberRefused, or else the error of the last attempt. Only the leader's answers count: other nodes may
+        refuse because they know no leader, or are learners. If the system does not report its leader, any node's do.
+        """
+        refusals: list[tuple[float, Exception]] = []
+        """The times and errors of the leader's last answers, as long as all of them were refusals."""
 
         def votes() -> bool:
             voters = self.voters() if voting else None
             return voters is not None and name in voters
 
         def ask(through: Node) -> None:
-            self.system.add_member(through, self.node(name))
+            try:
+                self.system.add_member(through, self.node(name))
+            except Exception as error:  # a client call
+                leader = self.leader()[0] if self.has("status") else through.name
+                counts = through.name == leader and through.name != name
+                if counts and is_refusal(error):
+                    refusals.append((time.monotonic(), error))
+                elif counts or leader is None:
+                    refusals.clear()
+                raise
+            refusals.clear()
             if voting and not votes():
                 raise CapsizeError(f"{name} is not a voter yet")
 
-        self._through_others(name, ask, votes, within_s)
+        try:
+            self._through_others(name, ask, votes, within_s)
+        except Exception:
+            if refusals and refusals[-1][0] - refusals[0][0] >= MIN_REFUSED_S:
+                answer = refusals[-1][1]
+                raise MemberRefused(in_words(answer)) from answer
+            raise
+        self._cluster.emptied.discard(name)
 
     def _through_others(
         self, name: str, ask: Callable[[Node], object], done: Callable[[], bool], within_s: float

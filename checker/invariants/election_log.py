@@ -12,7 +12,7 @@ some lines if it writes very many. So nothing here depends on a line that is mis
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -84,18 +84,22 @@ def _wall(text: str) -> int:
         return 0
 
 
-def election_traces(logs: Iterable[Sequence[Line]], *, offset_ns: int | None = None) -> list[list[TraceEvent]]:
+def election_traces(
+    logs: Iterable[Sequence[Line]], *, offset_ns: int | None = None, wiped: Collection[str] = ()
+) -> list[list[TraceEvent]]:
     """Return a trace for each log; none if two nodes have the same id, as then the logs are of different clusters.
 
     `offset_ns` is how far the wall clock was ahead of the monotonic one, if all nodes had the same clocks and the wall
     clock was never set. Without it, the times in different logs are not compared, and the events have no `mono`.
+
+    `wiped` are the nodes whose data capsize may have deleted. If one starts with an empty log, it has promised nothing.
     """
     logs = [log for log in logs if log]
     names = {line.id: line.node for log in logs for line in log}
     if any(names[line.id] != line.node for log in logs for line in log):
         return []
     _match_votes(logs, names, one_clock=offset_ns is not None)
-    return [_Writer(log[0].node, names, offset_ns).trace(log) for log in logs]
+    return [_Writer(log[0].node, names, offset_ns).trace(log, wiped=log[0].node in wiped) for log in logs]
 
 
 def _match_votes(logs: Sequence[Sequence[Line]], names: Mapping[str, str], *, one_clock: bool) -> None:
@@ -144,13 +148,14 @@ class _Writer:
         self.voters: set[str] = set()
         """The nodes whose votes the candidate has received."""
 
-    def trace(self, log: Sequence[Line]) -> list[TraceEvent]:
+    def trace(self, log: Sequence[Line], *, wiped: bool) -> list[TraceEvent]:
         """Return the events of its log."""
         known = ""
         for line in log:
             shown = line.shown
             if "restarted" in shown:
-                self._restart(line, reborn=bool(known) and known != line.id)
+                emptied = wiped and line.term == 0 and int(shown["last"]) == 0
+                self._restart(line, reborn=bool(known) and (known != line.id or emptied))
                 known = line.id
             elif "voters" in shown:
                 self.state = self.state._replace(cfg=self._configuration(shown))

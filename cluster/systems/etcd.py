@@ -231,23 +231,34 @@ class Etcd(System):
         return tuple(name for name in voters if name is not None and name not in self._learners)
 
     def add_member(self, through: Node, node: Node) -> None:
-        """Add a node as a learner, which gets the data before it votes; the next time, make it a voter."""
+        """Add a node as a learner, which gets the data before it votes; once it runs, make it a voter."""
         client, name = through.reach("client"), node.name
-        listed = {self._node_name(member): member for member in self._listed(through)}
-        if name in self._learners and name in listed:
-            self._promote(client, name, listed[name])
-        elif name not in listed:
-            _, urls = self._entries.get(name, ("", [_peer_url(node)]))
-            learner = {} if is_before(self.version, 3, 4) else {"isLearner": True}
-            answer = post_json(client, "/v3/cluster/member/add", {"peerURLs": urls, **learner}, timeout_s=5.0)
-            entries = [self._entries[other] for member in answer["members"] if (other := self._node_name(member))]
-            self._joining[name] = ",".join(f"{other}={url}" for other, urls in entries for url in urls)
-            if learner:
+        members = self._listed(through, linearizable=True)
+        member = {self._node_name(member): member for member in members}.get(name)
+        if member is None:
+            self._add_learner(through, node)
+        elif name in self._learners or member.get("isLearner"):
+            if name not in self._learners:  # the answer to the request that added it was lost
                 self._learners[name] = False
-                # A new address must not make it a voter. Releases before 3.6.17 may fail this: etcd-io/etcd#21736.
-                if not is_before(self.version, 3, 6, 17):
-                    update = {"ID": answer["member"]["ID"], "peerURLs": urls}
-                    post_json(client, "/v3/cluster/member/update", update, timeout_s=5.0)
+                self._joining[name] = self._initial_cluster(members)
+            if node.process().alive:
+                self._promote(client, name, member)
+
+    def _add_learner(self, through: Node, node: Node) -> None:
+        client, name = through.reach("client"), node.name
+        _, urls = self._entries.get(name, ("", [_peer_url(node)]))
+        learner = {} if is_before(self.release(through), 3, 4) else {"isLearner": True}
+        answer = post_json(client, "/v3/cluster/member/add", {"peerURLs": urls, **learner}, timeout_s=5.0)
+        self._joining[name] = self._initial_cluster(answer["members"])
+        if learner:
+            self._learners[name] = False
+            update = {"ID": answer["member"]["ID"], "peerURLs": urls}  # a new address must not make it a voter
+            post_json(client, "/v3/cluster/member/update", update, timeout_s=5.0)
+
+    def _initial_cluster(self, members: Sequence[Mapping[str, Any]]) -> str:
+        """Return the --initial-cluster of a server that joins these members."""
+        entries = [self._entries[name] for member in members if (name := self._node_name(member))]
+        return ",".join(f"{name}={url}" for name, urls in entries for url in urls)
 
     def _promote(self, client: tuple[str, int], name: str, member: Mapping[str, Any]) -> None:
         """Make a learner a voter. Raises HttpStatusError if it lacks data, or if etcd does not know it as a learner."""
@@ -278,9 +289,10 @@ class Etcd(System):
     def impossible(self, command: Command) -> Mapping[str, str]:
         return etcd_configured.impossible(command)
 
-    def _listed(self, node: Node) -> Sequence[Mapping[str, Any]]:
-        """Return etcd's list of members, with learners."""
-        answer = post_json(node.reach("client"), "/v3/cluster/member/list", {}, timeout_s=2.0)
+    def _listed(self, node: Node, *, linearizable: bool = False) -> Sequence[Mapping[str, Any]]:
+        """Return etcd's list of members, with learners. Before 3.5 it may be stale even with `linearizable`."""
+        body = {"linearizable": True} if linearizable else {}
+        answer = post_json(node.reach("client"), "/v3/cluster/member/list", body, timeout_s=2.0)
         return list(answer.get("members", ()))
 
     def _node_name(self, member: Mapping[str, Any]) -> str | None:

@@ -13,13 +13,14 @@ majority with the servers that do not know of the removal yet, but two could.
 from __future__ import annotations
 
 import random
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.admin import is_refusal
+from capsize.nemesis.admin import MemberRefused
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_until, preset
 from capsize.nemesis.faults.process import look, look_gone
 
@@ -46,8 +47,9 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
     """Add `node` to the members again: as a new, empty one if it was wiped, or exited after its removal."""
     name, rejoining = node.name, active.notes(MembershipNotes).rejoining
     if not node.process().alive:
-        if name not in rejoining and (active.held("wiped", name) or _is_removed(active, name)):
-            node.wipe()
+        wiped = active.held("wiped", name) or active.admin.is_emptied(name)
+        if name not in rejoining and (wiped or _is_removed(active, name)):
+            active.admin.wipe(name)
             active.admin.add(name, within_s=within_s, voting=False)
             rejoining.add(name)
         active.restart(node)
@@ -71,18 +73,54 @@ def _remove(active: ActiveFaults, node: Node) -> None:
 def _readmit_all(active: ActiveFaults) -> Errors:
     """Readmit every node that a fault ever removed: a removal without a reply may have taken effect later.
 
-    What the system refuses although it has a leader is its own fault, and goes into the notes instead of the errors.
+    What the system refuses although it has a leader is its own bug, and goes into the notes instead of the errors. But
+    a system may accept one new member at a time. So nodes that have begun to join come first, and a refusal does not
+    count while another node may be in the way.
     """
-    errors: Errors = {}
     notes = active.notes(MembershipNotes)
-    for name in sorted(notes.removed):
-        try:
-            readmit(active, active.node(name), within_s=active.admin.patience_s)
-        except Exception as error:  # a client call: the others must be readmitted, too
-            if active.has_no_leader():
-                continue
-            (notes.refused if is_refusal(error) else errors)[name] = in_words(error)
+    failed: dict[str, Exception] = {}
+    again = sorted(notes.removed, key=lambda name: (name not in notes.rejoining, name))
+    for _ in range(len(notes.removed) + 1):
+        waiting, again = again, list[str]()
+        for name in waiting:
+            node = active.node(name)
+            failed.pop(name, None)
+            try:
+                readmit(active, node, within_s=active.admin.patience_s)
+            except Exception as error:  # a client call: the others must be readmitted, too
+                if not active.has_no_leader():
+                    failed[name] = error
+                    if _has_exited_since(active, name):
+                        again.append(name)
+            else:
+                again = [other for other in failed if isinstance(failed[other], MemberRefused) or other in again]
+    errors: Errors = {}
+    for name, error in failed.items():
+        if not isinstance(error, MemberRefused):
+            errors[name] = in_words(error)
+        elif before := _in_the_way(name, failed, notes):
+            errors[name] = f"the system refused it while {before} had not finished joining: {error}"
+        else:
+            notes.refused[name] = str(error)
     return errors
+
+
+def _has_exited_since(active: ActiveFaults, name: str) -> bool:
+    """Return whether the old server of a removed node ran when it was added again, and has exited now."""
+    if name in active.notes(MembershipNotes).rejoining or active.admin.is_emptied(name):
+        return False
+    try:
+        return not active.node(name).process().alive
+    except BackendError:  # its host is lost
+        return False
+
+
+def _in_the_way(name: str, failed: Mapping[str, Exception], notes: MembershipNotes) -> str | None:
+    """Return another node that may have begun to join before `name`, and has not finished; None if there is none."""
+    if name in notes.rejoining:
+        return None
+    others = (other for other in failed if other in notes.rejoining or not isinstance(failed[other], MemberRefused))
+    return next(others, None)
 
 
 STATES["wiped"] = State(disk=True)
@@ -187,7 +225,7 @@ class WipeAndRejoin(RemoveMember):
         active.hold("wiped", number, plan.targets)  # keeps other faults off their disks
         super().inject(number, plan, active)
         errors = active.hold("down", number, plan.targets)
-        return errors or active.on_each(plan.targets, lambda name: active.node(name).wipe())
+        return errors or active.on_each(plan.targets, active.admin.wipe)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         out = super().probe(plan, active)

@@ -132,6 +132,14 @@ def test_a_node_that_returns_as_a_new_member_has_promised_nothing() -> None:
     assert judged(logs).valid is True
 
 
+@pytest.mark.parametrize(("wiped", "last", "valid"), [(["n3"], 0, True), (["n2"], 0, False), (["n3"], 5, False)])
+def test_a_node_that_capsize_wiped_may_start_empty_with_its_old_id(wiped: list[str], last: int, valid: bool) -> None:
+    logs = elected()
+    logs["n3"] += [text.replace("lastindex: 5", f"lastindex: {last}") for text in start("n3", 20, term=0)]
+    read = [read_log(node, [text + "\n" for text in lines]) for node, lines in logs.items()]
+    assert RaftInvariants(election_traces(read, wiped=wiped), only=RULES).check().valid is valid
+
+
 def test_a_single_node_may_lead_a_term_again() -> None:
     lives = [start("n1", ms, voters=1) + candidate("n1", ms) for ms in (0, 20)]
     assert judged({"n1": lives[0] + lives[1]}).valid is not False

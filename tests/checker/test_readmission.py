@@ -44,6 +44,10 @@ def test_a_refusal_proves_nothing_while_another_member_is_down_or_the_host_is_st
     assert judged(("starved", {"node": "n1", "cpus": 0.01}), ("member-refused", REFUSED)).valid == "unknown"
 
 
+def test_a_refusal_of_a_few_seconds_proves_nothing() -> None:
+    assert judged(("member-refused", REFUSED | {"tried_s": 1.0})).valid == "unknown"
+
+
 def test_a_refused_member_is_no_mistake_of_capsize() -> None:
     fault = {"id": 1, "kind": "remove-member", "targets": ["n3"]}
     error = ("remove-member", fault | {"phase": "error", "detail": {"error": "not healed", "n3": "HTTP 503"}})

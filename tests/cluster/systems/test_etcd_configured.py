@@ -49,13 +49,17 @@ class Server:
     """A node whose etcd has a name and an address that capsize did not choose."""
 
     def __init__(self, name: str) -> None:
-        self.name = name
+        self.name, self.alive = name, True
+
+    def process(self) -> Server:
+        return self
 
     def reach(self, port: str, *, frm: Any = None) -> tuple[str, int]:
         return f"10.0.0.{self.name[-1]}", 2380 if port == "peer" else int(self.name[-1])
 
 
-def test_a_member_that_its_user_named_is_removed_and_joins_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def three_servers(monkeypatch: pytest.MonkeyPatch, *, lose: str = "") -> etcd.Etcd:
+    """Return the adapter for three servers that carry out each request, but lose the answer to `lose`."""
     listed = {
         number: {"ID": str(number), "name": f"etcd{number}", "peerURLs": [f"http://etcd{number}:2380"]}
         for number in (1, 2, 3)
@@ -64,11 +68,14 @@ def test_a_member_that_its_user_named_is_removed_and_joins_again(monkeypatch: py
     def answer(address: tuple[str, int], path: str, body: dict[str, Any], timeout_s: float = 1.0) -> Any:
         match path.rpartition("/")[2]:
             case "status":
-                return {"header": {"member_id": str(address[1])}, "raftTerm": 2, "raftIndex": 9, "raftAppliedIndex": 9}
+                indexes = {"raftTerm": 2, "raftIndex": 9, "raftAppliedIndex": 9}
+                return {"header": {"member_id": str(address[1])}, "version": "3.5.1", **indexes}
             case "remove":
                 del listed[int(body["ID"])]
             case "add":
                 listed[7] = {"ID": "7", **body}
+                if lose == "add":
+                    raise TimeoutError
                 return {"member": listed[7], "members": [*listed.values()]}
             case "promote":
                 del listed[int(body["ID"])]["isLearner"]
@@ -78,7 +85,28 @@ def test_a_member_that_its_user_named_is_removed_and_joins_again(monkeypatch: py
 
     monkeypatch.setattr(etcd, "post_json", answer)
     system = etcd.Etcd()
-    system.nodes = one, two, _ = tuple(cast(Node, Server(name)) for name in ("shop_1", "shop_2", "shop_3"))
+    system.nodes = tuple(cast(Node, Server(name)) for name in ("shop_1", "shop_2", "shop_3"))
+    return system
+
+
+@pytest.mark.parametrize("runs", [False, True])
+def test_a_learner_whose_addition_had_no_answer_joins_and_is_promoted_once_it_runs(
+    monkeypatch: pytest.MonkeyPatch, runs: bool
+) -> None:
+    system = three_servers(monkeypatch, lose="add")
+    one, two, _ = system.nodes
+    system.remove_member(one, two)
+    with pytest.raises(TimeoutError):
+        system.add_member(one, two)
+    monkeypatch.setattr(two, "alive", runs)
+    system.add_member(one, two)
+    assert system.joined(two, Command(("etcd",))).env["ETCD_INITIAL_CLUSTER_STATE"] == "existing"
+    assert ("shop_2" in system.members(one)) is runs
+
+
+def test_a_member_that_its_user_named_is_removed_and_joins_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    system = three_servers(monkeypatch)
+    one, two, _ = system.nodes
     assert system.members(one) == ("shop_1", "shop_2", "shop_3")
     founded = Command(("etcd", "--initial-cluster-state=new"))
     assert system.joined(two, founded) == founded
