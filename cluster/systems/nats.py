@@ -107,6 +107,8 @@ class Nats(System):
         """Stream -> the id of its last message, for `publish=chained`."""
         self._repeats: dict[str, Repeats] = {}
         """Stream -> what its clients send again, for `publish=repeated`."""
+        self._sequences: dict[str, list[int]] = {}
+        """Subject of a set -> the sequence numbers that its clients have seen."""
         self._groups: dict[str, str] = {}
         """Stream -> its Raft group, for each stream that was created."""
         self._creators: dict[str, JetStreamClient] = {}
@@ -163,6 +165,8 @@ class Nats(System):
         replicas = self.replicas or min(REPLICAS_MAX, len(self.nodes))
         client = kind(node, direct=self.direct, replicas=replicas, opened=self.ensure_stream)
         client.history, client.filler_bytes = self.history, self.filler_bytes
+        if isinstance(client, SetClient):
+            client.sequences = self._sequences
         if isinstance(client, StreamClient) and self.publish == "chained":
             client.last_id = self._last_ids.setdefault(client.stream, LastId())
         elif self._repeats_in(client.stream):

@@ -8,12 +8,13 @@ If no server handles a subject, the server answers 503 at once: the request cert
 from __future__ import annotations
 
 import base64
+import contextlib
 import hashlib
 import json
 import random
 import secrets
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
@@ -97,6 +98,19 @@ class NatsConnection:
         self.count += 1
         return self._exchange(subject, payload, headers, f"{self.inbox}.{self.count}", b"1")
 
+    def request_all(self, subject: str, payloads: Sequence[bytes]) -> list[Message]:
+        """Like `request`, for several requests that are sent at once; return the first answer to each."""
+        first, self.count = self.count + 1, self.count + len(payloads)
+        inboxes = [f"{self.inbox}.{number}" for number in range(first, self.count + 1)]
+        self.tcp.send(b"".join(_frame(subject, *request) for request in zip(payloads, inboxes, strict=True)))
+        awaited, answers = set(inboxes), dict[str, Message]()
+        for inbox, _, message in self._messages():
+            if inbox in awaited:
+                answers.setdefault(inbox, _handled(subject, message))
+            if len(answers) == len(inboxes):
+                break
+        return [answers[inbox] for inbox in inboxes]
+
     def fetch(self, subject: str, payload: bytes = b"") -> Message:
         """Like `request`, for an answer that keeps its own subject, such as a consumer's message."""
         self.count += 1
@@ -114,12 +128,7 @@ class NatsConnection:
 
     def publish(self, subject: str, payload: bytes, headers: Mapping[str, str] | None, answer_to: str = "") -> None:
         """Send a message; do not wait for an answer."""
-        if headers:
-            head = "NATS/1.0\r\n" + "".join(f"{name}: {value}\r\n" for name, value in headers.items()) + "\r\n"
-            sizes = f"{len(head)} {len(head) + len(payload)}"
-            self.tcp.send(f"HPUB {subject} {answer_to} {sizes}\r\n{head}".encode() + payload + b"\r\n")
-        else:
-            self.tcp.send(f"PUB {subject} {answer_to} {len(payload)}\r\n".encode() + payload + b"\r\n")
+        self.tcp.send(_frame(subject, payload, answer_to, headers))
 
     def _exchange(
         self, subject: str, payload: bytes, headers: Mapping[str, str] | None, answer_to: str, subscription: bytes
@@ -128,6 +137,15 @@ class NatsConnection:
         return self._answer(subject, answer_to, subscription)
 
     def _answer(self, subject: str, answer_to: str, subscription: bytes) -> Message:
+        """Return the next answer to this request. Others are late answers to earlier requests."""
+        return next(
+            _handled(subject, message)
+            for inbox, its_subscription, message in self._messages()
+            if its_subscription == subscription and (subscription != b"1" or inbox == answer_to)
+        )
+
+    def _messages(self) -> Iterator[tuple[str, bytes, Message]]:
+        """Yield the subject, the subscription and the content of each message that arrives, until the time is over."""
         deadline = time.monotonic() + self.tcp.timeout_s
         while True:
             line = self.tcp.line()
@@ -139,19 +157,30 @@ class NatsConnection:
                 raise ConnectionError(line.decode(errors="replace"))
             elif words[:1] in ([b"MSG"], [b"HMSG"]):
                 body = self.tcp.exactly(int(words[-1]) + 2)[:-2]
-                if words[2] != subscription or (subscription == b"1" and words[1].decode() != answer_to):
-                    continue  # a late answer to a request that has timed out
                 without_answer_to = 5 if words[0] == b"HMSG" else 4
                 message = _message(body, int(words[-2]) if words[0] == b"HMSG" else 0)
                 if len(words) > without_answer_to:
                     message = replace(message, answer_to=words[3].decode())
-                if message.status == 503 and not message.payload:
-                    raise DefiniteError(f"no server handles {subject} (no responders)")
-                return message
+                yield words[1].decode(), words[2], message
 
     def close(self) -> None:
         """Disconnect; never raises."""
         self.tcp.close()
+
+
+def _frame(subject: str, payload: bytes, answer_to: str, headers: Mapping[str, str] | None = None) -> bytes:
+    if not headers:
+        return f"PUB {subject} {answer_to} {len(payload)}\r\n".encode() + payload + b"\r\n"
+    head = "NATS/1.0\r\n" + "".join(f"{name}: {value}\r\n" for name, value in headers.items()) + "\r\n"
+    sizes = f"{len(head)} {len(head) + len(payload)}"
+    return f"HPUB {subject} {answer_to} {sizes}\r\n{head}".encode() + payload + b"\r\n"
+
+
+def _handled(subject: str, answer: Message) -> Message:
+    """Return the answer; raises DefiniteError if it says that no server handles the subject."""
+    if answer.status == 503 and not answer.payload:
+        raise DefiniteError(f"no server handles {subject} (no responders)")
+    return answer
 
 
 def _message(body: bytes, head_size: int) -> Message:
@@ -369,20 +398,39 @@ class JetStreamClient(Client):
         """Send a request or a message to JetStream and return its JSON answer; raises JetStreamError for an error."""
         assert self.connection is not None
         self.connection.tcp.timeout_s = self.timeout_s
-        try:
-            answer: Any = json.loads(self.connection.request(subject, payload, headers).payload)
-        except DefiniteError:
+        with _pause_if_unhandled():
+            message = self.connection.request(subject, payload, headers)
+        return answer_of(message)
+
+    def ask_all(self, subject: str, payloads: Sequence[bytes]) -> list[Message]:
+        """Send several requests at once and return the answers, for `answer_of`."""
+        assert self.connection is not None
+        self.connection.tcp.timeout_s = self.timeout_s
+        with _pause_if_unhandled():
+            return self.connection.request_all(subject, payloads)
+
+
+@contextlib.contextmanager
+def _pause_if_unhandled() -> Generator[None]:
+    try:
+        yield
+    except DefiniteError:
+        time.sleep(UNREADY_S)
+        raise
+
+
+def answer_of(message: Message) -> Any:
+    """Return JetStream's JSON answer; raises JetStreamError for an error, or DefiniteError if it had no effect."""
+    answer: Any = json.loads(message.payload)
+    if "error" in answer:
+        error = answer["error"]
+        code, description = int(error.get("err_code", error.get("code", 0))), str(error.get("description", ""))
+        if code == TOO_MANY_REQUESTS:
+            raise DefiniteError(description)
+        if code == NO_LEADER:
             time.sleep(UNREADY_S)
-            raise
-        if "error" in answer:
-            error = answer["error"]
-            code, description = int(error.get("err_code", error.get("code", 0))), str(error.get("description", ""))
-            if code == TOO_MANY_REQUESTS:
-                raise DefiniteError(description)
-            if code == NO_LEADER:
-                time.sleep(UNREADY_S)
-            raise JetStreamError(code, description)
-        return answer
+        raise JetStreamError(code, description)
+    return answer
 
 
 @cache

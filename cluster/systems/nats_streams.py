@@ -11,7 +11,7 @@ from __future__ import annotations
 import base64
 import json
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -21,6 +21,8 @@ from capsize.cluster.systems.nats_client import (
     WRONG_LAST_ID,
     JetStreamClient,
     JetStreamError,
+    Message,
+    answer_of,
     token_of,
 )
 from capsize.errors import DefiniteError
@@ -30,6 +32,8 @@ ACK_WAIT_S = 5.0
 """JetStream delivers a message again if it is not acknowledged for so long."""
 AT_LEAST_ONCE = "at-least-once"
 NOTHING_NOW = (404, 408)
+MAX_AT_ONCE = 100
+"""How many messages a read asks for without waiting for an answer."""
 
 
 @dataclass(slots=True)
@@ -44,6 +48,8 @@ class StreamClient(JetStreamClient):
 
     last_id: LastId | None = None
     """For `publish=chained`: each message names its predecessor, and JetStream rejects it if that is wrong."""
+    sequences: dict[str, list[int]] | None = None
+    """Subject -> the sequence numbers of its messages that any client has seen. Reads use them as a guess."""
 
     def subject(self, key: Value) -> str:
         return f"{self.stream}.{token_of(key)}"
@@ -54,6 +60,8 @@ class StreamClient(JetStreamClient):
             answer = self._publish_chained(key, value)
         else:
             answer = self.send(self.subject(key), json.dumps(value).encode())
+        if self.sequences is not None:
+            self.sequences.setdefault(self.subject(key), []).append(answer["seq"])
         return {"sequence": answer["seq"], "asked": self.node.name}
 
     def _publish_chained(self, key: Value, value: Value) -> Any:
@@ -76,22 +84,37 @@ class StreamClient(JetStreamClient):
         """Return all messages of the subject, oldest first, from the stream's leader.
 
         Messages are only appended, so the result is the whole set at the moment when the end was reached.
+
+        JetStream returns one message a request: the next one after a sequence number. To save round trips, the client
+        asks at once what follows each number that it expects. The result follows the server's answers alone.
         """
         deadline = time.monotonic() + self.timeout_s
-        values: list[Value] = []
+        subject = self.subject(key)
+        expected = sorted(set((self.sequences or {}).get(subject, ())))
+        values: dict[int, Value] = {}
+        after: dict[int, Message] = {}
         sequence = 0
         while True:
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"read {len(values)} messages in {self.timeout_s:g} s, but there are more")
-            body = json.dumps({"seq": sequence + 1, "next_by_subj": self.subject(key)}).encode()
+            if sequence not in after:
+                if time.monotonic() > deadline:
+                    raise TimeoutError(f"read {len(values)} messages in {self.timeout_s:g} s, but there are more")
+                later = [number for number in expected if number > sequence and number not in after]
+                after |= self._messages_after(subject, [sequence, *later[: MAX_AT_ONCE - 1]])
             try:
-                message = self.ask(f"$JS.API.STREAM.MSG.GET.{self.stream}", body)["message"]
+                message = answer_of(after[sequence])["message"]
             except JetStreamError as error:
-                if error.code == NO_MESSAGE:
-                    return Reply(tuple(values), {"asked": self.node.name})
-                raise
+                if error.code != NO_MESSAGE:
+                    raise
+                if self.sequences is not None:
+                    self.sequences.setdefault(subject, []).extend(values.keys() - expected)
+                return Reply(tuple(values.values()), {"asked": self.node.name})
             sequence = int(message["seq"])
-            values.append(freeze(json.loads(_decoded(message))))
+            values[sequence] = freeze(json.loads(_decoded(message)))
+
+    def _messages_after(self, subject: str, sequences: Sequence[int]) -> dict[int, Message]:
+        """Return for each sequence number the leader's answer with the subject's next message."""
+        requests = [json.dumps({"seq": sequence + 1, "next_by_subj": subject}).encode() for sequence in sequences]
+        return dict(zip(sequences, self.ask_all(f"$JS.API.STREAM.MSG.GET.{self.stream}", requests), strict=True))
 
     def invoke(self, op: Invocation) -> Reply:
         match op.f:

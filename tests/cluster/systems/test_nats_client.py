@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -14,6 +15,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.systems import nats
 from capsize.cluster.systems.nats_client import (
     BATCH,
+    NO_MESSAGE,
     NO_STREAM,
     WRONG_LAST_ID,
     JetStreamClient,
@@ -108,6 +110,38 @@ def test_replicas_are_compared_by_the_stream_that_is_used(
     last, held = system.replica(node, None)
     assert last == 7
     assert '"messages": 5' in held
+
+
+class Leader(SetClient):
+    """A set whose leader holds these messages: sequence number -> value. It counts the round trips."""
+
+    def __init__(self, held: Mapping[int, int], expected: Sequence[int]) -> None:
+        super().__init__(cast(Node, SimpleNamespace(name="n1")), direct=False, replicas=3)
+        self.held, self.round_trips = held, 0
+        self.sequences = {self.subject(1): list(expected)}
+
+    def ask_all(self, subject: str, payloads: Sequence[bytes]) -> list[Message]:
+        self.round_trips += 1
+        return [Message(0, {}, json.dumps(self._next(json.loads(payload)["seq"])).encode()) for payload in payloads]
+
+    def _next(self, first: int) -> dict[str, Any]:
+        sequence = min((number for number in self.held if number >= first), default=None)
+        if sequence is None:
+            return {"error": {"err_code": NO_MESSAGE}}
+        return {"message": {"seq": sequence, "data": base64.b64encode(b"%d" % self.held[sequence]).decode()}}
+
+
+@pytest.mark.parametrize(
+    ("expected", "round_trips"), [((2, 5, 9), 1), ((9, 2), 2), ((), 4), ((1, 2, 3, 5, 9, 11), 1)]
+)
+def test_a_read_returns_what_the_leader_holds_whatever_the_client_expects(
+    expected: tuple[int, ...], round_trips: int
+) -> None:
+    leader = Leader({2: 20, 5: 50, 9: 20}, expected)
+    assert leader.invoke(Invocation("read", 1)).result == (20, 50, 20)
+    assert leader.round_trips == round_trips
+    leader.invoke(Invocation("read", 1))
+    assert leader.round_trips == round_trips + 1
 
 
 class Replica:
