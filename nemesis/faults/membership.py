@@ -269,6 +269,7 @@ class TransferLeadership(Moment):
     word = "transfer-leader"
     hits = ("follower",)
     phase = 0.28
+    beside_s = 0.5
     hooks = frozenset({"status", "transfer_leadership"})
 
     @property
@@ -320,6 +321,7 @@ class TakeSnapshot(Moment):
     word = "snapshot"
     hits = ("leader", "one", "all")
     phase = 0.3
+    beside_s = 2.5
     hooks = frozenset({"status", "snapshot"})
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
