@@ -10,11 +10,12 @@ import numpy as np
 from capsize.history.columns import OK, History
 
 NO_ANSWER, NOT_LEADER = "no answer came in time", "the node was not the leader"
+UNREACHABLE = "the node could not be reached"
 REASONS = (
     ("no leader was known", r"no.?(known.?)?leader|leader (is )?(unknown|not known)|without a leader|election"),
     (NOT_LEADER, r"not.{0,12}leader|does not lead|follower"),
     (NO_ANSWER, r"time.?d? ?out|in time|deadline"),
-    ("the node could not be reached", r"refused|cannot connect|connection|reset|closed|broken pipe|unreachable"),
+    (UNREACHABLE, r"refused|cannot connect|connection|reset|closed|broken pipe|unreachable"),
 )
 """What users read, and what the errors of clients contain; the first match counts."""
 LOOKED_AT = 5_000

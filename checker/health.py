@@ -202,6 +202,8 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
                 refused[op.node] |= keys
     where = list(nodes) or sorted({node for node, _ in asked})
     anywhere = set[Any]().union(*answered.values())
+    if began is not None and Timeline.of(history).phases["final"].value.get("one_refusal") is True:
+        refused.update(dict.fromkeys(refused, everything))  # the node was not asked for the other keys
     excused = {node: (refused[node] & anywhere) - answered[node] for node in where}
     missing = {node: len(everything) - len(answered[node]) - len(excused[node]) for node in where}
     counts = sum(len(answered[node]) for node in where), sum(map(len, excused.values())), len(asked)

@@ -91,8 +91,13 @@ class System(ABC):
     election_s: float = 3.0
     """How long an election may take. A leader that is cut off stays so until another one leads, but not longer.
 
-    0: the fault lasts for its drawn duration, with or without a new leader.
+    A majority that works must serve after three such times, but has at least 5 s (docs/verdicts.md).
+    0: the fault lasts for its drawn duration, with or without a new leader, and stalls under faults are not judged.
     """
+    survives_partial_partitions: bool = False
+    """Whether a connected majority serves although another node reaches only some of its nodes (docs/verdicts.md)."""
+    survives_stalled_disks: bool = False
+    """Whether a majority with working disks serves although another node's disk hangs, even the leader's."""
     lacks: frozenset[str] = frozenset()
     """Operations that its clients do not support. `register` works without "cas"; other workloads may be refused."""
     has: frozenset[str] = frozenset()

@@ -18,11 +18,12 @@ from typing import Any
 
 from capsize.campaign.shrink import Candidate, Memory, Shrinker, Tally, seen_at_s
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
+from capsize.checker.stall import LEFT_BEHIND, STALLS
 from capsize.history import store
 from capsize.report.plain import count
 
 FILE = "finding.json"
-BY_TIME = frozenset({"did-not-recover"})
+BY_TIME = STALLS - {LEFT_BEHIND}
 """Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
 CONFIRMED_BY = 5
 """Repetitions of the whole schedule, and of the smallest one, that measure how often a finding comes back; one on the

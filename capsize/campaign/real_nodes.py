@@ -148,8 +148,8 @@ def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
     """
     checks = [_name(anomaly) for anomaly in verdict.anomalies]
     liveness = verdict.axes.get(Axis.LIVENESS)
-    recovered = any(anomaly.name == NEVER for anomaly in verdict.anomalies)  # but not one kind of request
-    if liveness is not None and liveness.valid is False and not recovered:
+    is_named = any(anomaly.name == NEVER or "stall" in anomaly.details for anomaly in verdict.anomalies)
+    if liveness is not None and liveness.valid is False and not is_named:
         checks.append("did-not-recover")
     return tuple(dict.fromkeys(checks))
 

@@ -150,6 +150,8 @@ def _after_that(verdict: Verdict) -> list[str]:
     finding = verdict.axes.get(Axis.LIVENESS)
     if finding is None or finding.valid is not False or not verdict.anomalies:
         return []
+    if any("stall" in anomaly.details for anomaly in verdict.anomalies):
+        return []
     return ["", "The system also did not recover:", "", *(f"- {visible(why, 600)}" for why in finding.because[:3])]
 
 

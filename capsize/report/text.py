@@ -74,7 +74,8 @@ def render(
     """Return the whole text, without a last newline; `note` is one more note, `run` the content of run.json."""
     notes = (
         *skip_reasons(verdict), *missed_faults(verdict), suspect_client(verdict, run or {}), low_rate(verdict),
-        few_succeeded(verdict), long_gap(verdict, repeat), simulated(verdict), not_tested(verdict), note,
+        few_succeeded(verdict), long_gap(verdict, repeat), longest_stall(verdict), simulated(verdict),
+        not_tested(verdict), note,
     )  # fmt: skip
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     lines += [f"  note    {note}" for note in notes if note]
@@ -96,6 +97,9 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
         if finding.valid is True or (finding.valid is False and axis == Axis.SAFETY and verdict.anomalies):
             continue
         because = reasons_of(verdict, axis)
+        if axis == Axis.LIVENESS:  # the anomaly of a stall says the same
+            stalls = {anomaly.because[0] for anomaly in verdict.anomalies if "stall" in anomaly.details}
+            because = [reason for reason in because if reason not in stalls]
         if (more := len(because) - REASONS_SHOWN) > 0:
             because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
@@ -243,6 +247,12 @@ def long_gap(verdict: Verdict, repeat: str) -> str:
     if gap_s < LONG_GAP_S or len(health.child("faults")) < 2 or "--mix" in repeat or "--schedule" in repeat:
         return ""
     return f"no operation succeeded for {gap_s:.0f} s; --mix turns injects one fault at a time"
+
+
+def longest_stall(verdict: Verdict) -> str:
+    """Return a note on the longest stall that broke no promise, else ""."""
+    stalls = JsonObject.of(verdict.figures.get("progress")).children("stalls")
+    return stalls[0].text("note") if stalls else ""
 
 
 def skip_reasons(verdict: Verdict) -> list[str]:

@@ -49,7 +49,7 @@ def recover(
     """
     poller.look_for_crashes()
     for name, state in cluster.at_once(lambda node: node.process()).items():
-        if isinstance(state, Exception) or state.alive:
+        if isinstance(state, Exception) or state.alive or name in cluster.emptied:
             continue
         say(f"warning   the process of {name} ended by itself (code {state.code}); restarting it")
         try:

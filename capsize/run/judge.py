@@ -38,7 +38,7 @@ def import_checkers() -> None:
     """Import what `judge` needs. It does so itself; this is for a caller that has time before."""
     for module in (
         "checker.crashed", "checker.health", "checker.invariants.digests", "checker.invariants.dumped",
-        "checker.invariants.polled", "checker.linearizability.engines", "checker.readmission",
+        "checker.invariants.polled", "checker.linearizability.engines", "checker.progress", "checker.readmission",
         "checker.replaced_leaders", "history.formats.jsonl", "run.evidence",
     ):  # fmt: skip
         import_module(f"capsize.{module}")
@@ -61,6 +61,7 @@ def judge(
     from capsize.checker.health import Health
     from capsize.checker.invariants.digests import ReplicaDigests
     from capsize.checker.invariants.polled import PolledState
+    from capsize.checker.progress import judge_progress
     from capsize.checker.readmission import judge_readmission
     from capsize.checker.replaced_leaders import was_asked
     from capsize.checker.timeline import Timeline
@@ -88,6 +89,7 @@ def judge(
     first = [Health(kinds, evidence.nodes, rate=config.rate, model=model, reads=reads).check(history, limit)]
     first += [guarded(judge_crashes, history), checked(PolledState(), history, limit)]
     first += [checked(ReplicaDigests(), history, limit), guarded(judge_readmission, history)]
+    first += [guarded(judge_progress, history, evidence.nodes, reads)]
     last = evidence.verdicts(history, limit)
     landed = [kind for kind, by in first[0].figures["faults"].items() if by["landed"]]
     replaced = not reads & history.asked or was_asked(history, reads)

@@ -53,6 +53,7 @@ from capsize.run.plan import OpenPlace, RunPlan, as_it_runs, fit, open_real
 from capsize.run.progress import ProgressListener, RunProgress
 from capsize.run.provenance import origin, product, users_program
 from capsize.run.rare_states import possible_states, unreached
+from capsize.run.service import ServiceWatch
 from capsize.run.untested import possible, simulation
 from capsize.run.worker import Worker, close_clients
 
@@ -72,6 +73,7 @@ class ClusterSession:
     recorder: Recorder
     nemesis: Nemesis
     poller: StatusPoller
+    service: ServiceWatch
 
     def __init__(
         self, plan: RunPlan, root: Path, *, repeat: str = "", argv: Sequence[str] = (), campaign: str = "",
@@ -103,6 +105,7 @@ class ClusterSession:
         self._loads: list[Load] = []
         self._workers: list[Worker] = []
         self._is_calm = False
+        self._healed_ns = 0
         self._interruption_reported = False
         self._removal: Future[list[str]] | None = None
         """The removal of the cluster, once it has begun; its result is a sentence for each thing that is left."""
@@ -177,6 +180,16 @@ class ClusterSession:
         self.interruption.gentle = True  # from now on, there is something to judge
         admin = ClusterAdmin(cluster, patience_s=self.config.recovery_timeout_s)
         active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
+        self.service = ServiceWatch(
+            cluster,
+            active,
+            self.recorder,
+            self.clock,
+            reads=self.plan.workload.reads,
+            timeout_s=self.config.timeout_s,
+            recovery_s=self.config.recovery_timeout_s,
+        )
+        self._stack.callback(self.service.close)
         self.nemesis = Nemesis(
             self.plan.schedule, active, record=self.recorder.nemesis, leader=admin.leader, clock=self.clock
         )
@@ -185,6 +198,8 @@ class ClusterSession:
         self._stack.callback(self.poller.stop)
         self._stack.callback(self.calm)
         self.poller.start()
+        if self.plan.schedule.steps:
+            self.service.start()
         self.recorder.phase("load")
         in_background("imports", _prepare_judgement)
 
@@ -271,6 +286,7 @@ class ClusterSession:
         if self._is_calm:
             return
         self._report_interruption()
+        self.service.stop()
         for load in self._loads:
             load.end()
         self.nemesis.stop()
@@ -297,6 +313,7 @@ class ClusterSession:
                 self._read_finally()
                 self._look_for_retries()
             self._report_interruption()
+            self.service.close()
             self.poller.stop()
             self._disconnect()
             self.recorder.phase("done")
@@ -329,6 +346,7 @@ class ClusterSession:
 
     def _recover(self) -> None:
         self.recorder.phase("recover")
+        self._healed_ns = self.clock.now_ns()
         recover(
             self.cluster, self.recorder, self.poller, within_s=self.config.recovery_timeout_s,
             interrupted=self.interruption, say=self.say, look=lambda: self.show("recovery"),
@@ -338,21 +356,30 @@ class ClusterSession:
         if settles_s := self.plan.workload.settles_s:
             self.show(f"settling for {settles_s:g} s")
             self.interruption.wait(settles_s)
-        self.recorder.phase("final")
+        one_refusal = self.service.reads.only_leaders_serve
+        self.recorder.phase("final", one_refusal=one_refusal)
         self.show("final reads")
         readers = self._loads[-1] if self._loads else self.new_load()
         keys = list(self.recorder.keys.values())
         timeout_s = self.config.recovery_timeout_s + 0.02 * len(keys)
+        answered = self.recorder.outcomes["ok"]
         left = readers.read_finally(
-            keys, timeout_s=timeout_s, interrupted=self.interruption, look=lambda left: self.show("final reads", left)
+            keys,
+            timeout_s=timeout_s,
+            interrupted=self.interruption,
+            look=lambda left: self.show("final reads", left),
+            patient=not one_refusal,
         )
         if left:
             self.say(f"warning   {left} final reads got no answer")
             if not self.interruption.is_set():
                 look_for_starvation(self.cluster, self.recorder)
-        compare_replicas(
-            self.cluster, self.recorder, interrupted=self.interruption, recovery_s=self.config.recovery_timeout_s
-        )
+        recovery_s = self.config.recovery_timeout_s
+        if self.recorder.outcomes["ok"] > answered or not keys:  # otherwise it is clear that nothing serves
+            self.show("last write")
+            if not self.service.serve_finally(interrupted=self.interruption, healed_ns=self._healed_ns):
+                recovery_s = 0.0  # the replicas have had their time
+        compare_replicas(self.cluster, self.recorder, interrupted=self.interruption, recovery_s=recovery_s)
         for problem in unreachable(self.cluster):
             self.nemesis.report(problem)
 

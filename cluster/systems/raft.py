@@ -122,6 +122,9 @@ class ReferenceRaft(System):
         }
         self.own_settings = self._own_settings(options)
         """Node -> its settings, if they differ from `settings`."""
+        every = [self.settings, *self.own_settings.values()]
+        self.survives_partial_partitions = all(node["pre_vote"] and node["check_quorum"] for node in every)
+        self.survives_stalled_disks = all(0 < node["disk_stall_ms"] <= 1000 * self.election_s for node in every)
         self.weather = ROUGH_WEATHER if choice(options, "weather", ("calm", "rough")) == "rough" else None
         self.retries = number(options, "retries", 0, least=0, most=10)
         if not 0 < self.settings["heartbeat_ms"] < int(low):

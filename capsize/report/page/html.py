@@ -70,7 +70,7 @@ LONGEST_ISSUE = 200_000
 
 AXES = {
     "safety": "All answers are consistent, and no checked rule of Raft was broken",
-    "liveness": "At the end, without faults, the system answered in time",
+    "liveness": "A working majority served, and in the end the system answered in time",
     "coverage": "Operations succeeded and faults landed",
     "harness": "capsize itself worked",
 }

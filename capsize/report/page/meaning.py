@@ -67,6 +67,8 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "never-succeeded": ("unavailable", "One kind of request never succeeded, not even after all faults were healed."),
     "unavailable": ("unavailable", "The system did not answer again after all faults had been healed."),
     "did-not-recover": ("unavailable", "The system did not serve again, although the faults left it a majority."),
+    "majority-stalled": ("unavailable", "A majority ran and was connected, but took no write for several elections."),
+    "node-stalled": ("unavailable", "A node of a working majority no longer took writes, while other nodes did."),
     "node-stopped-itself": ("unavailable", "A node stopped by itself."),
     # broken rules of Raft, seen in the nodes' traces
     "two-leaders-in-a-term": (SPLIT, "A term had two leaders, or one leader twice. Their entries can differ."),

@@ -30,6 +30,8 @@ def unavailability(
     finding = verdict.axes.get(Axis.LIVENESS)
     if finding is None or finding.valid is not False:
         return None
+    if any("stall" in anomaly.details for anomaly in verdict.anomalies):  # such an anomaly has these facts itself
+        return None
     lines = [visible(line, 600).rstrip(".") + "." for line in finding.because]
     columns = history.columns
     ok = columns.outcome == OK

@@ -1,0 +1,56 @@
+"""The facts of a stall: a time in which nodes that worked did not serve."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+MAJORITY_STALLED, NODE_STALLED = "majority-stalled", "node-stalled"
+DID_NOT_RECOVER, LEFT_BEHIND = "did-not-recover", "replica-left-behind"
+STALLS = frozenset({MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND})
+"""The names of their anomalies."""
+MAX_ERRORS = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """`nodes` acknowledged no write from `start_ns` to `end_ns`; for `LEFT_BEHIND`, they did not reach `goal`."""
+
+    name: str
+    nodes: tuple[str, ...]
+    start_ns: int
+    end_ns: int
+    faults: tuple[str, ...] = ()
+    """The faults that lasted all the time; none after the last heal."""
+    others: tuple[str, ...] = ()
+    """The nodes outside the working majority."""
+    conditions: tuple[str, ...] = ()
+    """A partial partition or a stalled disk: Raft itself promises no progress then."""
+    limit_s: float | None = None
+    """How long a stall may last."""
+    final: bool = False
+    """Whether it lasted until the run gave up: then the limit is the recovery timeout."""
+    goal: int | None = None
+    """The leader's index after the last write."""
+    errors: Mapping[str, int] = field(default_factory=dict[str, int])
+    """The most frequent errors of writes to `nodes`, with their counts."""
+    standing: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
+    """The last status of each node that answered: role, term, leader, commit_index, applied_index."""
+
+    @property
+    def seconds(self) -> float:
+        """How long it lasted, at least."""
+        return (self.end_ns - self.start_ns) / 1e9
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the facts as JSON."""
+        facts = {key: list(value) if isinstance(value, tuple) else value for key, value in asdict(self).items()}
+        return {**facts, "seconds": round(self.seconds, 1)}
+
+
+def frequent_errors(errors: Iterable[str | None]) -> dict[str, int]:
+    """Return the most frequent errors with their counts; None stands for a refusal without a reason."""
+    counts = Counter(" ".join((error or "refused").split())[:120] for error in errors)
+    return dict(counts.most_common(MAX_ERRORS))

@@ -1,0 +1,80 @@
+"""Which nodes must take writes. Some systems forward them to the leader; in others only the leader takes them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import lru_cache
+
+from capsize.checker.failures import NO_ANSWER, NOT_LEADER, UNREACHABLE, reason_of
+from capsize.history.operation import Outcome
+
+FORWARD, REFUSE = "forward", "refuse"
+"""What the followers of a system were seen to do with writes."""
+MIN_WRITES = 20
+"""So many writes show that."""
+
+
+def is_excused(followers: str, outcome: str, error: str) -> bool:
+    """Return whether a node may end a write like this while another node leads.
+
+    >>> is_excused(FORWARD, "fail", "no leader is known"), is_excused(REFUSE, "fail", "error 503")
+    (False, True)
+    """
+    if followers == FORWARD:
+        return reason_of(error) == NOT_LEADER
+    return followers != REFUSE or outcome == "fail" or reason_of(error) == NOT_LEADER
+
+
+class ServiceTally:
+    """What each node did with one kind of request so far: with writes, or with reads."""
+
+    def __init__(self) -> None:
+        self.acknowledged_ns: dict[str, int] = {}
+        """When each node last acknowledged a write."""
+        self.failed: dict[str, tuple[Outcome, str]] = {}
+        """The outcome and error of each node's last write, if it did not succeed."""
+        self._counts = Counter[str]()
+        self._last_node = ""
+
+    def add(self, node: str, outcome: Outcome, error: str, now_ns: int) -> None:
+        """Count a completed request."""
+        if outcome == "ok":
+            self._counts["ok"] += 1
+            self._counts["switches"] += node != self._last_node
+            self.acknowledged_ns[node], self._last_node = now_ns, node
+            self.failed.pop(node, None)
+            return
+        self.failed[node] = outcome, error
+        if outcome == "info":
+            self._counts["unanswered"] += 1
+        elif _is_an_answer(error):
+            self._counts["refused"] += 1
+
+    @property
+    def followers(self) -> str:
+        """Whether followers forward writes or refuse them; "" if neither was seen.
+
+        If only leaders acknowledge writes, two successes in a row seldom come from different nodes.
+        """
+        counts = self._counts
+        if counts["switches"] >= max(MIN_WRITES, counts["ok"] / 4):
+            return FORWARD
+        return REFUSE if counts["refused"] >= max(MIN_WRITES, counts["unanswered"]) else ""
+
+    @property
+    def only_leaders_serve(self) -> bool:
+        """Whether many requests succeeded, and nearly all at one node at a time."""
+        return self._counts["ok"] >= MIN_WRITES and self._counts["switches"] < self._counts["ok"] / 4
+
+    def owes(self, node: str) -> bool:
+        """Return whether the node must take writes while another node does."""
+        if node not in self.acknowledged_ns:
+            return False
+        if failed := self.failed.get(node):
+            return not is_excused(self.followers, *failed)
+        return bool(self.followers)
+
+
+@lru_cache(maxsize=256)
+def _is_an_answer(error: str) -> bool:
+    return reason_of(error) not in (NO_ANSWER, UNREACHABLE)
