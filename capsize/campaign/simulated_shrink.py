@@ -47,6 +47,8 @@ class SimulatedShrinker:
         for name in ("spare", "echoes", "voters"):
             if self.best.others.get(name):
                 self._fails(self.best.having(**{name: 0}))
+        if self.best.others.get("minority"):
+            self._fails(self.best.having(minority=""))
         self._drop_requests()
         self._drop_messages()
         self._shrinker.drop_faults(self.best)

@@ -14,6 +14,7 @@ from typing import Any
 from capsize.campaign.scripted_trials import plain_trials
 from capsize.campaign.simulated_core import simulated_core
 from capsize.campaign.workers import InProcess, Workers, in_order
+from capsize.checker.stall import STALLS
 from capsize.raft import mutants
 from capsize.simulator.script import all_scripts, named_script
 
@@ -47,7 +48,7 @@ class SimulatedScore:
     def accused(self) -> bool:
         """Whether it broke safety. Controls never do, but they may recover late."""
         checks = set(self.random).union(*self.directed.values())
-        return bool(checks - {"did-not-recover"})
+        return bool(checks - STALLS)
 
     @property
     def as_it_should(self) -> bool:

@@ -31,6 +31,7 @@ A_WHILE_US = 1_000_000
 """After an election, both leaders are read for so long."""
 PROBE_US = 100_000
 """After all faults were healed, a write is sent so often until one succeeds."""
+CHECK_KEY, CHECK_PATIENCE_US = "check-", 3_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +74,11 @@ class Request:
         self.node, self.call_us, self.process, self.client = node, call_us, process, client
         self.tries = 0
 
+    @property
+    def is_check(self) -> bool:
+        """Whether it checks that a node takes writes: it waits long, is sent once, and its answer is not lost."""
+        return self.key.startswith(CHECK_KEY)
+
 
 class Clients:
     """All clients of a run, and what they recorded."""
@@ -94,6 +100,8 @@ class Clients:
         """The ids of all requests, with their keys."""
         self.closing = False
         """Whether they send no new requests."""
+        self.resting = False
+        """Whether they leave out their requests for now."""
         self.since_us, self.served = NEVER, False
         """Whether a write succeeded that was sent after this time."""
         self.load_ends_us = int(run.settings.time_limit_s * 1_000_000)
@@ -116,7 +124,8 @@ class Clients:
         self.open[request.id] = request
         self.sent[request.id] = request.key
         run.successes.asked(request.f)
-        run.after(int(self.load.patience_ms * 1000), self._give_up, (request, request.tries))
+        patience_us = CHECK_PATIENCE_US if request.is_check else int(self.load.patience_ms * 1000)
+        run.after(patience_us, self._give_up, (request, request.tries))
         return run.offer(node, ("request", request.id, request.f, request.key, request.value))
 
     def _give_up(self, what: tuple[Request, int]) -> None:
@@ -127,14 +136,14 @@ class Clients:
     def answer(self, request: Request, outcome: Outcome, result: Any = None, meta: Mapping[str, Any] = NOTHING) -> None:
         """Let a node's answer reach the client, unless it is lost."""
         if outcome == "fail":
-            self._refused(request, None)
+            self._refused(request, result if request.is_check and isinstance(result, str) else None)
         elif outcome == "ok" and self._is_lost(request):
             self._unanswered(request, "the answer was lost")
         else:
             self.end(request, outcome, result, meta={**meta, "sent_again": True} if request.tries > 1 else meta)
 
     def _is_lost(self, request: Request) -> bool:
-        if not self.load.lost or request.f == "read" or request.tries > 1:
+        if not self.load.lost or request.f == "read" or request.tries > 1 or request.is_check:
             return False
         return zlib.crc32(f"{self.run.seed} {request.id}".encode()) % 1000 < 1000 * self.load.lost
 
@@ -147,7 +156,7 @@ class Clients:
 
     def _unanswered(self, request: Request, why: str) -> None:
         """Send a write again, with the same id, or give up."""
-        if request.f == "read" or request.tries >= self.load.tries:
+        if request.f == "read" or request.tries >= self.load.tries or request.is_check:
             self.end(request, "info", None, why)
         else:
             place = zlib.crc32(f"{request.id} {request.tries}".encode())
@@ -225,6 +234,12 @@ class Clients:
         id, process = f"probe.{self._probes}", next(self.processes)
         return self.send(Request(id, "write", "probe", self._probes, node, self.run.now, process, None))
 
+    def check(self, node: SimulatedNode) -> None:
+        """Send a write to this node, for a key of its own."""
+        self._probes += 1
+        id, key, process = f"check.{self._probes}", f"{CHECK_KEY}{node.name}", next(self.processes)
+        self.run.after(0, self.send, Request(id, "write", key, self._probes, node, self.run.now, process, None))
+
     def try_again(self, f: str, nth: int) -> None:
         """Send a request of this kind, for a key of its own, to each node in turn."""
         value = {"write": nth, "cas": [None, nth], "incr": 1}.get(f)
@@ -285,6 +300,9 @@ class SimulatedClient:
     def _ask(self, _: Any) -> Any:
         clients, load = self._all, self._all.load
         if clients.closing or (load.most is not None and len(clients.sent) >= load.most):
+            return None
+        if clients.resting:
+            self.go_on(new=False)
             return None
         where, what, which, how = self._draws
         block, nodes, number = self._count // self._block, clients.nodes, self._number

@@ -24,6 +24,7 @@ from typing import Any, Protocol
 
 import orjson
 
+from capsize.checker.majorities import CLAIMS
 from capsize.errors import AdapterError, UsageError
 from capsize.simulator.last_words import NOTHING
 
@@ -62,6 +63,13 @@ class About:
     """Whether its answers have `facts`, the complete trace of the node. Only a core in this process can do that."""
     fresh_numbers: bool = False
     """Whether a removed member must never return under its old number."""
+    claims: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
+    """The conditions of `CLAIMS` under which a majority still serves, each with the settings that this needs."""
+
+    def survives(self, condition: str, settings: Mapping[str, Any]) -> bool:
+        """Return whether it claims to serve under this condition with these settings."""
+        needed = self.claims.get(condition)
+        return needed is not None and all(settings.get(name) == value for name, value in needed.items())
 
 
 class CoreDied(Exception):
@@ -236,8 +244,22 @@ def about_from(data: Any) -> About:
     fresh = data.get("fresh_numbers", False)
     if not isinstance(fresh, bool):
         raise AdapterError(f"fresh_numbers must be true or false; got {_short(fresh)}")
-    name = str(data.get("name") or "core")
-    return About(name, tuple(requests), settings, tuple(accepts), kinds, drift, places, fresh_numbers=fresh)
+    name, claims = str(data.get("name") or "core"), _claims(data)
+    return About(
+        name, tuple(requests), settings, tuple(accepts), kinds, drift, places, fresh_numbers=fresh, claims=claims
+    )
+
+
+def _claims(data: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
+    claims: dict[str, Mapping[str, Any]] = {}
+    for condition, key in CLAIMS.items():
+        claim = data.get(key, False)
+        if not isinstance(claim, bool | dict):
+            expected = 'true, false or the settings that it needs: {"pre_vote": true}'
+            raise AdapterError(f"{key} must be {expected}; got {_short(claim)}")
+        if claim is not False:
+            claims[condition] = {} if claim is True else claim
+    return claims
 
 
 def _short(data: object) -> str:

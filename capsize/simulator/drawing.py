@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields
 from typing import Any
 
+from capsize.checker.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.nemesis.faults import FAULTS as KNOWN
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.hand_over import HandOver
@@ -22,6 +23,7 @@ from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger
 from capsize.seed import stream
 from capsize.simulator.clients import Load
 from capsize.simulator.core import About
+from capsize.simulator.liveness import CUT_OFF, DOWN
 from capsize.simulator.nemesis import FAULTS, PLACES, RARE
 from capsize.simulator.run import Settings
 
@@ -31,6 +33,8 @@ FAULTS_MOST = 32
 LEADERS_ONLY = 0.3
 """Share of runs in which only leaders are cut off, and messages disturbed. Many other faults at once would end what a
 slow message can do."""
+MAJORITY_FIRST = 0.4
+"""Share of runs in which a majority must serve before the other nodes are healed."""
 DEADLY = ("kill", "power-loss", "power-loss:reordered")
 SHAPES = ("isolate", "isolate", "isolate", "halves", "halves", "mute", "deaf", "ring", "bridge", "minority", "random")
 LATE: tuple[dict[str, Any], ...] = (
@@ -75,6 +79,8 @@ def draw(
         "disk_ms": rng.choice(([0.3, 2.0], [0.3, 2.0], [2.0, 20.0])),
         "together_ms": rng.choice((0.1, 1.0, 2.0, 2.0)),
         "spare": rng.random() < 0.5,
+        "minority": _minority(stream(seed, "minority", "fate"), about, words),
+        "converges": True,
         "echoes": rng.choice((0.0, 0.3, 1.0)) if "messages" in words else 0.0,
         "load": {
             "rate": rng.choice((30.0, 60.0, 100.0)),
@@ -95,6 +101,13 @@ def draw(
         steps = _depositions(alone, words, limit_s, numbers=(3, 6))
     steps += _troubled(rng, words, kinds, limit_s) + _hand_overs(stream(seed, "hand over"), words, limit_s)
     return options, Schedule(tuple(sorted(steps, key=lambda step: (step.at_s, step.kind))), seed)
+
+
+def _minority(rng: random.Random, about: About, words: Sequence[str]) -> str:
+    """Return what happens to a minority while the others must serve; "" if all nodes are healed at once."""
+    faults = {CUT_OFF: "partition", DOWN: "kill", PARTIAL_PARTITION: "partition", STALLED_DISK: "pause-disk"}
+    possible = [fate for fate in (CUT_OFF, DOWN, *sorted(about.claims)) if faults[fate] in words]
+    return rng.choice(possible) if possible and rng.random() < MAJORITY_FIRST else ""
 
 
 def _asking_again(rng: random.Random) -> dict[str, Any]:

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import replace
 
 from capsize.checker.budget import Budget
+from capsize.checker.explain.stalls import as_anomaly
 from capsize.checker.invariants import InvariantChecker
 from capsize.checker.invariants.application import AppliedAgreement
 from capsize.checker.invariants.causality import SOME_APPLIED, EventKind
@@ -13,6 +14,7 @@ from capsize.checker.invariants.elections import ElectionSafety
 from capsize.checker.invariants.trace import one_by_one
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
+from capsize.checker.stall import DID_NOT_RECOVER
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge
 from capsize.simulator.disagreement import why_entries_differ
@@ -80,11 +82,14 @@ def _health(run: Run) -> Verdict:
         because = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {shortened(crash.words)}"
         details = {"node": crash.node, "signature": signature(crash.words)}
         anomalies.append(Anomaly("crashed", (because,), details=details))
-    axes = {Axis.LIVENESS: Finding(False, (run.stuck,)) if run.stuck else Finding(True)}
+    stalls = [as_anomaly(stall) for stall in run.liveness.stalls]
+    stuck = [run.stuck] if run.stuck else [stall.because[0] for stall in stalls]
+    axes = {Axis.LIVENESS: Finding(False, tuple(stuck)) if stuck else Finding(True)}
     if anomalies:
         axes[Axis.SAFETY] = Finding(False, tuple(anomaly.because[0] for anomaly in anomalies))
     if run.stuck:
-        anomalies.append(Anomaly("did-not-recover", (run.stuck,)))
+        anomalies.append(Anomaly(DID_NOT_RECOVER, (run.stuck,)))
+    anomalies += stalls
     succeeded = sum(operation.outcome == "ok" for operation in run.clients.history)
     fruitless = {f: run.successes.sentence(f) for f in run.successes.fruitless}
     enough = run.enough if run.settings.load.only is None else 1  # a shrunk trial has few requests

@@ -133,7 +133,8 @@ class SimulatedNemesis:
         self.admin = self
         self._done = StepsDone(self._active, threading.Event())
         self._waiting: list[Waiting] = []
-        self._damaged: set[int] = set()
+        self.damaged: set[int] = set()
+        """The nodes whose files were ever damaged."""
         self._flipped: dict[int, Callable[[], None]] = {}
         """What repairs the files of a node."""
         self._joined = 0
@@ -377,11 +378,11 @@ class SimulatedNemesis:
 
     def _damage(self, step: Step, node: SimulatedNode, rng: random.Random) -> None:
         """Restart a node after damage to its files, always in the same minority. It may refuse to start."""
-        if not node.up or len(self._damaged | {node.number}) * 2 >= self.run.settings.nodes:
+        if not node.up or len(self.damaged | {node.number}) * 2 >= self.run.settings.nodes:
             return
         self.run.stop(node)
         if (turn_back := flip(node.disk.data, rng)) is not None:
-            self._damaged.add(node.number)
+            self.damaged.add(node.number)
             self._flipped[node.number], node.disk.damaged = turn_back, True
             self._later(step, lambda: self._repair(node))
         self.run.after(0, self.run.boot, node)

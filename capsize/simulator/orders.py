@@ -47,7 +47,7 @@ class Operator:
         self._leaving: list[SimulatedNode] = []
         """With fresh numbers: the nodes that were ordered out and still run."""
         self._vacant = self._orders = 0
-        self._settled = True
+        self.settled = True
         """Whether the last list of members was confirmed."""
         self._insisting = False
 
@@ -81,7 +81,7 @@ class Operator:
             return
         if self.confirmed != set(value):  # to confirm the members that are there already is no success
             run.successes.answered(f, outcome)
-        self.confirmed, self._settled = set(value), self.members == set(value)
+        self.confirmed, self.settled = set(value), self.members == set(value)
         for change in [change for change in self._changes if id in change.orders]:
             self._changes.remove(change)
             run.nemesis.landed += run.nemesis.lines.probed(change.fault, landed=True)
@@ -135,6 +135,10 @@ class Operator:
             self._ask(REPEATS)
         self._retire()
 
+    def confirm(self) -> None:
+        """Ask for the wanted members once more; `settled` is True when the leader has confirmed them."""
+        self._ask(0)
+
     def try_again(self, f: str, nth: int) -> None:
         """Order something simple of this kind: for `members` the wanted ones, or else one follower fewer."""
         leader = self._run.nemesis.leader()[0]
@@ -151,7 +155,7 @@ class Operator:
 
     def _ask(self, repeats: int) -> None:
         """Ask the leader for the members, again and again: an order may be lost."""
-        self._settled = False
+        self.settled = False
         self.order("members", sorted(self.members))
         if self._fresh and not self._insisting:  # a removed node must go at last, as it disturbs the others
             self._insisting = True
@@ -161,7 +165,7 @@ class Operator:
 
     def _insist(self, _: object) -> None:
         self._insisting = False
-        if not self._settled:
+        if not self.settled:
             self._ask(0)
 
     def _retire(self) -> None:

@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from capsize.checker.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, in_words
 from capsize.raft import mutants
 from capsize.raft.configuration import Configuration
@@ -87,6 +88,7 @@ class ReferenceRaft:
             drift=Settings().clock_drift,
             traces=True,
             places=OWN_PLACES,
+            claims={PARTIAL_PARTITION: {"pre_vote": True, "check_quorum": True}, STALLED_DISK: {}},
         )
 
     def exchange(self, events: Sequence[ProtocolEvent]) -> Sequence[Answer]:
@@ -240,7 +242,8 @@ class _Node:
         for message in effects.sends:
             do.append(["send", int(message.to[1:]), message, NAMES[type(message)]])
         for reply in effects.replies:
-            do.append(["reply", reply.rid.partition("/")[0], reply.outcome, reply.result, reply.meta])
+            result = reply.error if reply.outcome == "fail" else reply.result
+            do.append(["reply", reply.rid.partition("/")[0], reply.outcome, result, reply.meta])
         return effects.stop
 
     def _write(self, token: int | None, do: list[Any]) -> None:

@@ -29,6 +29,7 @@ from capsize.simulator.clients import Clients, Load
 from capsize.simulator.core import About, Answer, Event
 from capsize.simulator.disagreement import Leadership, Loss, Reports
 from capsize.simulator.elections import Candidacy
+from capsize.simulator.liveness import Liveness
 from capsize.simulator.nemesis import RARE, SimulatedNemesis, kind_of
 from capsize.simulator.network import Disturbance, Network
 from capsize.simulator.node import SimulatedNode
@@ -80,6 +81,10 @@ class Settings:
     """A kind of request that makes the run invalid if it never succeeds. A hunt sets it to ask why."""
     spare: bool = False
     """Whether the leader is lost for good in the end, and the others must serve alone."""
+    minority: str = ""
+    """What happens to a minority after the faults, while the others must serve: see `liveness`. "": nothing."""
+    converges: bool = False
+    """Whether every member must take writes and catch up in the end. Trials of earlier releases do not ask that."""
     echoes: float = 0.0
     """How likely a node receives old messages again when it boots or changes its role."""
     schedule: Schedule = field(default=Schedule((), 0))
@@ -139,6 +144,7 @@ class Run:
         self._asked_node: SimulatedNode
         """The node whose core answers the event that `events` yields."""
         self.nemesis = SimulatedNemesis(self, settings.schedule)
+        self.liveness = Liveness(self)
 
     def after(self, delay_us: int, action: Callable[[Any], Any], argument: Any = None) -> None:
         """Call `action(argument)` later. It may return an event for a core."""
@@ -186,19 +192,25 @@ class Run:
             self.after(0, self.boot, node)
         self.clients.begin()
         self.nemesis.begin()
-        yield from self._until(int(self.settings.time_limit_s * 1_000_000))
+        yield from self.until(int(self.settings.time_limit_s * 1_000_000))
 
     def _serves(self) -> Generator[Event, Answer, None]:
         """Let the healed cluster serve, in some runs without its last leader, and read everything."""
+        if self.settings.minority:
+            yield from self.liveness.majority_serves()
+        if self.liveness.stalls:
+            return
         if self.settings.load.clients:
-            yield from self._until(self.now + AFTERWARDS_US)
+            yield from self.until(self.now + AFTERWARDS_US)
         self.clients.closing = True  # an overloaded cluster would never catch up
         yield from self._recovers("all faults were healed")
         if self.settings.spare and not self.stuck and (lost := self.nemesis.lose_leader()):
             yield from self._recovers(f"{lost}, the leader, was lost for good")
         if not self.stuck:
-            yield from self._until(self.now + 500 * self.clients.read_all(every_us=500))
-            yield from self._until(self.now + 2_000_000, lambda: not self.clients.open)
+            yield from self.until(self.now + 500 * self.clients.read_all(every_us=500))
+            yield from self.until(self.now + 2_000_000, lambda: not self.clients.open)
+            if self.settings.converges:
+                yield from self.liveness.members_serve()
             yield from self._asks_again()
 
     def _asks_again(self) -> Generator[Event, Answer, None]:
@@ -216,7 +228,7 @@ class Run:
                     if f == "snapshot":  # a core may refuse one that has nothing new
                         self.clients.try_again("write", nth)
                     (operator if f in ORDERS else self.clients).try_again(f, nth)
-                    yield from self._until(self.now + AGAIN_US)
+                    yield from self.until(self.now + AGAIN_US)
 
     def _look_at_traffic(self, _: Any) -> None:
         self.after(LOOK_US, self._look_at_traffic)
@@ -225,7 +237,7 @@ class Run:
     def _look_now(self, _: Any) -> None:
         self.traffic.look()
 
-    def _until(self, end_us: int, over: Callable[[], bool] | None = None) -> Generator[Event, Answer, None]:
+    def until(self, end_us: int, over: Callable[[], bool] | None = None) -> Generator[Event, Answer, None]:
         """Carry out what happens until this time, or until `over` returns True."""
         queue, pop = self._queue, heapq.heappop
         while queue and queue[0][0] <= end_us:
@@ -244,9 +256,9 @@ class Run:
         """Go on until a new write succeeds."""
         clients = self.clients
         clients.expect_service()
-        yield from self._until(self.now + RECOVERY_US, lambda: clients.served)
+        yield from self.until(self.now + RECOVERY_US, lambda: clients.served)
         if clients.served:
-            yield from self._until(self.now + CALM_US)
+            yield from self.until(self.now + CALM_US)
         else:
             self.stuck = f"for {RECOVERY_US // 1_000_000} virtual seconds after {since}, no write succeeded"
 
@@ -376,6 +388,7 @@ class Run:
                 self.reports.applied.append((self.now, node.name, node.life, *step[1:3], str(step[3]), during, role))
             elif word == "restored":
                 self._note_applied(node, commit=None)
+                node.last_applied = max(node.last_applied or 0, step[1])
                 self.note(node, "snapshot_installed", node.state._replace(applied=step[1], base=(step[1], step[2])))
             else:
                 raise AdapterError(f"the core's answer has the unknown step {step!r:.200}; see docs/simulate.md")

@@ -121,7 +121,7 @@ class Scripted(Run):
             node.armed = [ANYWHERE]
             self.after(0, self.boot, node)
         with suppress(Flood):
-            yield from self._until(HOP_US)
+            yield from self.until(HOP_US)
             for line in self.script.lines:
                 self.line = line.number
                 for _ in range(line.times):
@@ -153,7 +153,7 @@ class Scripted(Run):
                 yield from self._change_members(action)
             else:
                 if action.word in ON and not action.on:
-                    yield from self._until(self.now + GOAL_US, lambda: self._leader() is not None)
+                    yield from self.until(self.now + GOAL_US, lambda: self._leader() is not None)
                 self._carry_out(action)
         ways = [(number, lines) for number in self.nodes for lines in AWAY]
         if cut := self.decide("cut", "then", [f"n{number} is cut off for {lines} lines" for number, lines in ways]):
@@ -162,7 +162,7 @@ class Scripted(Run):
             self.cut(-number, number)
         if early := self.decide("line", "the next line comes", [f"after {ms} ms" for ms in EARLY_MS]):
             wait_us = 1000 * EARLY_MS[early - 1]
-        yield from self._until(self.now + wait_us)
+        yield from self.until(self.now + wait_us)
         self._waiting = self._copied = frozenset()
 
     def _carry_out(self, action: Action) -> None:
@@ -227,9 +227,9 @@ class Scripted(Run):
             return self.nemesis.operator.confirmed == wanted
 
         while not done() and self.now < end_us:
-            yield from self._until(end_us, lambda: bool(action.on) or self._leader() is not None)
+            yield from self.until(end_us, lambda: bool(action.on) or self._leader() is not None)
             self._carry_out(action)
-            yield from self._until(self.now + AGAIN_US, done)
+            yield from self.until(self.now + AGAIN_US, done)
         if done():
             self._removed |= {*(self._majority_of or range(1, self._first_voters + 1))} - wanted
             self._majority_of = action.nodes
@@ -237,7 +237,7 @@ class Scripted(Run):
     def _commit(self) -> Generator[Event, Answer, None]:
         """Go on until the moment when a node commits an entry that no node has committed before."""
         before = self._committed
-        yield from self._until(self.now + WAIT_US, lambda: self._committed > before)
+        yield from self.until(self.now + WAIT_US, lambda: self._committed > before)
 
     def _answered(self, node: SimulatedNode, answer: Answer) -> Event | None:
         self._committed = max(self._committed, *_committed_in(answer))
@@ -275,7 +275,7 @@ class Scripted(Run):
             yield from self._lose_leaders([node])
             self._run_clocks([node])
             self._alone = alone
-            yield from self._until(self.now + GOAL_US, lambda: node.role == "leader" and not node.busy)
+            yield from self.until(self.now + GOAL_US, lambda: node.role == "leader" and not node.busy)
             self._alone = False
             if alone:
                 self.cut(number, number)
@@ -293,7 +293,7 @@ class Scripted(Run):
         while late:  # those with the lowest terms campaign again
             self._run_clocks(late)
             moved = partial(_moved, late, before)
-            yield from self._until(self.now + GOAL_US, moved)
+            yield from self.until(self.now + GOAL_US, moved)
             if not moved():  # a pre-vote does not raise the term
                 break
             latest = max(node.state.term for node in nodes)
@@ -306,20 +306,20 @@ class Scripted(Run):
                     self._post(frm, to, data, HOP_US)
         self._turn()
         self._run_clocks(self.nodes.values())
-        yield from self._until(self.now + 6 * HOP_US)
+        yield from self.until(self.now + 6 * HOP_US)
 
     def _lose_leaders(self, nodes: Sequence[SimulatedNode]) -> Generator[Event, Answer, None]:
         """Let nobody hear of anybody for twice the time until these nodes campaign: no lease and no promise holds."""
         began, before = self.now, {node: (node.role, node.state.term) for node in nodes}
         self._silent = True
-        yield from self._until(
+        yield from self.until(
             self.now + GOAL_US,
             lambda: all(node.role == "leader" or (node.role, node.state.term) != before[node] for node in nodes),
         )
-        yield from self._until(2 * self.now - began)
+        yield from self.until(2 * self.now - began)
         if any(node.up and node not in nodes and node.wake <= node.clock(self.now) for node in self.nodes.values()):
             self._run_clocks([])  # a timer that is due fires even if its clock stands still: let it, unheard
-            yield from self._until(self.now + TICK_LATE_US + HOP_US)
+            yield from self.until(self.now + TICK_LATE_US + HOP_US)
         self._silent = False
 
     def _run_clocks(self, nodes: Collection[SimulatedNode]) -> None:

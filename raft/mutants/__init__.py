@@ -25,6 +25,7 @@ MODULES = (
     "snapshots",
     "membership",
     "transactions",
+    "stalls",
 )
 """The modules that register mutants."""
 

@@ -138,7 +138,7 @@ class ManualSimulation(Run):
     # -- time --------------------------------------------------------------------------------------------------------
     def run_until(self, condition: Callable[[], object] | None = None, *, limit_ms: float = 10_000) -> bool:
         """Let time pass until `condition` holds, at most `limit_ms`; return whether it holds."""
-        events = self._until(self.now + int(limit_ms * 1000), None if condition is None else lambda: bool(condition()))
+        events = self.until(self.now + int(limit_ms * 1000), None if condition is None else lambda: bool(condition()))
         with suppress(StopIteration):
             event = next(events)
             while True:

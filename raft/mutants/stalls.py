@@ -1,0 +1,72 @@
+"""Bugs that harm no data, but keep a working majority, or one of its servers, from serving."""
+
+from __future__ import annotations
+
+from ..core import Core
+from ..server import LEADER
+from . import mutant
+
+WINDOW = 20
+"""Entries by which the slowest follower may lag in `stall.waits_for_slowest`."""
+
+
+@mutant(
+    "stall.waits_for_slowest",
+    "a leader refuses commands while any follower lags far behind, even one that is down",
+    "liveness",
+)
+class StallWaitsForSlowest(Core):
+    def why_not_append(self) -> str:
+        slowest = min((progress.match_index for progress in self.progress.values()), default=self.commit_index)
+        return "a replica lags too far behind" if self.commit_index - slowest > WINDOW else super().why_not_append()
+
+
+@mutant(
+    "stall.leader_without_disk",
+    "a leader whose disk hangs keeps sending heartbeats, so no other server replaces it",
+    "liveness",
+    bites_with="--faults pause-disk --fault-duration 15",
+)
+class StallLeaderWithoutDisk(Core):
+    def disk_stalled(self) -> bool:
+        return self.role != LEADER and super().disk_stalled()
+
+
+@mutant(
+    "stall.leader_without_majority",
+    "a leader that reaches only a minority never steps down, so the followers that hear it block every election",
+    "liveness",
+)
+class StallLeaderWithoutMajority(Core):
+    def hears_majority(self) -> bool:
+        return True
+
+
+@mutant(
+    "stall.forwarding_ends",
+    "a follower that was forwarding a command when the term changed never forwards one again",
+    "liveness",
+)
+class StallForwardingEnds(Core):
+    is_jammed = False
+
+    def term_entered(self) -> None:
+        super().term_entered()
+        self.is_jammed = self.is_jammed or bool(self.forwarded)
+
+    def submit(self, rid: str, kind: str, client: str, seq: int, data: str) -> None:
+        if self.is_jammed and self.role != LEADER:
+            self.reply(rid, "fail", None, "an earlier command still waits here", 0)
+        else:
+            super().submit(rid, kind, client, seq, data)
+
+
+@mutant(
+    "stall.no_snapshot_sent",
+    "a leader sends no snapshot, so a follower that needs compacted entries never catches up",
+    "liveness",
+    bites_with="--opt snapshot_every=20",
+)
+class StallNoSnapshotSent(Core):
+    def send_snapshot(self, peer: str) -> None:
+        return
