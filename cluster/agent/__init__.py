@@ -9,6 +9,7 @@ clock        shifted clocks                          limits         CPU and memo
 damage       damaged files                           files          uploads and downloads
 sweep        removes leftovers of crashed runs       host           programs and system calls
 polling      bounded waits, also for the controller
+relay        connects clients that have no route to the nodes, by the frames of `relay_stream`
 
 archive      packs these files for a host; `launch` starts them; `connection` is the controller's end
 """

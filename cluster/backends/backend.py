@@ -5,10 +5,12 @@ from __future__ import annotations
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.agent.ext4_disk import DISK_MB
 from capsize.cluster.node import FIRST_PORT, Node, heal_all
+from capsize.cluster.platforms import Platform, this_machine
 from capsize.errors import BackendError
 
 if TYPE_CHECKING:  # not imported at run time, to start faster
@@ -44,6 +46,25 @@ class Backend(ABC):
         self._manifest: RunManifest | None = None
         self._ports: dict[str, int] = {}
         self._lock = threading.Lock()
+
+    @cached_property
+    def platform(self) -> Platform:
+        """The platform of the nodes, for which programs are fetched. Known before `create`."""
+        return this_machine()
+
+    @property
+    def relayed(self) -> bool:
+        """Whether clients reach the nodes through a relay, because this machine has no route to them."""
+        return False
+
+    @property
+    def failure(self) -> BackendError | None:
+        """Why clients can no longer reach any node, whatever the system does; None while they can."""
+        return None
+
+    def leaked_ports(self) -> Sequence[tuple[str, str]]:
+        """Return (node, port) of each address of the relay that the adapter gave to a node, where it leads nowhere."""
+        return ()
 
     def miss(self, why: str, *capabilities: str) -> None:
         """Mark these capabilities as missing, with the reason `why`; do nothing if that is ""."""

@@ -48,7 +48,7 @@ def choose_backend(
 ) -> tuple[Backend, str]:
     """Return the backend for the run `label`, and one sentence with the reason.
 
-    "auto" means ssh if there is a `nodes_file`, else docker if its containers can be reached, else local.
+    "auto" means ssh if there is a `nodes_file`, else docker if an engine answers, else local.
     `way` has the ssh settings `user`, `port`, `key`, `known_hosts`, `strict` (refuse unknown host keys) and `sudo`.
     Raises UsageError for an unknown name, BackendError if the named backend does not work here.
     """
@@ -59,12 +59,9 @@ def choose_backend(
     if name == "local":
         return LocalBackend(label, disk=disk), "local: processes on this machine"
     # Imported here, because it takes a quarter of a second, which a local run need not wait for.
-    from capsize.cluster.backends.docker_engine import engine_answers, why_out_of_reach
+    from capsize.cluster.backends.docker_engine import engine_answers
 
-    patience_s = NAMED_S if name == "docker" else ANSWER_S
-    answers, why = engine_answers(patience_s)
-    if answers and (reason := why_out_of_reach(routed=name == "docker", timeout_s=patience_s)):
-        answers, why = False, reason
+    answers, why = engine_answers(NAMED_S if name == "docker" else ANSWER_S)
     if answers:
         from capsize.cluster.backends.docker import DockerBackend
 
@@ -81,9 +78,7 @@ def place_instead(config: RunConfig, label: str, backend: Backend, error: Backen
     """
     if config.backend != "auto" or backend.name != "docker":
         raise error
-    from capsize.cluster.backends.docker_engine import INSTEAD
-
-    reason = str(error).removeprefix("docker: ").removesuffix(INSTEAD)
+    reason = str(error).removeprefix("docker: ")
     return LocalBackend(label, disk=config.disk), f"local: {reason}"
 
 
@@ -93,11 +88,10 @@ def missing_here() -> Mapping[str, Mapping[str, str]]:
     Some capabilities can only be checked on a node, such as loop devices and packet queues of Docker's kernel. They
     count as available here. The same holds for ssh hosts: root on Linux has all capabilities.
     """
-    from capsize.cluster.backends.docker_engine import engine_answers, why_out_of_reach
+    from capsize.cluster.backends.docker_engine import engine_answers
 
     answers, why = engine_answers()
-    why = why_out_of_reach() if answers else why
-    docker = dict.fromkeys(CAPABILITIES, why) if why else dict[str, str]()
+    docker = dict[str, str]() if answers else dict.fromkeys(CAPABILITIES, why)
     return {"docker": docker, "local": LocalBackend("capsize-asks").missing, "ssh": {}}
 
 

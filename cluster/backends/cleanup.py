@@ -29,6 +29,7 @@ import psutil
 
 from capsize.cluster.agent.clock import remove_shared_clock
 from capsize.cluster.agent.sweep import detach, holds, loops, remove_groups, remove_root, runs, thaw
+from capsize.cluster.backends.engine_sockets import engine_sockets
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
 from capsize.errors import BackendError
 
@@ -337,4 +338,6 @@ def _made_nothing_there(labels: frozenset[str] | None, known: Sequence[RunManife
 
 def _may_have_engine() -> bool:
     """Return whether this machine may have Docker: a socket, an address or a docker command. Saves a slow import."""
-    return bool(os.environ.get("DOCKER_HOST")) or Path("/var/run/docker.sock").exists() or bool(shutil.which("docker"))
+    if os.environ.get("DOCKER_HOST") or shutil.which("docker"):
+        return True
+    return any(os.access(path, os.F_OK) for path in engine_sockets())

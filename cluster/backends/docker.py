@@ -8,6 +8,8 @@ No container is privileged. What a container gets depends on its disk, and `Syst
             `b 7:* rmw` (loop devices only)
 
 With SYS_ADMIN it runs without an AppArmor profile, which would forbid mounts.
+
+Clients connect to the containers' own addresses if this machine has a route to them, else through `docker_relay`.
 """
 
 from __future__ import annotations
@@ -16,16 +18,16 @@ import contextlib
 import ipaddress
 import json
 import logging
-import socket
+import os
 import zlib
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 import docker.errors
 import docker.types
-import requests.exceptions
+import psutil
 
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
@@ -33,70 +35,38 @@ from capsize.cluster.agent.link_probes import send_word
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.cleanup import thaw_inside
-from capsize.cluster.backends.docker_engine import BASE, INSTEAD, OWNER_LABEL, RUN_LABEL, Attached, connect, node_image
+from capsize.cluster.backends.docker_engine import (
+    BASE,
+    BASE_GLIBC,
+    OWNER_LABEL,
+    RUN_LABEL,
+    Attached,
+    connect,
+    explained,
+    explanation,
+    node_image,
+)
+from capsize.cluster.backends.docker_node import DockerNode
+from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
-from capsize.errors import BackendError
+from capsize.cluster.platforms import Platform
+from capsize.cluster.protocols.routes import add_route, remove_route
+from capsize.errors import BackendError, UsageError
 
 log = logging.getLogger(__name__)
 
 SUBNETS = ipaddress.IPv4Network("198.18.0.0/15")
 """Reserved for benchmarks (RFC 2544), so that it hides no real network."""
-FIRST_HOST = 11
+GATEWAY_HOST, RELAY_HOST, FIRST_HOST = 1, 2, 11
 ROOT = "/capsize"
 LOOP_CONTROL = "/dev/loop-control"
 FUSE = "/dev/fuse"
-PERIOD_US = 100_000
-NO_LIMIT_BYTES = 1 << 50
-LARGE_BYTES = 1 << 20
-"""From this size on, a connection of its own carries a file faster than requests to the agent."""
-CONNECTED_WITHIN_S, SENT_WITHIN_S = 3.0, 60.0
+NO_LOG = {"type": "none"}
+"""Else the engine would write everything that an agent or the relay sends to a file."""
 MAIN = f'"$@" || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null'
 """Runs the agent, with which the container ends. A killed agent cannot thaw its disk, and a frozen one would stay."""
-
-
-class DockerNode(Node):
-    """A container. Docker sets its CPU and memory limits; the agent reads them back."""
-
-    container: str
-    engine: Any
-    limited = False
-    disk_problem = ""
-    """Why its data disk could not be created, or ""."""
-
-    def prepare(self, needs: frozenset[str]) -> None:
-        super().prepare(needs - {"pressure"})  # Docker limits the whole container
-
-    def _write_file(self, path: str, data: bytes) -> bool:
-        if len(data) < LARGE_BYTES:
-            return False
-        port, word = self.agent.files.expect(path)
-        try:
-            with socket.create_connection((self.address, port), CONNECTED_WITHIN_S) as connection:
-                connection.settimeout(SENT_WITHIN_S)
-                connection.sendall(word)
-                connection.sendall(data)
-                connection.shutdown(socket.SHUT_WR)
-                return connection.recv(20) == str(len(data)).encode()
-        except OSError as error:  # the agent's requests will carry the file
-            log.debug("%s: no connection for a file: %s", self.name, error)
-            return False
-
-    def limit(self, *, cpus: float | None = None, memory_bytes: int | None = None) -> None:
-        self.limited = True
-        quota = int(cpus * PERIOD_US) if cpus else -1
-        memory = memory_bytes or NO_LIMIT_BYTES  # Docker cannot remove a memory limit
-        with _explained(f"docker: cannot limit {self.name}"):
-            self.engine.update_container(
-                self.container, cpu_period=PERIOD_US, cpu_quota=quota, mem_limit=memory, memswap_limit=memory
-            )
-        self.limited = cpus is not None or memory_bytes is not None
-        self.agent.limits.expose(memory_bytes is not None)
-
-    def heal_outside(self) -> None:
-        if self.limited:
-            self.limit()
 
 
 class DockerBackend(Backend):
@@ -113,19 +83,42 @@ class DockerBackend(Backend):
         self._agents: list[Attached] = []
         self._network = f"capsize-{label}"
         self._subnet = ""
+        self._relay: Relay | None = None
+        self._always_relay = _always_relay()
+
+    @cached_property
+    def platform(self) -> Platform:
+        with explained("docker: cannot ask for the engine's processor"):
+            return Platform("linux", self._client.version()["Arch"], BASE_GLIBC)
+
+    @property
+    def relayed(self) -> bool:
+        return self._relay is not None
+
+    @property
+    def failure(self) -> BackendError | None:
+        return self._relay.failure if self._relay else None
+
+    def leaked_ports(self) -> Sequence[tuple[str, str]]:
+        nodes = {node.address: node.name for node in self.nodes}
+        ports = {number: name for name, number in self._ports.items()}
+        leaked = sorted(self._relay.leaked) if self._relay else []
+        return [(nodes[host], ports.get(number, str(number))) for host, number in leaked]
 
     def describe(self) -> dict[str, object]:
-        return {**super().describe(), "engine": self._client.version()["Version"], "subnet": self._subnet}
+        engine = self._client.version()["Version"]
+        return {**super().describe(), "engine": engine, "subnet": self._subnet, "relayed": self.relayed}
 
     # -- bringing up -----------------------------------------------------------------------------------------
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         self._manifest = RunManifest.open(self.label)
         try:
-            with _explained(f"docker: cannot create {count} nodes"):
+            with explained(f"docker: cannot create {count} nodes"):
                 image = self.image or node_image(self._client, self.base)
                 self._make_network()
                 self._create_nodes(self.node_names or names_of(count, first), image)
-            self._check_reach()
+                if self._always_relay or not self._has_route():
+                    self._start_relay(image)
         except BaseException:
             self.destroy()
             raise
@@ -151,22 +144,42 @@ class DockerBackend(Backend):
         except docker.errors.APIError as error:
             if self.disk == "plain":
                 raise
-            return f"Docker refuses such a container: {_reason(error)}"  # rootless, or without loop devices
+            return f"Docker refuses such a container: {explanation(error)}"  # rootless, or without loop devices
 
-    def _check_reach(self) -> None:
-        """Raise BackendError if a packet to a container does not arrive: clients connect to containers directly."""
-        node = self.nodes[0]
-        if not node.hears(CONTROLLER, send_word, wait_s=1.0):
-            raise BackendError(
-                f"docker: containers cannot be reached from here at {node.address} (as with Docker Desktop, and with "
-                f"Docker on another host){INSTEAD}"
-            )
+    def _has_route(self) -> bool:
+        """Return whether packets from here reach the containers. Sends none unless their network is on this machine."""
+        if not has_address(str(ipaddress.IPv4Network(self._subnet)[GATEWAY_HOST])):
+            return False
+        try:
+            return self.nodes[0].hears(CONTROLLER, send_word, wait_s=1.0)
+        except OSError:  # a firewall forbids it
+            return False
 
-    def _why_no_pressure(self) -> str:
-        """Return why Docker cannot limit containers; "" if it can."""
-        info = self._client.info()
-        missing = [word for word in ("CpuCfsQuota", "MemoryLimit") if not info.get(word)]
-        return f"Docker's kernel cannot limit containers ({', '.join(missing)} is off)" if missing else ""
+    def _start_relay(self, image: str) -> None:
+        """Start the relay in a container of its own: to the nodes it is a client, and no fault hits it."""
+        api: Any = self._client.api
+        container = f"capsize-{self.label}.relay"  # no node's name has this form
+        self._record("container", name=container)
+        endpoint = api.create_endpoint_config(ipv4_address=str(ipaddress.IPv4Network(self._subnet)[RELAY_HOST]))
+        made = api.create_container(
+            image,
+            command("agent.relay", python="python3", path=f"{ROOT}/agent"),
+            name=container,
+            labels=self._labels(),
+            stdin_open=True,
+            stop_signal="SIGKILL",
+            host_config=api.create_host_config(cap_drop=["ALL"], log_config=NO_LOG),
+            networking_config=api.create_networking_config({self._network: endpoint}),
+        )
+        far = Attached(self._client, made["Id"])
+        api.start(made["Id"])
+        self._relay = Relay(far)
+        for node in self.nodes:
+            assert isinstance(node, DockerNode)
+            node.relay = self._relay
+            add_route(node.address, self._relay.local_address)
+        if self.nodes[0].clients_shut_out():
+            raise BackendError("docker: the engine drops packets between containers of one network")
 
     def _labels(self) -> dict[str, str]:
         return {RUN_LABEL: self.label, OWNER_LABEL: str(ProcessIdentity.this())}
@@ -181,14 +194,14 @@ class DockerBackend(Backend):
         for subnet in subnets[first:] + subnets[:first]:
             if any(subnet.overlaps(other) for other in taken):
                 continue
-            pool = docker.types.IPAMPool(subnet=str(subnet), gateway=str(subnet[1]))
+            pool = docker.types.IPAMPool(subnet=str(subnet), gateway=str(subnet[GATEWAY_HOST]))
             try:
                 self._client.networks.create(
                     self._network, driver="bridge", labels=self._labels(),
                     ipam=docker.types.IPAMConfig(pool_configs=[pool]),
                 )  # fmt: skip
             except docker.errors.APIError as error:
-                reason = _reason(error)
+                reason = explanation(error)
                 if "overlap" not in reason.lower():
                     raise
                 taken.append(subnet)
@@ -227,8 +240,7 @@ class DockerBackend(Backend):
         capabilities += [word for word in self.container.get("cap_add", ()) if word not in capabilities]
         if "SYS_ADMIN" in capabilities:
             more["security_opt"] = ["apparmor=unconfined"]
-        no_log = {"type": "none"}  # else Docker would write everything that the agent sends to a file
-        more = {"log_config": no_log, **self.container, **more, "cap_add": capabilities}
+        more = {"log_config": NO_LOG, **self.container, **more, "cap_add": capabilities}
         host = api.create_host_config(init=True, extra_hosts=addresses, **more)
         endpoint = api.create_endpoint_config(ipv4_address=addresses[name])
         config = {"label": self.label, "node": name, "root": ROOT}
@@ -255,7 +267,7 @@ class DockerBackend(Backend):
         if name == next(iter(addresses)):  # all nodes have the same kernel and image
             self.miss(node.why_no_shape(), "shape")
             self.miss(node.why_no_clock(), "clock", "monotonic")
-            self.miss(self._why_no_pressure(), "pressure")
+            self.miss(node.why_no_pressure(), "pressure")
         return node
 
     def _number(self, port: str) -> int:
@@ -264,6 +276,11 @@ class DockerBackend(Backend):
 
     # -- taking down -----------------------------------------------------------------------------------------
     def destroy(self) -> Sequence[str]:
+        relay, self._relay = self._relay, None
+        if relay is not None:
+            for node in self.nodes:
+                remove_route(node.address)
+            relay.close()
         return self._finish(thawed=self._quit())
 
     def _quit(self) -> bool:
@@ -297,17 +314,14 @@ class DockerBackend(Backend):
             self._client.api.remove_container(container, force=True, v=True)
 
 
-def _reason(error: docker.errors.APIError) -> str:
-    """Return Docker's own explanation."""
-    return str(error.explanation or error)
+def has_address(address: str) -> bool:
+    """Return whether an interface of this machine has the address."""
+    return any(each.address == address for interface in psutil.net_if_addrs().values() for each in interface)
 
 
-@contextlib.contextmanager
-def _explained(problem: str) -> Generator[None, None, None]:
-    """Turn errors of the Docker client into a BackendError with one sentence."""
-    try:
-        yield
-    except docker.errors.APIError as error:
-        raise BackendError(f"{problem}: {_reason(error)}") from None
-    except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-        raise BackendError(f"{problem}: {error}") from None
+def _always_relay() -> bool:
+    """Return whether $CAPSIZE_RELAY asks for the relay even where there is a route."""
+    value = os.environ.get("CAPSIZE_RELAY", "").strip().lower() or "auto"
+    if value not in ("auto", "always"):
+        raise UsageError(f"CAPSIZE_RELAY: unknown value {value!r}; use auto or always")
+    return value == "always"

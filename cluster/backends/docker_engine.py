@@ -19,6 +19,7 @@ from typing import Any
 
 from capsize.cluster.agent.archive import ARCHIVE, agent_archive
 from capsize.cluster.announce import announced
+from capsize.cluster.backends.engine_sockets import engine_sockets
 from capsize.errors import BackendError
 
 
@@ -44,26 +45,26 @@ with _imported_on_first_use("paramiko"):  # it takes longer than all the rest, a
     from docker.models.images import Image
 
 BASE = "debian:bookworm-slim"
+BASE_GLIBC = (2, 36)
 RUN_LABEL = "capsize.run"
 OWNER_LABEL = "capsize.owner"
 IMAGE_LABEL, BASE_LABEL = "capsize.image", "capsize.base"
 STDERR = 2
-INSTEAD = "; use --backend local"
-"""Ends the error if containers cannot be reached."""
 
 
 def engine_address() -> str:
-    """Return the engine's address: $DOCKER_HOST, the docker command's current context, or the default socket."""
-    given = os.environ.get("DOCKER_HOST")
-    if given:
+    """Return the engine's address: $DOCKER_HOST, the docker command's current context, or the first usual socket."""
+    if given := os.environ.get("DOCKER_HOST"):
         return given
-    try:
+    with contextlib.suppress(Exception):  # ignore a broken Docker configuration
         from docker.context import ContextAPI
 
         context: Any = ContextAPI.get_current_context()
-        return str(context.Host) if context and context.Host else "unix:///var/run/docker.sock"
-    except Exception:  # ignore a broken Docker configuration
-        return "unix:///var/run/docker.sock"
+        if context and context.Name != "default" and context.Host:
+            return str(context.Host)
+    sockets = engine_sockets()
+    usable = (path for path in sockets if os.access(path, os.R_OK | os.W_OK))
+    return f"unix://{next(usable, sockets[0])}"
 
 
 _api_versions: dict[str, str] = {}
@@ -98,44 +99,20 @@ def engine_answers(timeout_s: int = 3) -> tuple[bool, str]:
     return True, f"engine {version['Version']} answers"
 
 
-def why_out_of_reach(*, routed: bool = False, timeout_s: int = 3) -> str:
-    """Return why containers probably cannot be reached from here; "" if there is no such reason.
+def explanation(error: docker.errors.APIError) -> str:
+    """Return the engine's own explanation."""
+    return str(error.explanation or error).strip()
 
-    Clients connect to containers directly. With `routed`, ignore problems that the user's own routes may have solved:
-    `DockerBackend.create` then tries it with a packet.
-    """
-    client = connect(timeout_s)
+
+@contextlib.contextmanager
+def explained(problem: str) -> Generator[None, None, None]:
+    """Turn errors of the Docker client into a BackendError with one sentence."""
     try:
-        info = client.info()
-        if any("name=rootless" in str(option) for option in info.get("SecurityOptions") or ()):
-            return "Docker runs rootless, so its containers cannot be reached from here"
-        if routed:
-            return ""
-        if str(info.get("OperatingSystem", "")).startswith("Docker Desktop"):
-            return "Docker Desktop runs containers in a virtual machine, so they cannot be reached from here"
-        if not sys.platform.startswith("linux"):  # there may be a route to its virtual machine
-            return ""
-        pools = (client.networks.get("bridge").attrs.get("IPAM") or {}).get("Config") or ()
-        gateways = [str(pool["Gateway"]) for pool in pools if "." in str(pool.get("Gateway", ""))]
-    except docker.errors.NotFound:  # no default network to check
-        return ""
+        yield
+    except docker.errors.APIError as error:
+        raise BackendError(f"{problem}: {explanation(error)}") from None
     except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-        return f"Docker does not report its networks ({_reason(error)})"
-    finally:
-        client.close()
-    if all(map(_is_ours, gateways)):
-        return ""
-    return "Docker's networks are on another host, or outside this container, so nodes cannot be reached"
-
-
-def _is_ours(address: str) -> bool:
-    """Return whether this machine has the address; sends nothing."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as trial:
-        try:
-            trial.bind((address, 0))
-        except OSError:
-            return False
-    return True
+        raise BackendError(f"{problem}: {error}") from None
 
 
 def _reason(error: BaseException) -> str:
@@ -221,16 +198,21 @@ class Attached:
         self._socket.sendall(data)
 
     def lines(self) -> Iterator[bytes]:
-        """Yield the lines of its stdout until it ends; store the last lines of its stderr for `last_words`."""
+        """Yield the lines of its stdout until it ends."""
         rest = b""
+        for data in self.output():
+            *whole, rest = (rest + data).split(b"\n")
+            yield from whole
+
+    def output(self) -> Iterator[bytes]:
+        """Yield its stdout as it comes, until it ends; store the last lines of its stderr for `last_words`."""
         while header := self._exactly(8):
             kind, size = struct.unpack(">BxxxL", header)
             data = self._exactly(size)
             if kind == STDERR:
                 self._stderr.extend(line for line in data.decode(errors="replace").splitlines() if line.strip())
-                continue
-            *whole, rest = (rest + data).split(b"\n")
-            yield from whole
+            else:
+                yield data
 
     def _exactly(self, size: int) -> bytes:
         parts: list[bytes] = []

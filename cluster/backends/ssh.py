@@ -6,6 +6,7 @@ system, and removes its disk, firewall chain and folder.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
 import shlex
@@ -15,7 +16,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 
 import paramiko
@@ -38,6 +39,7 @@ from capsize.cluster.backends.ssh_connection import (
     run_on,
 )
 from capsize.cluster.node import FIRST_PORT, Node, names_of
+from capsize.cluster.platforms import PROBE, Platform
 from capsize.errors import BackendError, UsageError
 
 log = logging.getLogger(__name__)
@@ -67,6 +69,16 @@ class SshBackend(Backend):
         self._lost: list[str] = []
         """Sentences about lost connections that healed faults; `heal` returns them once."""
         self._ended = threading.Event()
+
+    @cached_property
+    def platform(self) -> Platform:
+        host = self.hosts[0]  # the first host stands for all
+        where = f"ssh: {names_of(1)[0]} ({host.host})"
+        with contextlib.closing(self.way.connect(where, host)) as client:
+            try:
+                return Platform.parse(run_on(client, shlex.join(["sh", "-c", PROBE])).decode(errors="replace"))
+            except BackendError as error:
+                raise BackendError(f"{where}: {error}") from None
 
     def describe(self) -> dict[str, object]:
         return {**super().describe(), "hosts": {node.name: node.address for node in self.nodes}}

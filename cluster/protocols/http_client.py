@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urljoin, urlsplit
 
+from capsize.cluster.protocols.routes import routed
 from capsize.errors import DefiniteError
 
 REDIRECTS = (301, 302, 307, 308)
@@ -57,7 +58,7 @@ class HttpClient:
     def open(self) -> None:
         """Connect; raises DefiniteError if that fails or times out."""
         host, port = self.address
-        connection = http.client.HTTPConnection(host, port, timeout=self.timeout_s)
+        connection = http.client.HTTPConnection(*routed(self.address), timeout=self.timeout_s)
         try:
             connection.connect()
         except OSError as error:

@@ -7,11 +7,13 @@ import threading
 from collections.abc import Iterator
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any, NoReturn
 
 import pytest
 
 from capsize.cluster.backends.choose import choose_backend
+from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.local import LocalBackend
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
@@ -52,13 +54,9 @@ class Questions(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def engine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Engine]:
-    """A Docker engine on this machine, as `docker info` shows one; its default network's gateway is ours."""
+    """An engine that answers, and can do nothing else."""
     with Engine(("127.0.0.1", 0), Questions) as server:
-        server.answers = {
-            "_ping": "OK", "version": VERSION,
-            "info": {"OperatingSystem": "Debian GNU/Linux 13 (trixie)", "SecurityOptions": ["name=seccomp"]},
-            "networks/bridge": {"Id": "b", "Name": "bridge", "IPAM": {"Config": [{"Gateway": "127.0.0.1"}]}},
-        }  # fmt: skip
+        server.answers = {"_ping": "OK", "version": VERSION}
         monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{server.server_port}")
         thread = threading.Thread(target=server.serve_forever)
         thread.start()
@@ -120,30 +118,32 @@ def test_a_word_that_is_no_backend_is_told_with_the_nearest_one() -> None:
         choose_backend("dokcer", "t")
 
 
-def test_docker_desktop_is_left_for_local_and_the_reason_told(engine: Engine) -> None:
-    assert choose_backend("auto", "t")[0].name == "docker"
-    engine.answers["info"]["OperatingSystem"] = "Docker Desktop"
-    backend, why = choose_backend("auto", "t")
-    assert backend.name == "local"
-    assert why.startswith("local: Docker Desktop runs containers in a virtual machine")
-    assert choose_backend("docker", "t")[0].name == "docker", "a packet decides: the user may have a route"
+def test_docker_desktop_and_rootless_engines_are_chosen_like_any_other(engine: Engine) -> None:
+    engine.answers["info"] = {"OperatingSystem": "Docker Desktop", "SecurityOptions": ROOTLESS}
+    engine.answers["version"] = {**VERSION, "Arch": "arm64"}
+    backend, _ = choose_backend("auto", "t")
+    assert (backend.name, backend.platform.name) == ("docker", "linux-arm64")
 
 
-def test_a_rootless_engine_is_left_for_local_and_refused_by_name(engine: Engine) -> None:
-    engine.answers["info"]["SecurityOptions"] = ROOTLESS
-    backend, why = choose_backend("auto", "t")
-    assert (backend.name, why) == (
-        "local", "local: Docker runs rootless, so its containers cannot be reached from here"
-    )  # fmt: skip
-    with pytest.raises(BackendError, match=r"--backend docker: Docker runs rootless, .* --backend local"):
-        choose_backend("docker", "t")
+def test_the_socket_of_a_rootless_engine_is_found_if_there_is_no_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("DOCKER_HOST", raising=False)
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
+    monkeypatch.setattr("capsize.cluster.backends.engine_sockets.DOCKER", tmp_path / "root.sock")
+    monkeypatch.setattr("capsize.cluster.backends.engine_sockets.PODMAN", tmp_path / "none.sock")
+    assert engine_address() == f"unix://{tmp_path}/root.sock"
+    (tmp_path / "podman").mkdir()
+    for name in ("podman/podman.sock", "docker.sock", "root.sock"):
+        (tmp_path / name).touch()
+        assert engine_address() == f"unix://{tmp_path}/{name}"
 
 
-def test_an_engine_of_another_host_is_left_for_local(engine: Engine) -> None:
-    engine.answers["networks/bridge"]["IPAM"]["Config"][0]["Gateway"] = "198.51.100.1"  # nobody's (RFC 5737)
-    backend, why = choose_backend("auto", "t")
-    assert backend.name == "local"
-    assert "networks are on another host" in why
+def test_an_unknown_value_of_the_relays_variable_is_refused(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CAPSIZE_RELAY", "yes")
+    with pytest.raises(UsageError, match="CAPSIZE_RELAY: unknown value 'yes'; use auto or always"):
+        choose_backend("auto", "t")
 
 
 def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine: Engine) -> None:

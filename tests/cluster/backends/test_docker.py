@@ -36,7 +36,7 @@ def test_a_large_file_arrives_even_if_no_connection_of_its_own_is_possible(monke
     backend, content = DockerBackend(LABEL, disk="plain"), os.urandom(2 << 20)
     try:
         (node,) = backend.create(1)
-        monkeypatch.setattr("capsize.cluster.backends.docker.CONNECTED_WITHIN_S", 1e-9)
+        monkeypatch.setattr("capsize.cluster.backends.docker_node.CONNECTED_WITHIN_S", 1e-9)
         node.upload(content, f"{node.install_dir}/server")
         assert node.run(["sha256sum", f"{node.install_dir}/server"]).out.startswith(sha256(content).hexdigest())
     finally:
@@ -81,10 +81,32 @@ def test_an_engine_that_refuses_what_disks_need_gives_nodes_without_and_says_why
         backend.destroy()
 
 
-def test_containers_that_cannot_be_reached_from_here_are_one_clear_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.cluster.backends.docker.send_word", lambda *_: None)
-    with pytest.raises(BackendError, match=r"docker: containers cannot be reached from here at 198.*--backend local"):
-        DockerBackend(LABEL, disk="plain").create(1)
+@pytest.mark.parametrize("owns_gateway", [True, False])
+def test_without_a_route_the_relay_is_started_and_no_probe_leaves_for_a_foreign_network(
+    owns_gateway: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    probes: list[object] = []
+    monkeypatch.setattr("capsize.cluster.backends.docker.send_word", lambda *probe: probes.append(probe))
+    monkeypatch.setattr("capsize.cluster.backends.docker.has_address", lambda _: owns_gateway)
+    backend = DockerBackend(LABEL, disk="plain")
+    try:
+        (node,) = backend.create(1)
+        assert bool(probes) is owns_gateway
+        assert backend.describe()["relayed"] is True
+        assert node.reach("client")[0] == "127.0.0.1"
+        assert node.reach("client", frm=node) == node.listen("client")
+    finally:
+        backend.destroy()
+
+
+def test_limits_that_the_engine_accepts_and_ignores_are_missing(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("docker.APIClient.update_container", lambda *_, **__: {"Warnings": None})
+    backend = DockerBackend(LABEL, disk="plain")
+    try:
+        backend.create(1)
+        assert "the kernel does not apply them" in backend.why_not("pressure")
+    finally:
+        backend.destroy()
 
 
 def test_two_runs_side_by_side_get_networks_of_their_own_and_no_foreign_rule_is_flushed() -> None:
