@@ -137,8 +137,12 @@ class Process:
         return False
 
     @request("process")
-    def signal(self, number: int) -> None:
-        """Send a signal of the controller, and remember whether it wants the system paused."""
+    def signal(self, name: str | int) -> None:
+        """Send a signal of the controller, and remember whether it wants the system paused.
+
+        Only a signal without a name, such as a real-time signal, comes as a number.
+        """
+        number = signal.Signals[name] if isinstance(name, str) else name
         if number in (signal.SIGSTOP, signal.SIGCONT):
             self.paused = number == signal.SIGSTOP
         self.send(number)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from signal import SIGCONT, SIGSTOP
 from typing import Any, ClassVar
 
 from capsize.cluster.agent.polling import wait_until
@@ -15,8 +16,6 @@ from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint, Trigger
 
-SIGSTOP = 19
-SIGCONT = 18
 SETTLED_S = 10.0
 
 
