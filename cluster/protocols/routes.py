@@ -63,7 +63,7 @@ def _guard_sockets() -> None:
             raise OSError(
                 errno.EHOSTUNREACH,
                 f"this machine has no route to the container at {address[0]}:{address[1]}, only a relay for TCP; "
-                "use Stream or HttpClient, or the address that node.reach(port) returns outside install() and command()",
+                "use Stream or HttpClient, or what node.reach(port) returns outside install() and command()",
             )
 
     sys.addaudithook(refuse_unrouted)
