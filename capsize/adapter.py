@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capsize.cluster.client import Client
+from capsize.cluster.loading.toml_file import load as from_toml
 from capsize.cluster.node import Command, Completed, Node
 from capsize.cluster.packages import (
     from_debian,
@@ -49,6 +50,7 @@ __all__ = [
     "from_npm",
     "from_place",
     "from_pypi",
+    "from_toml",
     "get_json",
     "installed_from_debian",
     "java_runtime",

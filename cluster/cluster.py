@@ -17,6 +17,7 @@ from typing import TypeVar
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.node import SIGTERM, Node
+from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, UsageError, in_words
 from capsize.history.operation import Invocation
@@ -63,6 +64,7 @@ class Cluster:
         self.emptied: set[str] = set()
         """Removed members whose data was deleted, until they are added again."""
         self._pool = ThreadPoolExecutor(max(1, 4 * len(self.nodes)), thread_name_prefix="cluster")
+        self._set_up = ClusterSetUp(system, self.nodes)
         self._polls: dict[str, Future[Poll]] = {}
         self._status_errors: dict[str, Exception] = {}
         """Node -> the error of its last status request, if that failed."""
@@ -116,10 +118,14 @@ class Cluster:
                     raise error
 
     def start(self) -> None:
-        """Install the system on every node, then start every node."""
+        """Install the system on every node, start every node, and begin to set the cluster up."""
         self.system.nodes = self.nodes
+        if self.system.same_ports:
+            for node in self.nodes:
+                node.keep_ports()
         self._on_all("install", self.system.install)
         self._on_all("start", lambda node: node.start(self.system.command(node)))
+        self._set_up.begin()
 
     def wait_ready(self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None) -> float:
         """Wait until there is a leader, a write succeeds, and all nodes accept clients; return the seconds it took.
@@ -135,7 +141,9 @@ class Cluster:
         last = "no attempt was made"
         attempt = looks = 0
         while time.monotonic() < deadline:
-            if has_status and self.leader()[0] is None:
+            if problem := self._set_up.problem:
+                last = problem
+            elif has_status and self.leader()[0] is None:
                 last = f"no node reports that it is the leader{self._why_no_status()}"
             else:
                 node = self.nodes[attempt % len(self.nodes)]
@@ -266,6 +274,7 @@ class Cluster:
         if node.name in self.emptied:
             log.info("%s is not started: its data was deleted, and it is not a member again", node.name)
             return 0
+        self._set_up.before_restart()
         return node.start(self.system.command(node))
 
     def last_words(self, node: Node) -> str:
@@ -337,6 +346,7 @@ class Cluster:
 
     def destroy(self) -> Sequence[str]:
         """Remove everything that the backend made; return one sentence for each thing that could not be removed."""
+        self._set_up.stop()
         self._pool.shutdown(wait=False, cancel_futures=True)
         return self.backend.destroy()
 

@@ -113,6 +113,8 @@ class Node:
         """Stands for the agent on the host: only its methods with `@request`, and those of its parts, work."""
         self.root = root
         self.address = address
+        self.advertised_host = address
+        """The host of `reach(port, frm=…)`."""
         self.install_dir = f"{root}/install"
         self.data_dir = f"{root}/disk/data"
         self.log_dir = f"{root}/log"
@@ -137,6 +139,9 @@ class Node:
         On the local backend it is the proxy's address. It is the same for all nodes, including this one.
         """
         return self.address, self._number(port)
+
+    def keep_ports(self) -> None:
+        """Let `reach` return the port numbers of `listen` from now on (`System.same_ports`)."""
 
     # -- files and commands ------------------------------------------------------------------------------------
     def run(self, argv: Sequence[str], *, timeout_s: float = 30.0) -> Completed:

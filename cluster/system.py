@@ -149,6 +149,13 @@ class System(ABC):
 
     For instance {"restarts": "it keeps its state in memory"}.
     """
+    same_ports: bool = False
+    """Whether its servers can advertise another host than the one on which they listen, but no other port.
+
+    On the local backend, `node.reach(port, frm=…)` then has the port of `node.listen`, on `node.advertised_host`.
+    """
+    direct_ports: tuple[str, ...] = ()
+    """Ports at which nodes reach each other without the local backend's proxy (UDP). Link faults leave them open."""
     image: str = ""
     """The Docker image of the nodes, made from capsize's own; "" for that one. `prepare` may set it."""
     container: Mapping[str, Any] = {}
@@ -186,6 +193,13 @@ class System(ABC):
     """All nodes of the cluster, in order; set before `install`."""
 
     # -- optional ------------------------------------------------------------------------------------------------
+    def set_up_cluster(self, node: Node) -> None:
+        """Make one cluster of the empty, running nodes; `node` is the first one.
+
+        Called after the first start, and whenever all nodes start without data. If it raises, capsize calls it again.
+        """
+        raise NotImplementedError
+
     def status(self, node: Node) -> NodeStatus:
         """Request the current status of `node`; raise any exception if it does not answer."""
         raise NotImplementedError
@@ -304,6 +318,7 @@ OPTIONAL = (
     "replica",
     "dump_log",
     "library",
+    "set_up_cluster",
 )
 """The optional hooks, in the order they are listed."""
 
@@ -311,6 +326,14 @@ OPTIONAL = (
 def why_without(system: System, hooks: Iterable[str]) -> str:
     """Return the adapter's reasons for not having these hooks; "" if it gives none."""
     return "; ".join(dict.fromkeys(system.left_out[hook] for hook in hooks if hook in system.left_out))
+
+
+def open_ports(system: System, backend: str) -> str:
+    """Return a warning that link faults miss some ports of the system; "" if they reach all."""
+    if backend != "local" or not system.direct_ports:
+        return ""
+    ports = ", ".join(system.direct_ports)
+    return f"link faults leave {ports} connected: local has no proxy for UDP; docker and ssh cut every port"
 
 
 def clients_have(system: System, operation: str) -> bool:

@@ -22,11 +22,13 @@ from capsize.checker.origin import one_clock, recorded_origin_ns
 from capsize.checker.promises import Unsynced, judge_promises
 from capsize.checker.revisions import judge_revisions
 from capsize.checker.timeline import Timeline
+from capsize.cluster.loading.declarations import stored_system
 from capsize.cluster.loading.find import load, system_words
+from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
-from capsize.errors import HistoryError, in_words
+from capsize.errors import HistoryError, StoreError, in_words
 from capsize.history.columns import History
-from capsize.history.store import RAFT_LOG
+from capsize.history.store import RAFT_LOG, RUN
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 RAFT = "raft-invariants"
@@ -69,6 +71,20 @@ class Evidence:
         """The start of the run on the nodes' clock; None if it is unknown, or if each host has its own clock."""
         return recorded_origin_ns(self.run)
 
+    @property
+    def system(self) -> type[System]:
+        """A class with the attributes of the tested system. A user's own adapter is never loaded to judge a run.
+
+        Raises StoreError if run.json has an attribute of a wrong type.
+        """
+        if "attributes" not in self.run:  # earlier releases stored none
+            word = str(self.run.get("config", {}).get("system", ""))
+            return load(word) if word in system_words() else System
+        try:
+            return stored_system(self.run["attributes"])
+        except WrongValueError as error:
+            raise StoreError(f"{self.folder / RUN}: {error}") from None
+
     def verdicts(self, history: History, budget: Budget) -> list[Verdict]:
         """Return a verdict for each kind of evidence that the run has."""
         disks = self._disks()
@@ -77,12 +93,12 @@ class Evidence:
         verdicts += [*self._judge_dumped_logs(), *self._missing()]
         if disks:
             verdicts.append(guarded(judge_durability, history, disks, promised=self.run.get("durable") is True))
-        system = self._system()
-        if system is not None and system.synced_files and (unsynced := self._unsynced()):
+        system = self.system
+        if system.synced_files and (unsynced := self._unsynced()):
             verdicts.append(guarded(judge_promises, history, unsynced, system.synced_files))
-        if system is not None and system.revisions:
+        if system.revisions:
             verdicts.append(guarded(judge_revisions, history))
-        if system is not None and system.alarms:
+        if system.alarms:
             verdicts.append(judge_alarms({node: self._log(node) for node in self.nodes}, system.alarms, history))
         return verdicts
 
@@ -186,11 +202,6 @@ class Evidence:
             for node, path in self._files(DISK_LOG).items()
             for line in _json_lines(path) if "unsynced_ns" in line
         ]  # fmt: skip
-
-    def _system(self) -> type[System] | None:
-        """Return the system's adapter; None for a user's own, whose code is not run to judge a run."""
-        word = str(self.run.get("config", {}).get("system", ""))
-        return load(word) if word in system_words() else None
 
     def _log(self, node: str) -> Iterator[str]:
         """Yield the lines that the system wrote on this node."""

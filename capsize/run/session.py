@@ -23,6 +23,8 @@ from typing import Any
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.client import Client, in_background
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.loading.declarations import stored_attributes
+from capsize.cluster.system import open_ports
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, BackendError, CapsizeError, Refused, StoreError, UsageError, in_words
 from capsize.history import store
@@ -153,7 +155,11 @@ class ClusterSession:
             "not_collected": None,
             "possible": list(possible(self.plan, cluster.backend)),
             "library": simulation(self.plan),
+            "attributes": stored_attributes(self.plan.system),
         }
+        if self.plan.needs & {"network", "shape"} and (warning := open_ports(self.plan.system, cluster.backend.name)):
+            self.facts["notes"] = [*self.facts.get("notes", ()), warning]
+            self.say(f"warning   {warning}")
         self.keep_schedule(self.plan.schedule)
         cluster.prepare(self.plan.needs)
         try:

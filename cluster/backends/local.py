@@ -42,6 +42,8 @@ if TYPE_CHECKING:  # it imports asyncio, which takes long
     from capsize.cluster.network.proxy import Proxy
 
 HOST = "127.0.0.1"
+PROXY_HOST = "127.0.0.2"
+"""Where the proxy listens for servers that cannot advertise another port than their own."""
 PORTS = range(20000, 32000)
 """Below the range that Linux uses for outgoing connections, so that a port is still free after a node's restart."""
 SOCKET_PATH_BYTES = 103
@@ -67,7 +69,18 @@ class LocalNode(Node):
         direct = self.listen(port)
         if frm is None and not self.clients_too:
             return direct
-        return cast("tuple[str, int]", self.proxy.open(self.name, direct))
+        at = "" if self.advertised_host == HOST else (self.advertised_host, direct[1])
+        return cast("tuple[str, int]", self.proxy.open(self.name, direct, at))
+
+    def keep_ports(self) -> None:
+        try:
+            socket.create_server((PROXY_HOST, 0)).close()
+        except OSError as error:
+            raise BackendError(
+                f"local: this system needs the second loopback address {PROXY_HOST} ({error.strerror}); "
+                f"on macOS, add it with `sudo ifconfig lo0 alias {PROXY_HOST}`"
+            ) from None
+        self.advertised_host = PROXY_HOST
 
     def stand_before(self, path: str, at: str | tuple[str, int]) -> None:
         """Let the proxy listen at `at`, a file or an address, and forward to the server's Unix socket `path`.

@@ -155,7 +155,9 @@ class WithKnownClients(DescribedSystem):
     def capabilities(self) -> frozenset[str]:
         """Return the hooks that both this class and the known system have, and that work with the user's servers."""
         hooks = super().capabilities() & self.known.capabilities() - self._impossible.keys()
-        return hooks - OF_OWN_CLIENTS.get(self.known.name, frozenset()) if self._has_program else hooks
+        if self._has_program:
+            hooks -= OF_OWN_CLIENTS.get(self.known.name, frozenset())
+        return hooks | (self.own_hooks & super().capabilities())
 
     @cached_property
     def _impossible(self) -> Mapping[str, str]:

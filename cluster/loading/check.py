@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import difflib
 import inspect
+import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from capsize.cluster.system import OPTIONAL, System
+from capsize.cluster.system import OPTIONAL, RareState, System
 
 HOOKS: Mapping[str, inspect.Signature] = {
     name: inspect.signature(member)
@@ -79,6 +80,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
         problems += [
             f"left_out names {hook!r}; expected one of {known}" for hook in cls.left_out if hook not in OPTIONAL
         ]
+    problems += _pattern_problems(cls)
     options: Any = cls.options
     if not _is_texts_by_name(options):
         return problems
@@ -90,6 +92,27 @@ def _attribute_problems(cls: type[System]) -> list[str]:
     except TypeError as error:
         problems.append(f"its constructor does not accept its options ({', '.join(options) or 'none'}): {error}")
     return problems
+
+
+def _pattern_problems(cls: type[System]) -> list[str]:
+    """Return the attributes' regular expressions that do not compile."""
+    patterns = {
+        "moments": cls.moments if _are_words(cls.moments, tuple, list) else (),
+        "alarms": cls.alarms if _is_texts_by_name(cls.alarms) else (),
+        "states": [state.seen for state in cls.states.values()] if _are_states(cls.states) else (),
+    }
+    problems: list[str] = []
+    for attribute, texts in patterns.items():
+        for text in texts:
+            try:
+                re.compile(text)
+            except re.error as error:
+                problems.append(f"{attribute}: {text!r} is not a regular expression: {error}")
+    return problems
+
+
+def _are_states(value: object) -> bool:
+    return isinstance(value, Mapping) and all(isinstance(state, RareState) for state in value.values())
 
 
 def _is_texts_by_name(value: object) -> bool:

@@ -86,7 +86,9 @@ class ContainedSystem(DescribedSystem):
         )
         capabilities = dict.fromkeys(word for container in self.containers for word in container.options["cap_add"])
         merged = {name: value for container in self.containers for name, value in container.options.items()}
-        self.container = {**merged, "cap_add": ["SYS_ADMIN", *capabilities]}  # to mount volumes
+        merged |= self.description.get("container", {})
+        needed = ["SYS_ADMIN", *capabilities, *merged["cap_add"]]  # the first one to mount volumes
+        self.container = {**merged, "cap_add": list(dict.fromkeys(needed))}
 
     def install(self, node: Node) -> None:
         super().install(node)
@@ -140,7 +142,7 @@ class ContainedSystem(DescribedSystem):
             if bare := [each.name for each in self.containers if not (each.volumes or each.shared or self._data(each))]:
                 why = f"{bare[0]} has no volume, so its data is not on a disk that capsize controls: declare one"
                 refused |= dict.fromkeys(("disks", "power", "fuse"), why)
-        return refused
+        return refused | self.description.get("refuses", {})
 
     def _data(self, container: Container) -> str:
         """Return the folder with the server's data if it is known, and in no volume; else ""."""

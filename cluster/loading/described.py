@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import atexit
 import fcntl
 import json
 import os
 import re
+import shlex
 import subprocess
-import threading
+import sys
 from collections.abc import Iterable, Mapping
-from functools import cache
+from functools import cache, cached_property
 from itertools import chain
 from pathlib import Path
 from typing import Any, ClassVar
@@ -17,20 +19,20 @@ from typing import Any, ClassVar
 from capsize.cluster.agent.clock import why_not_preloaded
 from capsize.cluster.announce import announced
 from capsize.cluster.client import Client
+from capsize.cluster.loading.declarations import REQUESTS
+from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
-from capsize.cluster.system import OPTIONAL, NodeStatus, System
+from capsize.cluster.system import OPTIONAL, System
 from capsize.errors import AdapterError
-from capsize.history.operation import Invocation
 
 PLACEHOLDER = re.compile(r"\{([a-z]+(?:\.[A-Za-z0-9_-]+)?)\}")
-IN_PYTHON = "only an adapter in Python can do this"
 LEFT_OUT: Mapping[str, str] = {
-    **dict.fromkeys(OPTIONAL, IN_PYTHON),
+    **{hook: f"the TOML file has no `{'client.' if hook in REQUESTS else ''}{hook}`" for hook in OPTIONAL},
     "status": "the client does not say who leads (`status` in docs/hooks.md)",
-    "transfer_leadership": "the client does not hand over leadership (`transfers` in docs/hooks.md)",
 }
-"""Optional hook -> why a described system does not have it."""
+"""Optional hook -> why a described system does not have it, unless its file gives a reason."""
+SETUP_S = 25.0
 
 
 class DescribedSystem(System):
@@ -39,11 +41,14 @@ class DescribedSystem(System):
     left_out = LEFT_OUT
     description: ClassVar[dict[str, Any]] = {}
     folder: ClassVar[Path] = Path()
+    own_hooks: ClassVar[frozenset[str]] = frozenset()
+    """The optional hooks that the file states, or that its client answers."""
+    _known_addresses: tuple[tuple[Node, ...], str] | None = None
 
-    def __init__(self, **options: Any) -> None:
-        super().__init__(**options)
-        self._status_clients: dict[str, LineClient] = {}
-        self._lock = threading.Lock()
+    @cached_property
+    def hook_requests(self) -> HookRequests:
+        """Sends the hooks that the client answers."""
+        return HookRequests(self, self._connection)
 
     def prepare(self) -> None:
         if build := self.description.get("build"):
@@ -83,7 +88,9 @@ class DescribedSystem(System):
         if not any("{peers}" in word or "{members}" in word for word in node_table["command"]):
             argv += chain(*peers.values())
         env = {str(name): fill(str(value), values) for name, value in node_table.get("env", {}).items()}
-        return self.started(node, Command(tuple(argv), env=env, log=str(node_table.get("log", "node.log"))))
+        cwd = fill(node_table["cwd"], values) if "cwd" in node_table else None
+        command = self.started(node, Command(tuple(argv), env, cwd, str(node_table.get("log", "node.log"))))
+        return command.as_service() if node_table.get("service") else command
 
     def commands(self) -> Iterable[Command]:
         """Return how the user starts the servers, with placeholders."""
@@ -99,7 +106,7 @@ class DescribedSystem(System):
         peer_values: dict[str, str] = {}
         for port in self._ports():
             # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
-            itself = peer is node and f"{{reach.{port}}}" not in command
+            itself = peer is node and f"{{reach.{port}}}" not in command and not self.same_ports
             peer_values[f"peer.{port}"] = values[f"listen.{port}"] if itself else self._peer_address(peer, port)
         number = str(self.nodes.index(peer) + 1)
         peer_values |= {"peer.name": peer.name, "peer.number": number}
@@ -107,20 +114,38 @@ class DescribedSystem(System):
 
     def _peer_address(self, peer: Node, port: str) -> str:
         """Return the address at which other nodes reach `port` of `peer`."""
-        direct = port in self.description.get("direct", [])
-        return address_text(peer.listen(port) if direct else peer.reach(port, frm=peer))
+        if port in self.direct_ports:
+            return address_text(self._listen(peer, port))
+        return address_text(peer.reach(port, frm=peer))
+
+    def _listen(self, node: Node, port: str) -> tuple[str, int]:
+        """Return where `node` listens. A port without a proxy must listen on the host that the node advertises."""
+        host, number = node.listen(port)
+        return (node.advertised_host if self.same_ports and port in self.direct_ports else host), number
+
+    def _client_address(self, node: Node, port: str) -> tuple[str, int]:
+        return self._listen(node, port) if self.same_ports and port in self.direct_ports else node.reach(port)
 
     def data_folder(self, command: Command) -> str:
         """Return the folder for the data of a server that is started by `command`; "" if capsize cannot know it."""
         return ""
 
     def refuses(self, backend: str) -> Mapping[str, str]:
-        refused: dict[str, str] = {}
+        refused: dict[str, str] = dict(self.description.get("refuses", {}))
         if why := self._why_no_clock():
             refused["clock"] = why
-        if backend == "local" and self.description.get("direct"):
-            refused |= dict.fromkeys(("network", "shape"), "the local backend has no proxy for UDP ports (`direct`)")
+        if backend == "local" and self.direct_ports and not self._proxied_ports():
+            why = "the local backend has no proxy for UDP ports (`direct`), and the nodes use no other port"
+            refused |= dict.fromkeys(("network", "shape"), why)
         return refused
+
+    def _proxied_ports(self) -> list[str]:
+        """Return the ports for which the servers get an address of the proxy."""
+        node_table = self.description["node"]
+        words = [*node_table["command"], *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
+        used = set(PLACEHOLDER.findall(" ".join(map(str, words))))
+        ports = [port for port in self._ports() if port not in self.direct_ports]
+        return [port for port in ports if self.same_ports or used & {f"peer.{port}", f"reach.{port}"}]
 
     def _why_no_clock(self) -> str:
         """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
@@ -134,23 +159,73 @@ class DescribedSystem(System):
     def client(self, node: Node, process: int) -> Client:
         return self._connection(node)
 
-    def _connection(self, node: Node) -> LineClient:
+    def _connection(self, node: Node, **more_env: str) -> LineClient:
         if port := self.description["client"].get("port"):
-            return JsonLinesClient(node.reach(port))
-        values = {f"reach.{port}": address_text(node.reach(port)) for port in self._ports()}
-        values |= self._option_values() | {"name": node.name}
-        return ProgramClient([fill(word, values) for word in self.description["client"]["command"]], cwd=self.folder)
+            return JsonLinesClient(self._client_address(node, port))
+        argv = self._on_controller(self.description["client"]["command"], node)
+        return ProgramClient(argv, cwd=self.folder, env={"CAPSIZE_NODES": self._addresses(), **more_env})
+
+    def _on_controller(self, words: list[str], node: Node) -> list[str]:
+        """Return a command for this machine that talks to `node`, with its placeholders filled."""
+        values = {f"reach.{port}": address_text(self._client_address(node, port)) for port in self._ports()}
+        values |= self._option_values() | {"name": node.name, "python": sys.executable}
+        if any("{members}" in str(word) for word in words):
+            itself = next(peer for peer in self.nodes if peer.name == node.name)  # `node` may be a copy
+            on_node = self._values(itself)
+            values["members"] = ",".join(chain(*(self._peer_arguments(peer, itself, on_node) for peer in self.nodes)))
+        return [fill(word, values) for word in words]
+
+    def _addresses(self) -> str:
+        """Return the addresses of all nodes as JSON: `reach` for clients, `peer` for other nodes."""
+        if self._known_addresses is None or self._known_addresses[0] != self.nodes:
+            addresses = {
+                node.name: {
+                    "reach": {port: address_text(self._client_address(node, port)) for port in self._ports()},
+                    "peer": {port: self._peer_address(node, port) for port in self._ports()},
+                }
+                for node in self.nodes
+            }
+            self._known_addresses = self.nodes, json.dumps(addresses)
+        return self._known_addresses[1]
+
+    def run_setup(self, node: Node) -> None:
+        """Run the command `setup`; raises AdapterError with the end of its output if it fails."""
+        argv = self._on_controller(self.description["setup"], node)
+        try:
+            process = subprocess.Popen(
+                argv,
+                cwd=self.folder,
+                env={**os.environ, "CAPSIZE_NODES": self._addresses()},
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
+        except OSError as error:
+            raise AdapterError(f"`setup`: {argv[0]} could not be started: {error.strerror}") from None
+        atexit.register(process.kill)  # this thread does not outlive an interrupted run
+        try:
+            output, _ = process.communicate(timeout=SETUP_S)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+            raise AdapterError(f"`{shlex.join(argv)}` did not end within {SETUP_S:g} s") from None
+        finally:
+            atexit.unregister(process.kill)
+        if process.returncode:
+            last = (output.decode(errors="replace").strip().splitlines() or ["it printed nothing"])[-1]
+            raise AdapterError(f"`{shlex.join(argv)}` ended with code {process.returncode}: {last[:300]}")
 
     def _values(self, node: Node) -> dict[str, str]:
         """Return the values of the placeholders in `node.command`."""
-        folders = {"install": node.install_dir, "data": node.data_dir, "logs": node.log_dir}
-        addresses = {f"listen.{port}": address_text(node.listen(port)) for port in self._ports()}
-        addresses |= {f"port.{port}": str(node.listen(port)[1]) for port in self._ports()}
-        addresses |= {f"reach.{port}": self._peer_address(node, port) for port in self._ports()}
-        number = str(self.nodes.index(node) + 1)
-        return (
-            folders | addresses | self._option_values() | {"name": node.name, "number": number, "python": node.python}
-        )
+        values = {"install": node.install_dir, "data": node.data_dir, "logs": node.log_dir, "python": node.python}
+        values |= {"name": node.name, "number": str(self.nodes.index(node) + 1), "count": str(len(self.nodes))}
+        for port in self._ports():
+            host, number = node.listen(port)
+            values |= {"host.listen": host, "host.reach": node.advertised_host if self.same_ports else host}
+            values[f"listen.{port}"] = address_text(self._listen(node, port))
+            values[f"port.{port}"] = str(number)
+            values[f"reach.{port}"] = self._peer_address(node, port)
+        return values | self._option_values()
 
     def _ports(self) -> list[str]:
         return [str(port) for port in self.description.get("ports", [])]
@@ -160,45 +235,14 @@ class DescribedSystem(System):
         return {f"option.{name}": str(value) for name, value in (defaults | self.chosen).items()}
 
 
-class DescribedWithStatus(DescribedSystem):
-    """A system whose client program, or server, answers {"f": "status"} with fields of `NodeStatus`."""
+class WithOwnClients(DescribedSystem):
+    """A system whose client program has the native operations of the workloads in `client.workloads`."""
 
-    def status(self, node: Node) -> NodeStatus:
-        with self._lock:
-            client = self._status_clients.pop(node.name, None)
-        if client is None:
-            client = self._connection(node)
-            client.timeout_s = 1.0
-            client.open()
-        try:
-            answer = client.ask("status")
-            if "role" not in answer:
-                raise AdapterError(f"{self.name}: the client's answer to status has no role; got {json.dumps(answer)}")
-            fields: dict[str, Any] = {key: answer[key] for key in NodeStatus.__dataclass_fields__ if key in answer}
-            fields["node"] = node.name
-            if isinstance(fields.get("role"), str):
-                fields["role"] = fields["role"].lower()  # many servers write "Leader"
-            status = NodeStatus(**fields)
-        except BaseException:
-            client.close()
-            raise
-        with self._lock:
-            spare, self._status_clients[node.name] = self._status_clients.get(node.name), client
-        if spare is not None:
-            spare.close()
-        return status
+    def has_own_client(self, workload: str) -> bool:
+        return workload in self.description["client"]["workloads"]
 
-
-class DescribedWithTransfers(DescribedSystem):
-    """A system whose leader hands over to n2 when it gets {"f": "transfer", "value": "n2"}."""
-
-    def transfer_leadership(self, leader: Node, to: Node) -> None:
-        client = self._connection(leader)
-        client.open()
-        try:
-            client.invoke(Invocation("transfer", None, to.name))
-        finally:
-            client.close()
+    def own_client(self, workload: str, node: Node, process: int) -> Client | None:
+        return self._connection(node, CAPSIZE_WORKLOAD=workload) if self.has_own_client(workload) else None
 
 
 @cache

@@ -21,7 +21,7 @@ WITHIN_S: Mapping[str, float] = {
     "prepare": 1500.0, "install": 600.0, "command": 10.0, "client": 10.0, "own_client": 10.0, "refuses": 10.0,
     "traces": 10.0, "failpoints": 10.0, "members": 10.0, "replica": 20.0, "arm": 10.0, "transfer_leadership": 30.0,
     "add_member": 30.0, "remove_member": 30.0, "snapshot": 30.0, "shape_messages": 10.0, "dump_log": 60.0,
-    "forgets": 10.0, "library": 1500.0,
+    "forgets": 10.0, "library": 1500.0, "set_up_cluster": 30.0,
 }  # fmt: skip
 """How long a hook may take before it counts as hanging; callers of `status` have their own limit."""
 

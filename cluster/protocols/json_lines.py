@@ -18,7 +18,7 @@ import subprocess
 import tempfile
 import time
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any
 
@@ -48,6 +48,17 @@ def parse_answer(line: bytes, number: int) -> Reply | None:
 
     Raises DefiniteError for `fail`, NotKnown for `info` and for an invalid answer.
     """
+    answer = _ok_answer(line, number)
+    if answer is None:
+        return None
+    meta = answer.get("meta") or {}
+    if not isinstance(meta, dict):
+        raise NotKnown(f"meta is {meta!r}; expected an object")
+    return Reply(freeze(answer.get("result")), {str(name): freeze(value) for name, value in meta.items()})
+
+
+def _ok_answer(line: bytes, number: int) -> dict[str, Any] | None:
+    """Like `parse_answer`, but return the answer as it was sent."""
     try:
         answer: Any = json.loads(line)
         answered, kind = answer["id"], answer["type"]
@@ -59,10 +70,7 @@ def parse_answer(line: bytes, number: int) -> Reply | None:
     if answered != number:
         raise NotKnown(f"an answer to request {answered!r}, which does not exist (the last one is {number})")
     if kind == "ok":
-        meta = answer.get("meta") or {}
-        if not isinstance(meta, dict):
-            raise NotKnown(f"meta is {meta!r}; expected an object")
-        return Reply(freeze(answer.get("result")), {str(name): freeze(value) for name, value in meta.items()})
+        return dict(answer)
     error = str(answer.get("error", "no reason was given"))
     if kind == "fail":
         raise DefiniteError(error)
@@ -81,17 +89,27 @@ class LineClient(Client):
             if reply is not None:
                 return reply
 
+    def request(self, f: str, value: Any = None) -> Any:
+        """Send a request other than an operation, such as "members"; return the `result` of the answer.
+
+        Raises DefiniteError for `fail`, NotKnown for `info` and for an invalid answer.
+        """
+        self._ask(Invocation(f, None, value))
+        while True:
+            answer = _ok_answer(self._line(), self.number)
+            if answer is not None:
+                return answer.get("result")
+
     def ask(self, question: str) -> dict[str, Any]:
-        """Send a request other than an operation, such as "status"; return the `result` object of the answer.
+        """Like `request`, for a result that is an object, such as that of "status".
 
         Raises AdapterError for `ok` without an object: that is a bug in the program, so waiting does not help.
         """
-        self._ask(Invocation(question))
-        answer = json.loads(self._line())
-        if answer.get("type") != "ok" or not isinstance(answer.get("result"), dict):
-            error = AdapterError if answer.get("type") == "ok" else NotKnown
-            raise error(f"{answer!r} is not a valid answer to {question}; expected ok with an object as result")
-        return dict(answer["result"])
+        result = self.request(question)
+        if not isinstance(result, dict):
+            shown = json.dumps(result)
+            raise AdapterError(f"{shown} is not a valid answer to {question}; expected ok with an object as result")
+        return result
 
     def _ask(self, op: Invocation) -> None:
         self.number += 1
@@ -142,7 +160,8 @@ class ProgramClient(LineClient):
 
     start_s = 10.0  # enough for ten JVMs that start together
 
-    def __init__(self, argv: Sequence[str], *, cwd: Path | None = None) -> None:
+    def __init__(self, argv: Sequence[str], *, cwd: Path | None = None, env: Mapping[str, str] | None = None) -> None:
+        self.env = dict(env or {})
         self.argv = tuple(argv)
         self.cwd = cwd
         self._process: subprocess.Popen[bytes] | None = None
@@ -153,7 +172,7 @@ class ProgramClient(LineClient):
     def open(self) -> None:
         self._buffer = b""
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (lives as long as the program)
-        environment = {**os.environ, "CAPSIZE_TIMEOUT_S": f"{self.timeout_s:g}", "PYTHONUNBUFFERED": "1"}
+        environment = {**os.environ, **self.env, "CAPSIZE_TIMEOUT_S": f"{self.timeout_s:g}", "PYTHONUNBUFFERED": "1"}
         try:
             self._process = subprocess.Popen(
                 self.argv, cwd=self.cwd, env=environment, bufsize=0,
