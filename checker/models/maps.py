@@ -23,6 +23,8 @@ class KeyValue(Register):
     def refuse_unanswered(self, history: History) -> None:
         """Raise UsageError as a register does, and if appended items make arrays: the model stores the first alone."""
         super().refuse_unanswered(history)
+        if not any(issubclass(kind, tuple) for kind in set(map(type, history.table))):
+            return  # no answer is an array; this test is much faster than the lists below
         stored = [value for word in ("put", "write", "append") for value in history.arguments(word)]
         stored += [value for pair in history.arguments("cas") if isinstance(pair, tuple) for value in pair]
         items = [item for item in history.arguments("append") if not isinstance(item, str | tuple | None)]
