@@ -2,7 +2,7 @@
 
 The controller calls every method with `@request` by its name, such as `agent.disk.freeze()` (see `protocol`).
 """
-# ruff: noqa: PTH103, PTH118 (paths are strings here)
+# ruff: noqa: PTH103, PTH115, PTH118 (paths are strings here)
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from capsize.cluster.agent.clock import Clock
+from capsize.cluster.agent.clock import Clock, why_not_preloaded
 from capsize.cluster.agent.disk import Disk
 from capsize.cluster.agent.ext4_disk import Ext4Disk
 from capsize.cluster.agent.files import Files, empty
@@ -197,6 +197,15 @@ class Agent:
         if not pids or not self.process.state().alive:
             raise RequestError("the process does not run, so its clock cannot be read")
         return self.clock.read(pids, watch_s)
+
+    @request()
+    def why_no_clock_shift(self) -> str:
+        """Probe: return why a running process of the system would ignore libfaketime; "" if none would."""
+        for pid in self.process.members():
+            with contextlib.suppress(OSError):  # it has ended, or this host has no /proc
+                if why := why_not_preloaded(os.readlink(f"/proc/{pid}/exe"), ""):
+                    return why
+        return ""
 
     # -- its data --------------------------------------------------------------------------------------------
     @request("disk", within_s=30.0)
