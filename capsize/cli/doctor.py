@@ -20,6 +20,7 @@ from capsize.config import RunConfig, Ssh, check_place, parse_options, words_of
 from capsize.doctor.examination import NAMES, examine
 from capsize.errors import UsageError, no_such
 from capsize.report.plain import count as counted_as
+from capsize.run.missing_hooks import is_users_own
 
 MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}
 NEEDS_WORK = 1
@@ -82,10 +83,11 @@ def doctor(
     pairs = [f"{key}={value}" for key, value in sorted(chosen.items()) if program is None or key != "bin"]
     words += [word for pair in pairs for word in ("--opt", pair)]
     words += ["--only", ",".join(only)] if only else []
+    gains = examination.gains if is_users_own(system) else []
     if as_json:
         findings = [{"check": each.check, "verdict": each.verdict, "says": each.says} for each in examination.results]
         answer = {"healthy": examination.healthy, "findings": findings, "coverage": examination.coverage}
-        print(json.dumps({"version": 1, "command": "doctor", **answer}))
+        print(json.dumps({"version": 1, "command": "doctor", **answer, "gains": gains}))
         return 0 if examination.healthy else NEEDS_WORK
     done = len({result.check for result in examination.results if result.verdict != "skipped"})
     counted = f"{counted_as(len(bad), 'problem')} in {counted_as(done, 'check')}" if bad else counted_as(done, "check")
@@ -94,5 +96,7 @@ def doctor(
         print(f"  {result.check}  {result.says}")
     for line in examination.coverage:
         print(f"  {line}")
+    for line in gains:
+        print(f"  add       {line}")
     print(f"  repeat    {shlex.join(words)}")
     return 0 if examination.healthy else NEEDS_WORK

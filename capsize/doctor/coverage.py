@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System, why_without
@@ -19,12 +19,15 @@ def why_missing(system: System, hooks: Collection[str]) -> str:
     return why_without(system, missing) or f"optional: {written}"
 
 
-def coverage(system: System, backend: Backend) -> list[str]:
-    """Return a line for the evidence, one for the possible faults, and one for each reason why others are refused."""
+def coverage(system: System, backend: Backend, refuses: Mapping[str, str] | None = None) -> list[str]:
+    """Return a line for the evidence, one for the possible faults, and one for each reason why others are refused.
+
+    `refuses` are the capabilities that do not work with the running servers; by default, the adapter says which.
+    """
     has = system.capabilities()
     level = next((level for hook, level in LEVELS.items() if hook in has), "L0 client histories only")
     written = f" (optional hooks: {', '.join(sorted(has))})" if has else ""
-    able, spared = backend.capabilities(), system.refuses(backend.name)
+    able, spared = backend.capabilities(), system.refuses(backend.name) if refuses is None else refuses
     possible: list[str] = []
     refused: dict[str, list[str]] = {}
     for word, fault in FAULTS.items():

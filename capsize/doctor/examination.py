@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from capsize.doctor import leadership, lifecycle, operating, outcomes
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
+from capsize.doctor.gains import gains
 from capsize.doctor.reading import COMPARE, misread
 from capsize.errors import CapsizeError, in_words
 from capsize.report.plain import count
@@ -58,6 +59,8 @@ class Examination:
 
     results: list[CheckResult] = field(default_factory=list[CheckResult])
     coverage: list[str] = field(default_factory=list[str])
+    gains: list[str] = field(default_factory=list[str])
+    """What the adapter could add, and what each addition allows."""
 
     @property
     def healthy(self) -> bool:
@@ -77,7 +80,7 @@ def examine(
 ) -> Examination:
     """Run all checks, or `only` some, and return their results. The cluster is removed afterwards.
 
-    If a check fails or the cluster does not start, the nodes' logs are kept in `logs`.
+    If a check fails, the cluster does not start, or a signal ends the checks, the nodes' logs are kept in `logs`.
 
     `make_system` is called for each new cluster, `make_backend` with a label for each new set of hosts. After Ctrl-C or
     SIGTERM, the cluster is removed, then EndedEarly is raised.
@@ -86,7 +89,8 @@ def examine(
         try:
             return _examine(make_system, make_backend, nodes, timeout_s, only, say, logs, interruption)
         except Interrupted as interrupted:
-            raise EndedEarly(f"interrupted by {interrupted.by}; the cluster has been removed") from None
+            kept = f"; the nodes' logs are in {logs}" if logs and logs.exists() else ""
+            raise EndedEarly(f"interrupted by {interrupted.by}; the cluster has been removed{kept}") from None
 
 
 def _examine(
@@ -111,9 +115,10 @@ def _examine(
 
     label = f"doctor-{secrets.token_hex(3)}"
     wanted = [name for name in NAMES[1:] if not only or name in only]
-    with new_hosts(label) as backend:
+    with new_hosts(label) as backend, ExitStack() as stack:
         with announced(f"{START}: making {count(nodes, 'node')}", word="waiting"):
             cluster = ExaminedCluster(make_system, backend, nodes, timeout_s=timeout_s)
+        stack.enter_context(_logs_kept_if_interrupted(cluster, logs, interruption))
         try:
             with announced(f"{START}: until the cluster accepts a write", word="waiting"):
                 cluster.bring_up()
@@ -124,7 +129,10 @@ def _examine(
             report(bad(START, f"{why}{kept_logs(cluster, logs) if logs else ''}"))
             return examination
         report(good(START, f"{nodes} nodes on {backend.name} accepted a write"))
-        examination.coverage = coverage(cluster.system, backend)
+        refused = cluster.system.refuses(backend.name)
+        examination.coverage = coverage(cluster.system, backend, refused)
+        statuses = filter(None, cluster.statuses().values())
+        examination.gains = gains(cluster.system, backend.capabilities() - refused.keys(), statuses)
         compare = COMPARE - (set(OPTIONAL) - cluster.system.capabilities())
         if compare & set(wanted) and (mistake := _misread(cluster)):
             report(bad("answers", mistake))
@@ -152,6 +160,20 @@ def _examine(
     return examination
 
 
+@contextmanager
+def _logs_kept_if_interrupted(
+    cluster: ExaminedCluster, logs: Path | None, interruption: Interruption
+) -> Generator[None, None, None]:
+    """A user who ends a check that hangs wants to see why it did."""
+    try:
+        yield
+    except Interrupted:
+        if logs:
+            with interruption.postponed():
+                kept_logs(cluster, logs)
+        raise
+
+
 def _misread(cluster: ExaminedCluster) -> str:
     try:
         return misread(cluster)
@@ -161,7 +183,7 @@ def _misread(cluster: ExaminedCluster) -> str:
 
 def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[CheckResult], None]) -> bool:
     """Run the checks `names`; return False if the cluster is unfit for more."""
-    for name in names:
+    for number, name in enumerate(names):
         verdicts: list[str] = []
         does = (CHECKS[name].__doc__ or "").partition("\n")[0].rstrip(".")
         try:
@@ -172,16 +194,21 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
         except Exception as error:  # the adapter may raise anything; the other checks go on
             report(bad(name, f"the check broke: {error if isinstance(error, CapsizeError) else in_words(error)}"))
             verdicts.append("bad")
-            _revive(cluster)
+            if not cluster.is_gone:
+                _revive(cluster)
+        if cluster.is_gone:
+            for later in names[number + 1 :]:
+                report(skipped(later, f"the cluster did not come up again after the check {name}"))
+            return False
         if name in GIVES_UP and "bad" in verdicts:
             return False
     return True
 
 
 def _revive(cluster: ExaminedCluster) -> None:
-    """Try to restart all nodes. If that fails, the next check reports it."""
+    """Try to restart all nodes. If that fails, the cluster `is_gone`."""
     try:
         cluster.heal()
         cluster.restart_all()
-    except Exception:  # the next check reports it
+    except Exception:  # the check that broke is reported
         return

@@ -31,6 +31,8 @@ class ExaminedCluster(Cluster):
         system = make_system()
         super().__init__(system, backend, backend.create(count, system.first_node))
         self.timeout_s = timeout_s
+        self.is_gone = False
+        """Whether the cluster did not come up after its last start."""
         self._make_system = make_system
         self._numbers = itertools.count(1_000_001)
         self._process_ids = itertools.count(1)
@@ -65,7 +67,12 @@ class ExaminedCluster(Cluster):
     def bring_up(self) -> None:
         """Install and start all nodes, and wait until one accepts a write."""
         self.start()
+        self._come_up()
+
+    def _come_up(self) -> None:
+        self.is_gone = True
         self.wait_ready(READY_S)
+        self.is_gone = False
 
     def start_anew(self) -> None:
         """Install and start a new system on the same hosts, which keep their files."""
@@ -146,7 +153,7 @@ class ExaminedCluster(Cluster):
     def restart_all(self) -> None:
         """Restart all nodes, and wait until one accepts a write."""
         self.at_once(self.restart)
-        self.wait_ready(READY_S)
+        self._come_up()
 
     def _anywhere(self, op: Invocation, within_s: float, among: tuple[Node, ...]) -> Node:
         last = "no node was asked"

@@ -13,8 +13,9 @@ import time
 from collections.abc import Iterator, Mapping
 
 from capsize.cluster.agent.polling import attempts, wait_until
+from capsize.cluster.loading.described import DescribedSystem
 from capsize.cluster.node import Node
-from capsize.cluster.system import NodeStatus
+from capsize.cluster.system import NodeStatus, open_ports
 from capsize.config import SchedulePattern
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import why_missing
@@ -46,7 +47,14 @@ def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     other = next(node for node in cluster.nodes if node is not after)
     without_other_s = _stall(cluster, other, key)
     if without_leader_s > SchedulePattern().durations()[1]:  # perhaps only because a request was lost
-        yield from slow_failover(_election(cluster))
+        election_s = _election(cluster)
+        yield from slow_failover(election_s)
+        if 0 < cluster.system.election_s < election_s:
+            yield note(
+                "leader",
+                f"an election took {election_s:.1f} s, but `election_s` allows {cluster.system.election_s:g} s: "
+                f"set it to {math.ceil(1.5 * election_s)}",
+            )
     stalls = f"writes stalled {without_leader_s:.2f} s without {named.name}, {without_other_s:.2f} s without a follower"
     if without_leader_s < STALL_S or without_leader_s < without_other_s / 2:
         yield bad("leader", f"status() names {named.name}, but {stalls}: it is not the node that takes writes")
@@ -67,7 +75,7 @@ def wrong_fields(statuses: Mapping[str, NodeStatus | None]) -> Iterator[CheckRes
     """Yield each field of status() that cannot be used, with the first node that has it."""
     seen = set[str]()
     for name, status in statuses.items():
-        for field in ("leader", "term", "commit_index", "applied_index", "last_index"):
+        for field in ("leader", "term", "commit_index", "applied_index", "last_index", "base_index"):
             value = None if status is None else getattr(status, field)
             usable = value in ("", *statuses) if field == "leader" else type(value) is int
             if value is not None and not usable and field not in seen:
@@ -131,6 +139,8 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good(
             "links", f"{isolated.name} commits nothing while all its links are cut; afterwards the cluster recovers"
         )
+    if warning := open_ports(cluster.system, cluster.backend.name):
+        yield note("links", warning)
 
 
 def _why_isolated_writes(
@@ -141,6 +151,11 @@ def _why_isolated_writes(
         "take the peers' addresses from peer.reach(port, frm=node); if that is impossible, have refuses() name "
         '"network"'
     )
+    if isinstance(cluster.system, DescribedSystem):
+        advice = (
+            "the servers must know each other by {peer.PORT}, and advertise {reach.PORT} or {host.reach}; if that is "
+            'impossible, write refuses = {network = "why"}'
+        )
     for node in others:
         with contextlib.suppress(Exception):  # the client may raise anything, for example during an election
             if cluster.ask(node, cluster.reading(key)).result == value:

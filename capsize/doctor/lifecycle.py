@@ -12,6 +12,7 @@ from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.outcomes import PATIENCE_S, outcome_of
 from capsize.doctor.survivors import survivors
+from capsize.errors import AdapterError
 
 SETTLED_S = 6.0
 
@@ -120,7 +121,12 @@ def wipe(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     cluster.kill_all()
     for node in cluster.nodes:
         node.wipe()
-    cluster.start_anew()
+    try:
+        cluster.start_anew()
+    except AdapterError as error:
+        advice = "a step that forms the cluster belongs in `setup` or set_up_cluster(), which capsize repeats then"
+        yield bad("wipe", f"the cluster did not come up after every data directory was emptied: {error}; {advice}")
+        return
     kept = [name for name, held in cluster.holds(key, value).items() if held]
     if kept:
         contained = isinstance(cluster.system, DescribedSystem) and cluster.system.description.get("containers")

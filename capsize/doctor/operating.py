@@ -10,12 +10,13 @@ from collections.abc import Callable, Iterator
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import Node
-from capsize.doctor.check_result import CheckResult, bad, good, skipped
+from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import why_missing
 from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.nemesis.admin import ClusterAdmin
 
 DONE_S = 20.0
+MOVED_S = 3.0
 LOOK_S = 0.1
 
 
@@ -27,6 +28,7 @@ def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         return
     names = {node.name for node in cluster.nodes}
     for node in cluster.nodes:
+        _eventually(lambda node=node: set(cluster.system.members(node)) == names)  # a new member may not vote at once
         members = set(cluster.system.members(node))
         if members != names:
             expected = ", ".join(sorted(names))
@@ -58,15 +60,26 @@ def snapshot(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         return
     key, value = cluster.key(), cluster.number()
     cluster.write(key, value)
+    before = _bases(cluster)
     for node in cluster.nodes:
         cluster.system.snapshot(node)
+    if not before:
+        yield note("snapshot", "not verified: the status has no base_index, which shows that a log became shorter")
+    elif not _eventually(lambda: any(base > before.get(name, 0) for name, base in _bases(cluster).items()), MOVED_S):
+        yield note("snapshot", f"no base_index has grown {MOVED_S:g} s later; in a run, the fault would not land")
     cluster.kill_all()
     cluster.restart_all()
     lost = [name for name, held in cluster.holds(key, value).items() if not held]
     if lost:
         yield bad("snapshot", f"after a snapshot and a restart a write is gone on {', '.join(lost)}")
     else:
-        yield good("snapshot", "snapshots are taken, and nothing is lost by them")
+        yield good("snapshot", "the nodes accept the request, and lose nothing by it")
+
+
+def _bases(cluster: ExaminedCluster) -> dict[str, int]:
+    """Return the `base_index` of each node that reports one."""
+    statuses = filter(None, cluster.statuses().values())
+    return {status.node: status.base_index for status in statuses if isinstance(status.base_index, int)}
 
 
 def transfer(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -171,9 +184,9 @@ def _not_the_leader(cluster: ExaminedCluster) -> Node:
     return next(node for node in reversed(cluster.nodes) if node is not leader)
 
 
-def _eventually(holds: Callable[[], bool]) -> bool:
-    """Wait until `holds()` is true; return False after `DONE_S`. An exception means "not yet"."""
-    for _ in attempts(DONE_S, LOOK_S):
+def _eventually(holds: Callable[[], bool], within_s: float | None = None) -> bool:
+    """Wait until `holds()` is true; return False after `within_s`, or `DONE_S`. An exception means "not yet"."""
+    for _ in attempts(within_s or DONE_S, LOOK_S):
         with contextlib.suppress(Exception):  # the adapter may raise anything during a change
             if holds():
                 return True

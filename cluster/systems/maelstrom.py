@@ -12,19 +12,26 @@ import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
+from types import MethodType
 from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
+from capsize.cluster.loading import declarations
+from capsize.cluster.loading.requested_hooks import HookRequests, requested
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command, Node
 from capsize.cluster.probes import LinkQuality
-from capsize.cluster.system import NodeStatus, System
+from capsize.cluster.system import OPTIONAL, NodeStatus, System
 from capsize.cluster.systems.maelstrom_client import REQUESTS, LogClient, MaelstromClient
-from capsize.errors import UsageError
+from capsize.errors import UsageError, no_such
 
 TRACE = "messages.jsonl"
 ROLES = {"L": "leader", "C": "candidate", "F": "follower"}
+NOT_FOR_PROGRAMS = ("status", "shape_messages", "arm", "dump_log")
+"""The router provides the first two; the others need a list of failpoints, or a program that is stopped."""
+HOOKS = tuple(name for name in OPTIONAL if name in declarations.REQUESTS and name not in NOT_FOR_PROGRAMS)
+"""The hooks that a program can answer."""
 
 
 class Maelstrom(System):
@@ -34,6 +41,7 @@ class Maelstrom(System):
     options = {  # noqa: RUF012
         "bin": "the program and its arguments, e.g. 'python3 raft.py'; same as --bin",
         "isolation": "the isolation level that its transactions promise, default strict-serializable",
+        "hooks": f"further requests that the program answers, separated by commas: {', '.join(HOOKS)}",
     }
     lacks = frozenset({"get", "put", "delete", "append", "incr"})
     has = frozenset({"add", "broadcast", "echo", "generate", "send"})
@@ -47,7 +55,10 @@ class Maelstrom(System):
         "duplicate": "Maelstrom never duplicates messages",
     }
 
-    left_out = {"status": "no message of the program shows a leader (docs/maelstrom.md)"}  # noqa: RUF012
+    left_out = {  # noqa: RUF012
+        **{hook: f"--opt hooks does not name {hook}" for hook in HOOKS},
+        "status": "no message of the program shows a leader (docs/maelstrom.md)",
+    }
     if_ended = "a program may end at a request that it does not know: name its workload with -w (docs/maelstrom.md)"
     election_s = 8.0  # Maelstrom's own Raft takes up to 4 s
 
@@ -58,6 +69,12 @@ class Maelstrom(System):
         self.routes: dict[str, tuple[str, tuple[str, int]]] = {}
         """Node -> the socket for its program, and the address for its clients."""
         self._has_led = False
+        self.hooks = frozenset(filter(None, map(str.strip, str(options.get("hooks", "")).split(","))))
+        for hook in sorted(self.hooks - set(HOOKS)):
+            raise no_such("hook", hook, HOOKS, flag="--opt hooks")
+        self.hook_requests = HookRequests(self, lambda node: MaelstromClient(self.routes[node.name][1], node.name))
+        for hook in self.hooks:
+            setattr(self, hook, MethodType(requested(hook), self))
 
     def prepare(self) -> None:
         """Check that `bin` names a program."""
@@ -92,7 +109,7 @@ class Maelstrom(System):
         """Return the hooks. Once the programs run, `status` is one of them only if their messages show a leader."""
         if self.routes and not self._has_led:
             self._has_led = any(role == "L" for role, _ in self._states(self.nodes[0]).values())
-        return super().capabilities() - (set() if self._has_led or not self.routes else {"status"})
+        return self.hooks | super().capabilities() - (set() if self._has_led or not self.routes else {"status"})
 
     @staticmethod
     def _states(node: Node) -> Mapping[str, Sequence[Any]]:

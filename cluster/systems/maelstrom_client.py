@@ -102,6 +102,10 @@ class MaelstromClient(Client):
             case _:
                 raise DefiniteError(f"the Maelstrom client does not support the operation {op.f!r}")
 
+    def request(self, f: str, value: Any = None) -> Any:
+        """Send the request of a hook, such as "members"; return the `value` of the answer."""
+        return self.ask({"type": f, "value": value}).get("value")
+
     def first_answer(self) -> Reply:
         """Return the answer to a first, harmless request of the workload.
 

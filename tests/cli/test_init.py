@@ -83,7 +83,7 @@ class Kept(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(text)
 
-    do_GET = do_PUT = handle_one  # noqa: N815
+    do_GET = do_PUT = do_POST = handle_one  # noqa: N815
 
     def log_message(self, format: str, *args: object) -> None:
         pass
@@ -131,6 +131,9 @@ def test_the_client_of_each_language_reports_the_right_outcomes(
         client.invoke(Invocation("incr", 3, 1))
     Kept.values["/status"] = b'{"role": "leader"}'
     assert client.ask("status") == {"role": "leader"}
+    Kept.values |= {"/members": b'["n1", "n2"]', "/replica": b'[7, "a1"]', "/remove_member": b"removed"}
+    assert (client.request("members"), client.request("replica")) == (["n1", "n2"], [7, "a1"])
+    assert (client.request("remove_member", "n2"), Kept.asked[-1]) == (None, "POST /remove_member")
     client.invoke(Invocation("write", "moved", 4))
     assert (client.invoke(Invocation("read", "moved")).result, Kept.values["/kv/there"]) == (4, b"4")
     with pytest.raises((DefiniteError, NotKnown)):
@@ -323,3 +326,13 @@ def test_init_takes_ports_and_flags_from_a_running_server(folder: Path, capsys: 
         "{python}", "{install}/kv.py", "--raft={listen.raft}", "--port={port.client}", f"--peer=10.0.0.1:{raft}0",
         "serve",
     ]  # fmt: skip
+
+
+def test_each_line_that_the_description_offers_can_be_switched_on(folder: Path) -> None:
+    assert invoke(["init", "--lang", "python"]) == 0
+    file = folder / "capsize-tests" / "system.toml"
+    text = re.sub(r"(?m)^# (\w+ = )", r"\1", file.read_text())
+    file.write_text(text.replace('ports = ["raft"', 'ports = ["gossip", "raft"'))
+    system = make(str(file), {})
+    assert {"status", "snapshot", "members", "replica", "set_up_cluster"} <= system.capabilities()
+    assert system.durable

@@ -18,12 +18,15 @@ public class Client {
      *  `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
      *  To use your own client library, call it in `answer`, with its retries switched off. */
     static HttpRequest.Builder requestFor(String f, String key, String value) {
-        var path = f.equals("status") ? "/status" : "/kv/" + key;
+        var path = key.equals("null") ? "/" + f : "/kv/" + key;
         var request = HttpRequest.newBuilder(URI.create("http://" + server + path));
         return switch (f) {
             case "read" -> request.GET();
             case "status" -> request.GET(); // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
             case "write" -> request.PUT(HttpRequest.BodyPublishers.ofString(value));
+            // Each of these allows more faults. Switch it on under [client] in system.toml. `value` names the node: "n2".
+            case "members", "replica" -> request.GET(); // answer ["n1", "n2", "n3"], the voters; and [applied index, "digest of the data"]
+            case "snapshot", "transfer", "add_member", "remove_member" -> request.POST(HttpRequest.BodyPublishers.ofString(value)); // answer a removal only when it is committed
             // Compare-and-set finds more bugs. `value` is [old, new]: write new only if the key has old, in one step. Answer
             // true, or false if it had another value. Then remove "cas" from `lacks` in system.toml.
             // case "cas" -> request.uri(URI.create("http://" + server + path + "/cas")).POST(HttpRequest.BodyPublishers.ofString(value));
@@ -59,7 +62,7 @@ public class Client {
         var reply = http.send(request.timeout(TIMEOUT).build(), BodyHandlers.ofString());
         int status = reply.statusCode();
         if (f.equals("read") && status == 404) return ok("null");
-        if (status < 300) return ok(f.equals("read") || f.equals("status") || f.equals("cas") ? reply.body().strip() : "null");
+        if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body().strip() : "null");
         boolean certain = status < 500 && status != 408 && status != 429 && status != 499; // some servers answer these although they carry out the write
         return error(certain ? "fail" : "info", status + " " + reply.body());
     }

@@ -26,6 +26,11 @@ func requestFor(f, key, value string) (method, path, body string) {
 		return "PUT", "/kv/" + key, value
 	case "status": // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
 		return "GET", "/status", ""
+	// Each of these allows more faults. Switch it on under [client] in system.toml. `value` names the node: "n2".
+	case "members", "replica": // answer ["n1", "n2", "n3"], the voters; and [applied index, "digest of the data"]
+		return "GET", "/" + f, ""
+	case "snapshot", "transfer", "add_member", "remove_member": // answer a removal only when it is committed
+		return "POST", "/" + f, value
 		// Compare-and-set finds more bugs. `value` is [old, new]: write new only if the key has old, in one step. Answer true,
 		// or false if it had another value. Then remove "cas" from `lacks` in system.toml.
 		// case "cas":
@@ -80,7 +85,7 @@ func answer(op operation) reply {
 		return lost(err)
 	case op.F == "read" && response.StatusCode == 404:
 		return reply{Type: "ok"}
-	case (op.F == "read" || op.F == "status" || op.F == "cas") && response.StatusCode < 300:
+	case (method == "GET" || op.F == "cas") && response.StatusCode < 300:
 		return reply{Type: "ok", Result: text}
 	case response.StatusCode < 300:
 		return reply{Type: "ok"}

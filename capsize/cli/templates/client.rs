@@ -12,6 +12,9 @@ fn request_for<'a>(f: &str, key: &str, value: &'a str) -> Option<(&'static str, 
         "read" => Some(("GET", format!("/kv/{key}"), "")),
         "write" => Some(("PUT", format!("/kv/{key}"), value)),
         "status" => Some(("GET", "/status".into(), "")), // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
+        // Each of these allows more faults. Switch it on under [client] in system.toml. `value` names the node: "n2".
+        "members" | "replica" => Some(("GET", format!("/{f}"), "")), // answer ["n1", "n2", "n3"], the voters; and [applied index, "digest of the data"]
+        "snapshot" | "transfer" | "add_member" | "remove_member" => Some(("POST", format!("/{f}"), value)), // answer a removal only when it is committed
         // Compare-and-set finds more bugs. `value` is [old, new]: write new only if the key has old, in one step. Answer true,
         // or false if it had another value. Then remove "cas" from `lacks` in system.toml.
         // "cas" => Some(("POST", format!("/kv/{key}/cas"), value)),
@@ -38,7 +41,7 @@ impl Server {
         let (status, text) = self.exchange(self.address, method, &path, body, 3)?;
         Ok(match (f, status) {
             ("read", 404) => ok("null"),
-            ("read" | "status" | "cas", 200..=299) => ok(text.trim()),
+            ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(text.trim()),
             (_, 200..=299) => ok("null"),
             (_, 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they carry out the write
             (_, 300..=499) => error("fail", &format!("{status} {text}")),

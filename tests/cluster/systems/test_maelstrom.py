@@ -140,12 +140,12 @@ for line in sys.stdin:
 
 
 @contextlib.contextmanager
-def running(program: str, folder: Path, nodes: int = 2) -> Generator[Cluster]:
+def running(program: str, folder: Path, nodes: int = 2, **options: str) -> Generator[Cluster]:
     file = folder / "node.py"
     file.write_text(program)
     backend = LocalBackend(f"test-maelstrom-{time.time_ns() % 10**9}", disk="plain")
     try:
-        system = Maelstrom(bin=f"python3 {file}")
+        system = Maelstrom(bin=f"python3 {file}", **options)
         system.prepare()
         cluster = Cluster(system, backend, backend.create(nodes, system.first_node))
         cluster.start()
@@ -174,6 +174,42 @@ def test_a_program_is_asked_in_its_own_words_and_a_request_may_be_answered_by_an
             with pytest.raises(DefiniteError, match="does not support the operation 'incr'"):
                 client.invoke(Invocation("incr", key))
             client.close()
+
+
+MEMBERS = (
+    SAY
+    + """
+for line in sys.stdin:
+    message = json.loads(line)
+    body = message["body"]
+    answer = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"]}
+    if body["type"] == "init":
+        me, members = body["node_id"], body["node_ids"]
+    elif me != "n0":
+        answer |= {"type": "error", "code": 11, "text": "not the leader"}
+    elif body["type"] == "members":
+        answer["value"] = members
+    elif body["type"] == "remove_member":
+        members.remove(body["value"])
+    elif body["type"] == "add_member":
+        members.append(body["value"])
+    say(message["src"], answer)
+"""
+)
+
+
+def test_a_program_changes_its_members_if_the_user_names_these_hooks(tmp_path: Path) -> None:
+    with running(MEMBERS, tmp_path, 3, hooks="members, add_member,remove_member") as cluster:
+        admin = ClusterAdmin(cluster)
+        with pytest.raises(DefiniteError, match="not the leader"):
+            cluster.system.remove_member(cluster.node("n1"), cluster.node("n2"))
+        admin.remove("n1")
+        assert admin.voters() == ("n0", "n2")
+        admin.add("n1")
+        assert admin.voters() == ("n0", "n2", "n1")
+    assert "members" not in Maelstrom().capabilities()
+    with pytest.raises(UsageError, match="--opt hooks: unknown hook 'member'; did you mean 'members'"):
+        Maelstrom(hooks="member")
 
 
 def test_nodes_share_the_services_that_maelstrom_offers(tmp_path: Path) -> None:

@@ -1,0 +1,42 @@
+"""What an adapter could still tell capsize, and what that would gain: the last lines of `capsize doctor`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from capsize.cluster.system import NodeStatus, System
+from capsize.report.plain import count
+from capsize.run.missing_hooks import can_add, missing_hooks, quoted
+from capsize.run.service import declares_election_time
+
+STATUS_FIELDS = {
+    "term": "the check that no two nodes lead in one term",
+    "commit_index": "the check that every member catches up",
+}
+"""Field of the status -> what it gains."""
+
+
+def gains(system: System, able: Collection[str], statuses: Iterable[NodeStatus]) -> list[str]:
+    """Return one line for each addition; `able` are the backend's capabilities that work with `system`."""
+    lines = [
+        f"{quoted(group.hooks)}: {count(len(group.faults), 'more fault')} ({', '.join(group.faults)})"
+        for group in missing_hooks(system, able)
+    ]
+    answers = list(statuses)
+    fields = dict(STATUS_FIELDS)
+    if "snapshot" in system.capabilities():
+        fields["base_index"] = "proof that a snapshot has shortened the log"
+    for field, gain in fields.items():
+        if answers and all(getattr(status, field) is None for status in answers):
+            lines.append(f"`{field}` to the status: {gain}")
+    if "cas" in system.lacks and "write" not in system.lacks:
+        lines.append("the operation `cas`: the workloads that are built on it, and a stricter check of registers")
+    if can_add(system, "replica"):
+        lines.append("`replica`: a comparison of all nodes' data after each run")
+    if not system.durable and "fuse" in able and "restarts" not in system.unfair:
+        lines.append("`durable`, if the system promises it: the check that an acknowledged write is on disk")
+    if "status" in system.capabilities() and not declares_election_time(system):
+        lines.append("`election_s`: a majority that stalls for three elections makes a run invalid")
+    if not system.states and not system.moments:
+        lines.append("`states` or `moments`: faults that strike when the log shows a snapshot or an election")
+    return lines
