@@ -28,7 +28,8 @@ def judge_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], h
     Cost: linear in the logs.
     """
     if any(fault.may("damages") or fault.name.startswith(LOSE_DATA) for fault in Timeline.of(history).intended()):
-        return Verdict(NAME, {})
+        why = "a fault damaged data, or lost what was not synced"
+        return Verdict(NAME, {}, figures={"unchecked": {"the servers' own reports of corruption": why}})
     patterns = {re.compile(pattern): says for pattern, says in alarms.items()}
     found: dict[str, dict[str, str]] = {}
     for node, lines in logs.items():
@@ -46,4 +47,4 @@ def _anomaly(says: str, lines: Mapping[str, str]) -> Anomaly:
     if len(lines) > 1:
         because.append(f"The same holds for {joined([other for other in lines if other != node])}.")
     events = tuple({"node": name, "ev": f"logged: {text}"} for name, text in lines.items())
-    return Anomaly("reported-corruption", tuple(because), events=events)
+    return Anomaly("reported-corruption", tuple(because), events=events, details={"line": line})

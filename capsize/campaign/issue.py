@@ -11,7 +11,7 @@ from capsize.campaign.trial import TRIAL
 from capsize.checker.explain.story.parts import without_rule
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.report.issue import proof, to_repeat, where, write_issue
+from capsize.report.issue import known_bugs, proof, to_repeat, where, write_issue
 from capsize.report.page.meaning import anomaly_name, meaning_of, meaning_of_finding
 from capsize.report.plain import count, visible
 from capsize.report.stored import FINDING, StoredRun
@@ -25,7 +25,8 @@ def issue(finding: HuntFinding, system: str, command: str) -> str:
     anomaly = _seen(run.verdict, finding.name)
     deed = without_rule(next(iter(anomaly.because), finding.name))
     title = finding.sentence or meaning_of(anomaly.name, anomaly.details).sentence or deed
-    lines = [f"# {system}: {title.rstrip('.')}", *proof(anomaly), "", "## How often", "", _how_often(finding)]
+    lines = [f"# {system}: {title.rstrip('.')}", *known_bugs([anomaly]), *proof(anomaly)]
+    lines += ["", "## How often", "", _how_often(finding)]
     name, text = store.SCHEDULE, best.trial.schedule.to_text()
     if finding.exact:
         name, text = TRIAL, json.dumps(best.trial.to_json())

@@ -18,6 +18,7 @@ from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
+from capsize.run.ignoring import Ignored
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.plan import OpenPlace, can_ask, fit, open_real, plan_run
 from capsize.run.progress import ProgressListener
@@ -33,12 +34,19 @@ class RunOutcome:
     config: RunConfig
     finished: Finished | None
     error: CapsizeError | None = None
+    ignore: Sequence[str] = ()
+    """The words of --ignore."""
+
+    @property
+    def ignored(self) -> Ignored | None:
+        """What --ignore makes of its verdict; None if it could not run."""
+        return None if self.finished is None else Ignored.of(self.finished.verdict, self.ignore)
 
     @property
     def exit_code(self) -> int:
         """The exit code that `capsize run` would have had."""
-        if self.finished is not None:
-            return self.finished.verdict.exit_code
+        if (ignored := self.ignored) is not None:
+            return ignored.exit_code
         return self.error.exit_code if self.error is not None else CapsizeError.exit_code
 
 

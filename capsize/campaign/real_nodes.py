@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -16,9 +15,10 @@ from capsize.cluster.loading.find import make
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
 from capsize.history import store
-from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import draw
+from capsize.run.ignoring import DID_NOT_RECOVER, finding_name, names_of
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan import aimed, can_ask, plan_run, usual_faults, usual_workloads, why_not, why_unfair
 from capsize.run.runner import run
@@ -113,7 +113,7 @@ class RealNodes:
         missing = why_unknown(finished.verdict) if valid == "unknown" else ""
         return TrialResult(
             trial, valid, alarms, situations(finished.folder / store.HISTORY),
-            time.monotonic() - began, finished.folder.name, missing,
+            time.monotonic() - began, finished.folder.name, missing, aliases=names_of(*finished.verdict.anomalies),
         )  # fmt: skip
 
 
@@ -146,11 +146,11 @@ def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
 
     An unknown verdict has none.
     """
-    checks = [_name(anomaly) for anomaly in verdict.anomalies]
+    checks = [finding_name(anomaly) for anomaly in verdict.anomalies]
     liveness = verdict.axes.get(Axis.LIVENESS)
     is_named = any(anomaly.name == NEVER or "stall" in anomaly.details for anomaly in verdict.anomalies)
     if liveness is not None and liveness.valid is False and not is_named:
-        checks.append("did-not-recover")
+        checks.append(DID_NOT_RECOVER)
     return tuple(dict.fromkeys(checks))
 
 
@@ -168,11 +168,3 @@ def why_unknown(verdict: Verdict) -> str:
     unsaid = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS) if axis in verdict.axes]
     reasons = [verdict.axes[axis].because for axis in unsaid if verdict.axes[axis].valid is not True]
     return next((because[-1] for because in reasons if because), "")
-
-
-def _name(anomaly: Anomaly) -> str:
-    """Return the name that groups equal anomalies: crashes are equal if the servers' last messages are."""
-    signature = anomaly.details.get("signature")
-    if signature:
-        return f"{anomaly.name}-{'-'.join(re.findall(r'[A-Za-z]{3,}', str(signature))[:5]).lower()}".rstrip("-")
-    return str(anomaly.details.get("invariant", anomaly.name))

@@ -14,6 +14,7 @@ from capsize.history.store import read_json
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.page.meaning import anomaly_name
 from capsize.report.plain import count
+from capsize.run.ignoring import first_ignored
 
 TRIAL = "trial.json"
 """A trial's file in the folder of a finding."""
@@ -97,6 +98,8 @@ class TrialResult:
     succeeded: tuple[str, ...] = ()
     fruitless: tuple[str, ...] = ()
     """The kinds of requests that succeeded, and those that not even the healed cluster carried out; not written."""
+    aliases: tuple[str, ...] = ()
+    """All names by which `--ignore` can call its anomalies, such as those of known bugs; not written."""
 
     @property
     def answers(self) -> str:
@@ -109,8 +112,8 @@ class TrialResult:
         return tuple(dict.fromkeys(map(anomaly_name, self.alarms)))
 
     def first_of(self, names: Iterable[str]) -> str | None:
-        """Return the first of these names of anomalies, or numbers of rules, that the run showed."""
-        return next((name for name in names if name in {*self.alarms, *self.names}), None)
+        """Return the first of these names of anomalies or known bugs, or numbers of rules, that the run showed."""
+        return first_ignored(names, (*self.alarms, *self.names, *self.aliases))
 
     @property
     def summary(self) -> dict[str, Any]:

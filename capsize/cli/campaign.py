@@ -8,6 +8,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -45,6 +46,7 @@ WORDS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 )  # fmt: skip
 @options.program
 @options.of(RunConfig, without=("faults", "schedule"), drawn=VARIED)
+@options.ignore
 @options.workers
 @options.store
 @options.junit
@@ -53,7 +55,7 @@ WORDS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 @options.quiet
 def campaign(
     fault_sets: Sequence[str], runs: int, workers: str, store: Path, junit: Path | None, summary: Path | None,
-    as_json: bool, quiet: bool, **settings: Any,
+    as_json: bool, quiet: bool, ignore: Sequence[str], **settings: Any,
 ) -> int:  # fmt: skip
     """Run many tests, and print one table.
 
@@ -77,15 +79,16 @@ def campaign(
         began = time.monotonic()
         with interruptible() as interruption:
             interruption.gentle = True
-            for outcome in carry_out(configs, store, argv=argv, listener=progress, workers=crew):
+            for ended in carry_out(configs, store, argv=argv, listener=progress, workers=crew):
+                outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began
-                results.append(outputs.of_run(outcome.config, outcome.finished, seconds, outcome.error))
+                results.append(outputs.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore))
                 began = time.monotonic()
                 progress.say(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
     code = gravest_code([outcome.exit_code for outcome in outcomes], len(configs))
-    notes = not_tested(outcomes, len(configs))
+    notes = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
     outputs.deliver(
         results, title="capsize campaign", repeat=repeat, junit=junit, summary=summary, note="; ".join(notes)
     )
@@ -94,6 +97,14 @@ def campaign(
     else:
         print(table(outcomes, len(configs), code, repeat, several=several, notes=notes))
     return code
+
+
+def _unchecked(outcomes: list[RunOutcome]) -> list[str]:
+    """Return each check that did not run, with the number of such runs."""
+    from capsize.report.text import unchecked
+
+    notes = Counter(note for outcome in outcomes if outcome.finished for note in unchecked(outcome.finished.verdict))
+    return [f"{note} ({count(runs, 'run')})" for note, runs in notes.items()]
 
 
 def not_tested(outcomes: list[RunOutcome], planned: int) -> list[str]:
@@ -124,16 +135,21 @@ def table(
     outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[str] = ()
 ) -> str:  # fmt: skip
     """Return the text for stdout. Each line names the system if there are `several`."""
+    from capsize.report.known_bugs import matches
     from capsize.report.text import faults_landed, first_line, operations_of
 
     verdicts = [outcome.finished.verdict for outcome in outcomes if outcome.finished is not None]
     seen = Counter(name for verdict in verdicts for name in {anomaly.name for anomaly in verdict.anomalies})
     totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
-    lines = [first_line(WORDS.get(code, "ERROR"), "campaign", *totals)]
+    passed = code == 0 and any(verdict.valid is False for verdict in verdicts)
+    lines = [first_line("IGNORED" if passed else WORDS.get(code, "ERROR"), "campaign", *totals)]
     lines += [f"  seen    {name} in {count(runs, 'run')}" for name, runs in seen.most_common()]
+    lines += [f"  known   {match}" for match in matches(a for verdict in verdicts for a in verdict.anomalies)]
     explained = set[str]()
     for outcome in outcomes:
         lines.append(f"  {_row(outcome, several=several)}")
+        if outcome.ignored is not None and outcome.ignored.names:
+            lines.append(f"      ignored {outcome.ignored}")
         if outcome.finished is not None and outcome.exit_code != 0:
             names = {anomaly.name for anomaly in outcome.finished.verdict.anomalies}
             lines += _reasons(outcome.finished, again=bool(names) and names <= explained)
@@ -169,7 +185,7 @@ def _data(outcomes: list[RunOutcome], code: int, repeat: str) -> dict[str, objec
     rows: list[dict[str, object]] = []
     for outcome in outcomes:
         if outcome.finished is not None:
-            rows.append(as_data(outcome.finished))
+            rows.append(as_data(outcome.finished, outcome.ignore))
         else:
             rows.append({"seed": outcome.config.seed, "error": str(outcome.error), "exit_code": outcome.exit_code})
     return {"version": 1, "command": "campaign", "exit_code": code, "runs": rows, "repeat": repeat}

@@ -71,7 +71,7 @@ SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
 @click.option(
     "--keep", "room", type=SIZE, default="10GB", help="Disk space for its runs; the oldest without a finding go first."
 )
-@click.option("--ignore", multiple=True, metavar="FINDING", help="Name of a finding to ignore; repeatable.")
+@options.ignore
 @options.program
 @click.option(
     "--core",

@@ -46,10 +46,13 @@ def deliver(
             _write(Path(step), text, STEP_SUMMARY, append=True)
 
 
-def of_run(config: RunConfig, finished: Finished | None, seconds: float, error: object = "") -> Result:
+def of_run(
+    config: RunConfig, finished: Finished | None, seconds: float, error: object = "", *, ignore: Sequence[str] = ()
+) -> Result:
     """Return the result of a run; without `finished`, the `error` that kept it from running."""
     from capsize.report.result import Result
     from capsize.report.text import faults_landed, operations_of
+    from capsize.run.ignoring import Ignored
 
     name = f"{config.workload} under {', '.join(config.faults) or 'no faults'}, seed {config.seed}"
     facts = [("system", config.system)]
@@ -60,6 +63,7 @@ def of_run(config: RunConfig, finished: Finished | None, seconds: float, error: 
     return replace(
         result, verdict=finished.verdict, folder=str(finished.folder), report=str(finished.report or ""),
         facts=[*facts, ("operations", f"{operations_of(finished.verdict):,}"), ("faults landed", landed)],
+        ignored=Ignored.of(finished.verdict, ignore).passes,
     )  # fmt: skip
 
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+import shlex
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +15,8 @@ import click
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig
-from capsize.report.text import not_tested, render
+from capsize.report.text import not_tested, render, unchecked
+from capsize.run.ignoring import Ignored
 
 if TYPE_CHECKING:
     from capsize.run.runner import Finished
@@ -23,12 +25,21 @@ if TYPE_CHECKING:
 @click.command("run")
 @options.program
 @options.of(RunConfig)
+@options.ignore
 @options.store
 @options.junit
 @options.summary
 @options.as_json
 @options.quiet
-def run(store: Path, junit: Path | None, summary: Path | None, as_json: bool, quiet: bool, **settings: Any) -> int:
+def run(
+    ignore: Sequence[str],
+    store: Path,
+    junit: Path | None,
+    summary: Path | None,
+    as_json: bool,
+    quiet: bool,
+    **settings: Any,
+) -> int:
     """Test a cluster once, and judge its answers.
 
     Starts the cluster, has clients read and write, and injects faults meanwhile; checks that each fault really took
@@ -38,19 +49,19 @@ def run(store: Path, junit: Path | None, summary: Path | None, as_json: bool, qu
     began = time.monotonic()
 
     def deliver(finished: Finished) -> None:
-        result = outputs.of_run(finished.config, finished, time.monotonic() - began)
-        note = not_tested(finished.verdict)
+        result = outputs.of_run(finished.config, finished, time.monotonic() - began, ignore=ignore)
+        note = "; ".join(filter(None, [*unchecked(finished.verdict), not_tested(finished.verdict)]))
         outputs.deliver(
             [result], title=f"capsize run {config.workload}", repeat="", junit=junit, summary=summary, note=note
         )
 
     with Progress(quiet=quiet) as progress:
-        return carried_out(config, store, progress, as_json=as_json, also=deliver)
+        return carried_out(config, store, progress, as_json=as_json, also=deliver, ignore=ignore)
 
 
 def carried_out(
     config: RunConfig, store: Path, progress: Progress, *, as_json: bool, command: str = "run",
-    also: Callable[[Finished], object] = lambda finished: None,
+    also: Callable[[Finished], object] = lambda finished: None, ignore: Sequence[str] = (),
 ) -> int:  # fmt: skip
     """Run once, print the answer, and return the exit code.
 
@@ -64,26 +75,31 @@ def carried_out(
         nonlocal last
         also(finished)
         if as_json:
-            progress.answer(json.dumps(as_data(finished) | {"command": command}))
+            progress.answer(json.dumps(as_data(finished, ignore) | {"command": command}))
         else:
-            text, _, last = as_text(finished).rpartition("\n")
+            text, _, last = as_text(finished, ignore).rpartition("\n")
             progress.answer(text)
 
     finished = carry_out(config, store, argv=sys.argv, listener=progress, on_finished=answer)
     if last:
         progress.answer(last)
-    return finished.verdict.exit_code
+    return Ignored.of(finished.verdict, ignore).exit_code
 
 
-def as_text(finished: Finished) -> str:
+def as_text(finished: Finished, ignore: Sequence[str] = ()) -> str:
     """Return the text for stdout."""
     from capsize.report.stored import StoredRun
 
     config, run = finished.config, StoredRun.read(finished.folder)
     return render(
-        finished.verdict, workload=config.workload, seed=config.seed, report=finished.report, repeat=config.command(),
-        note=_on_repeating(finished), run=run.facts,
+        finished.verdict, workload=config.workload, seed=config.seed, report=finished.report,
+        repeat=_repeat(config, ignore), note=_on_repeating(finished), run=run.facts,
+        ignored=str(Ignored.of(finished.verdict, ignore)),
     )  # fmt: skip
+
+
+def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
+    return " ".join([config.command(), *(f"--ignore {shlex.quote(name)}" for name in ignore)])
 
 
 def _on_repeating(finished: Finished) -> str:
@@ -102,16 +118,18 @@ def _on_repeating(finished: Finished) -> str:
     return f"{words}: the anomaly may need several tries{same}"
 
 
-def as_data(finished: Finished) -> dict[str, Any]:
+def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
     """Return the verdict and the paths of a run, for --json."""
     from capsize.checker.explain.story import tell
 
+    ignored = Ignored.of(finished.verdict, ignore)
     return finished.verdict.to_json() | {
         "command": "run",
         "cause": tell(finished.verdict).sentence or None,
         "seed": finished.config.seed,
         "folder": str(finished.folder),
         "report": None if finished.report is None else str(finished.report),
-        "repeat": finished.config.command(),
-        "exit_code": finished.verdict.exit_code,
+        "repeat": _repeat(finished.config, ignore),
+        "ignored": list(ignored.names),
+        "exit_code": ignored.exit_code,
     }

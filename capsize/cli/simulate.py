@@ -89,7 +89,7 @@ REPORT = Path("report.html")
     help="Write an HTML report of the first invalid run, or else of the first run, to this .html file.",
 )
 @click.option("--jobs", "-j", type=options.Number(int, 1), default=1, help="Number of processes.")
-@click.option("--ignore", multiple=True, metavar="FINDING", help="Name of a finding to ignore; repeatable.")
+@options.ignore
 @options.junit
 @options.summary
 @options.as_json

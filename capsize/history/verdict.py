@@ -33,12 +33,23 @@ class Axis(StrEnum):
 class Finding:
     """The result of one axis; `because` has the reasons why it is not valid.
 
-    `merge` fills `checkers`: for each reason, the name of the checker that gave it.
+    `merge` fills `checkers`: for each reason, the name of the checker that gave it. It also fills `rest`, the result
+    of the checkers that found no anomaly; verdict.json does not have that.
     """
 
     valid: Validity
     because: tuple[str, ...] = ()
     checkers: Mapping[str, str] = field(default_factory=dict[str, str], compare=False, repr=False)
+    rest: Validity | None = field(default=None, compare=False, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class BugReference:
+    """A known bug of the tested system: its name for `--ignore`, what it does, and where it is described."""
+
+    name: str
+    title: str
+    link: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +58,7 @@ class Anomaly:
 
     `name` is a term of the field: lost-write, stale-read, dirty-read, not-linearizable, split-brain …
     `operations` is a witness: these operations alone are impossible. `events` come from the nodes' traces.
-    `details` has the reasons as JSON values, for the report.
+    `details` has the reasons as JSON values, for the report. `known_bug` is the known bug that it matches.
     """
 
     name: str
@@ -56,6 +67,7 @@ class Anomaly:
     events: tuple[Mapping[str, Any], ...] = ()
     key: Any = None
     details: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    known_bug: BugReference | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +107,15 @@ class Verdict:
         finding = self.axes.get(axis, Finding(True))
         return [(reason, finding.checkers.get(reason, self.checker)) for reason in finding.because]
 
+    def apart_from_anomalies(self, axis: Axis) -> Validity:
+        """Return the result that an axis would have without the anomalies."""
+        finding = self.axes[axis]
+        if finding.rest is not None:
+            return finding.rest
+        if finding.valid is False and self.anomalies and axis in (Axis.SAFETY, Axis.LIVENESS):
+            return True
+        return finding.valid
+
     def to_json(self) -> dict[str, Any]:
         """Return the content of `verdict.json` (version 1)."""
         return {
@@ -117,6 +138,7 @@ class Verdict:
                     "operations": [asdict(operation) for operation in anomaly.operations],
                     "events": [dict(event) for event in anomaly.events],
                     "details": dict(anomaly.details),
+                    **({} if anomaly.known_bug is None else {"known_bug": asdict(anomaly.known_bug)}),
                 }
                 for anomaly in self.anomalies
             ],
@@ -146,8 +168,13 @@ def _anomaly(stored: JsonObject) -> Anomaly:
     return Anomaly(
         stored.text("name") or "anomaly", tuple(stored.texts("because")),
         tuple(map(operation_of, stored.children("operations"))), tuple(stored.children("events")), stored.get("key"),
-        stored.child("details"),
+        stored.child("details"), _bug_reference(stored.child("known_bug")),
     )  # fmt: skip
+
+
+def _bug_reference(stored: JsonObject) -> BugReference | None:
+    name = stored.text("name")
+    return BugReference(name, stored.text("title"), stored.text("link")) if name else None
 
 
 def operation_of(stored: JsonObject) -> Operation:
@@ -203,7 +230,8 @@ def merge(name: str, verdicts: Iterable[Verdict]) -> Verdict:
         findings = [part.axes[axis] for part in parts if axis in part.axes]
         if findings:
             checkers = dict(pair for part in parts for pair in part.reasons(axis))
-            axes[axis] = Finding(gravest(finding.valid for finding in findings), tuple(checkers), checkers)
+            rest = gravest(part.apart_from_anomalies(axis) for part in parts if axis in part.axes)
+            axes[axis] = Finding(gravest(finding.valid for finding in findings), tuple(checkers), checkers, rest)
     return Verdict(
         checker=name,
         axes=axes,

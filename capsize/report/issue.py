@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,6 +13,7 @@ from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.report.known_bugs import matches
 from capsize.report.page.meaning import meaning_of
 from capsize.report.plain import command_line, several_lines, visible
 from capsize.report.stored import Files, StoredRun, files_in
@@ -80,7 +81,7 @@ def _was_carried_out(run: JsonObject) -> bool:
 
 def _problems(system: str, stored: StoredRun) -> list[str]:
     story = stored.story
-    lines = [f"# {system}: {visible(_title(story), 300).rstrip('.')}"]
+    lines = [f"# {system}: {visible(_title(story), 300).rstrip('.')}", *known_bugs(story.order)]
     for number, chapter in enumerate(story.chapters[:CHAPTERS_MOST]):
         if number:
             lines += ["", f"## Also seen: {visible(chapter.sentence, 300).rstrip('.')}"]
@@ -90,6 +91,12 @@ def _problems(system: str, stored: StoredRun) -> list[str]:
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
         lines += ["", "Whether these problems have the same cause is unknown."]
     return lines + _after_that(stored.verdict)
+
+
+def known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:
+    """Return a paragraph for each known bug that these anomalies match, so that it is not reported twice."""
+    doubt = "Another bug may have the same symptoms."
+    return [line for match in matches(anomalies) for line in ("", f"> {match}. {doubt}")]
 
 
 def _title(story: Story) -> str:

@@ -1,6 +1,7 @@
 """JUnit XML for Jenkins, GitLab, GitHub and other CI systems: one test case for each run.
 
 An invalid run is a failure. An unknown verdict and a run that could not start are errors, so neither is green.
+A run that passes by `--ignore` is skipped.
 XML has no escape for control characters; they are written as in JSON.
 """
 
@@ -24,7 +25,7 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
         "time": f"{sum(result.seconds for result in results):.3f}",
     }
     root = Element("testsuites", {"name": visible(name, 200), **totals})
-    suite = SubElement(root, "testsuite", {"name": visible(name, 200), "skipped": "0", **totals})
+    suite = SubElement(root, "testsuite", {"name": visible(name, 200), "skipped": str(words["ignored"]), **totals})
     for result in results:
         case = SubElement(
             suite, "testcase",
@@ -44,6 +45,8 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
             kind = anomalies[0].name if anomalies else result.word
             body = SubElement(case, tag, {"type": visible(kind, 100), "message": result.headline or result.word})
             body.text = "\n".join(result.reasons())
+        if result.word == "ignored":
+            SubElement(case, "skipped", {"message": result.headline}).text = "\n".join(result.reasons())
         if result.report:
             SubElement(case, "system-out").text = visible(f"report {result.report}", 4000)
     indent(root)

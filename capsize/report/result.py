@@ -27,10 +27,14 @@ class Result:
     report: str = ""
     facts: Sequence[tuple[str, str]] = ()
     """Words for the table: seed, operations, faults …"""
+    ignored: bool = False
+    """Whether `--ignore` lets this invalid run pass."""
 
     @property
     def word(self) -> str:
-        """valid, invalid, unknown or error."""
+        """valid, invalid, ignored, unknown or error."""
+        if self.ignored:
+            return "ignored"
         return "error" if self.verdict is None else word_of(self.verdict.valid)
 
     @property

@@ -10,7 +10,8 @@ from html import escape
 from capsize.report.plain import visible
 from capsize.report.result import Result
 
-SIGNS = {"valid": "✅", "invalid": "❌", "unknown": "⚠️", "error": "🛑"}
+SIGNS = {"invalid": "❌", "error": "🛑", "unknown": "⚠️", "ignored": "☑️", "valid": "✅"}
+"""The gravest first."""
 MOST_ROWS = 200
 MOST_CHARACTERS = 400_000
 """GitHub shows at most 1 MiB for each step."""
@@ -20,8 +21,8 @@ _MARKED = re.compile(r"([\\`*_{}\[\]()|~@$])")
 def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: str = "") -> str:
     """Return the summary, with `note` at its end. Markup in texts of the system under test is escaped."""
     words = Counter(result.word for result in results)
-    counted = ", ".join(f"{words[word]} {word}" for word in ("invalid", "error", "unknown", "valid") if words[word])
-    gravest = next((word for word in ("invalid", "error", "unknown", "valid") if words[word]), "unknown")
+    counted = ", ".join(f"{words[word]} {word}" for word in SIGNS if words[word])
+    gravest = next((word for word in SIGNS if words[word]), "unknown")
     lines = [f"## {SIGNS[gravest]} {plain(title)}: {counted or 'no run was judged'}", ""]
     columns = list(dict.fromkeys(word for result in results for word, _ in result.facts))
     lines += ["| | " + " | ".join([plain(word) for word in ("run", *columns)]) + " | first problem |"]

@@ -10,7 +10,8 @@ from typing import Any, NamedTuple
 from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
 from capsize.history.verdict import Anomaly, Axis, Verdict, word_of
-from capsize.report.plain import count
+from capsize.report.known_bugs import matches
+from capsize.report.plain import count, visible
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
@@ -69,16 +70,21 @@ def faults_landed(*verdicts: Verdict) -> str:
 
 def render(
     verdict: Verdict, *, workload: str, seed: int, report: Path | None, repeat: str, note: str = "",
-    run: Mapping[str, Any] | None = None,
+    run: Mapping[str, Any] | None = None, ignored: str = "",
 ) -> str:  # fmt: skip
-    """Return the whole text, without a last newline; `note` is one more note, `run` the content of run.json."""
+    """Return the whole text, without a last newline; `note` is one more note, `run` the content of run.json.
+
+    `ignored` says what `--ignore` made of the verdict.
+    """
     notes = (
         *skip_reasons(verdict), *missed_faults(verdict), suspect_client(verdict, run or {}), low_rate(verdict),
         few_succeeded(verdict), long_gap(verdict, repeat), longest_stall(verdict), simulated(verdict),
         not_tested(verdict), note,
     )  # fmt: skip
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
-    lines += [f"  note    {note}" for note in notes if note]
+    if ignored:
+        lines.append(f"  ignored {ignored}")
+    lines += [f"  note    {note}" for note in (*unchecked(verdict), *notes) if note]
     if report is not None:
         lines.append(f"  report  {report}")
         if (issue := report.with_name(ISSUE)).is_file():
@@ -104,8 +110,18 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
             because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
     story = _story_lines(verdict, in_full, rest) if verdict.anomalies else []
+    story += _known_lines(verdict)
     # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
     return story + reasons if verdict.valid is False else reasons + story
+
+
+def _known_lines(verdict: Verdict) -> list[str]:
+    """Return the known bugs that anomalies match, and then the other anomalies; nothing if none matches."""
+    lines = [f"known   {match}" for match in matches(verdict.anomalies)]
+    others = [anomaly for anomaly in verdict.anomalies if anomaly.known_bug is None]
+    if lines and others:
+        lines.append(f"new     no known bug matches {counted_names(others)}")
+    return lines
 
 
 def reasons_of(verdict: Verdict, axis: Axis) -> list[str]:
@@ -179,6 +195,12 @@ def counted_names(anomalies: Iterable[Anomaly]) -> str:
 def not_tested(verdict: Verdict) -> str:
     """Return what a valid run did not test, with the command that does; "" for other runs."""
     return JsonObject.of(verdict.figures.get("untested")).text("note") if verdict.valid is True else ""
+
+
+def unchecked(verdict: Verdict) -> list[str]:
+    """Return a note for each check that did not run. Checkers name them in their figure "unchecked": check -> why."""
+    reasons = [JsonObject.of(figures).child("unchecked") for figures in verdict.figures.values()]
+    return [visible(f"not checked: {check}, because {why}", 600) for each in reasons for check, why in each.items()]
 
 
 def simulated(verdict: Verdict) -> str:

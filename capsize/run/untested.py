@@ -67,7 +67,7 @@ def untested(
     `powerless`: whether a majority lost its power at once; otherwise the others still have what was not synced.
     `simulated`: whether the system's Raft library was simulated beside the run.
     """
-    traits = frozenset[str]().union(*(_traits(word) for word in landed))
+    traits = frozenset[str]().union(*(traits_of(word) for word in landed))
     if not powerless:
         traits -= {"power"}
     if replaced or "network" not in traits:  # without any cut link, that is what to test first
@@ -83,7 +83,7 @@ def untested(
 
 def most_lost_power(faults: Iterable[ActiveFault], nodes: int) -> bool:
     """Return whether one power loss hit a majority of the nodes."""
-    return any("power" in _traits(fault.name) and 2 * len(fault.targets) > nodes for fault in faults)
+    return any("power" in traits_of(fault.name) and 2 * len(fault.targets) > nodes for fault in faults)
 
 
 def untested_by_all(verdicts: Sequence[Verdict], config: RunConfig) -> str:
@@ -139,6 +139,7 @@ def note(
     return f"not tested: {missing} · {command}{alone and f'; {alone}'}"
 
 
-def _traits(word: str) -> Collection[str]:
+def traits_of(word: str) -> Collection[str]:
+    """Return the name of a fault, and what it needs and does."""
     fault = FAULTS.get(word)
     return {word} if fault is None else {word, *fault.needs, *fault.hooks, *(fault.does or ())}

@@ -35,3 +35,4 @@ def test_damaged_data_or_lost_power_explains_it() -> None:
     for name, does in (("bit-flip", ["ends", "damages"]), ("power-loss", ["restarts"])):
         fault = {"f": name, "value": {"id": 1, "phase": "intend", "targets": ["n2"], "does": does}}
         assert judged({"n2": [BAD]}, fault).anomalies == ()
+        assert list(judged({"n2": [BAD]}, fault).figures["unchecked"]) == ["the servers' own reports of corruption"]

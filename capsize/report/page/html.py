@@ -27,6 +27,7 @@ from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE
 from capsize.history.verdict import Anomaly
 from capsize.report.issue import issue_of_page
+from capsize.report.known_bugs import matches
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.diagram.recording import Traces
@@ -46,7 +47,7 @@ from capsize.report.page.witness import ShownAnomaly, shown_anomalies
 from capsize.report.plain import command_line, count, several_lines, value_text, visible, word_text
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import ShownAxis, axes_of, not_tested
+from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
 
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""
@@ -241,6 +242,8 @@ def _summary(
             "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
         }[word], history, anomalies),
         "facts": [fact for fact in facts if fact],
+        "known_bugs": matches(run.story.order),
+        "unchecked": unchecked(run.verdict),
         "not_tested": visible(not_tested(run.verdict), 1000),
         "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),
         "repeat": command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),

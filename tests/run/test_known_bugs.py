@@ -1,0 +1,110 @@
+"""An anomaly matches a known bug only if every fact fits, and then says so wherever it is shown."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capsize.checker.timeline import Timeline
+from capsize.cluster.known_bugs import KnownBug
+from capsize.history.operation import Operation
+from capsize.history.store import write_json
+from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict
+from capsize.report.issue import write_issue
+from capsize.report.page.html import render
+from capsize.report.text import problems
+from capsize.run.known_bugs import with_known_bugs
+
+S = 10**9
+BUG = KnownBug("old-reads", "an old leader reads", "https://bugs.example/7", ("stale-read",))
+READ = Operation(1, "read", 0, None, 11 * S, 12 * S, "ok", 5, 0, 1)
+STALE = Anomaly("stale-read", ("it is old",), (READ,), details={"last_lines": "panic: too old"})
+RUN = {"release": "1.5.2", "tested": "thing ./thing", "config": {"options": {"reads": "local"}}}
+
+
+def partition(begin_s: int, end_s: int, *, landed: bool = True) -> Timeline:
+    fault = {"id": 1, "targets": ["n1"], "fault": {"fault": "partition"}, "does": []}
+    phases = [(begin_s, {"phase": "inject", "landed": landed}), (end_s, {"phase": "heal"})]
+    return Timeline({"time_ns": at * S, "f": "isolate-leader", "value": fault | phase} for at, phase in phases)
+
+
+def matches(bug: KnownBug, timeline: Timeline | None = None, run: dict[str, Any] = RUN) -> bool:
+    verdict = Verdict("run", {Axis.SAFETY: Finding(False)}, (STALE,))
+    marked = with_known_bugs(verdict, [bug], run, timeline or partition(5, 9), lambda: ["ready", "applied snapshot 7"])
+    assert marked.valid is False
+    return marked.anomalies[0].known_bug == BugReference(bug.name, bug.title, bug.link)
+
+
+@pytest.mark.parametrize(
+    ("fits", "does_not"),
+    [
+        ({}, {"anomalies": ("lost-write",)}),
+        ({"since": "1.5"}, {"since": "1.5.3"}),
+        ({"fixed_in": ("1.4.9", "1.5.3")}, {"fixed_in": ("1.5.2", "1.6.1")}),
+        ({"fixed_in": ("1.10.0",)}, {"fixed_in": ("1.4.9",)}),
+        ({"faults": ("partition",)}, {"faults": ("pause-process",)}),
+        ({"faults": ("network",), "within_s": 3}, {"faults": ("network",), "within_s": 2}),
+        ({"operations": ("read",)}, {"operations": ("cas",)}),
+        ({"options": {"reads": "local", "other": ""}}, {"options": {"reads": "loc"}}),
+        ({"output": "panic: too"}, {"output": "it is old"}),
+        ({"logged": r"snapshot \d"}, {"logged": "defragmenting"}),
+    ],
+)
+def test_each_fact_must_fit(fits: dict[str, Any], does_not: dict[str, Any]) -> None:
+    assert matches(replace(BUG, **fits))
+    assert not matches(replace(BUG, **does_not))
+
+
+def test_a_fault_must_have_landed_before_the_anomaly() -> None:
+    bug = replace(BUG, faults=("partition",))
+    assert not matches(bug, partition(13, 15))
+    assert not matches(bug, partition(5, 9, landed=False))
+
+
+def test_the_servers_own_release_counts_and_else_the_requested_one() -> None:
+    bug = replace(BUG, fixed_in=("1.5.3",))
+    assert not matches(bug, run={"release": "1.5.3", "tested": "thing 1.5.2"})
+    assert matches(bug, run={"tested": "thing 1.5.2"})
+    assert not matches(bug, run={"release": None, "tested": "thing ./thing"})
+
+
+@pytest.mark.parametrize(
+    ("facts", "problem"),
+    [
+        ({"anomalies": "stale-read"}, "expected a list of names"),
+        ({"fixed_in": ("latest",)}, "'latest' is not a release"),
+        ({"output": "("}, "is not a regular expression"),
+    ],
+)
+def test_a_fact_that_cannot_be_used_is_refused(facts: dict[str, Any], problem: str) -> None:
+    with pytest.raises(ValueError, match=problem):
+        replace(BUG, **facts)
+
+
+def stored(folder: Path, link: str) -> Verdict:
+    known = replace(STALE, operations=(), known_bug=BugReference(BUG.name, BUG.title, link))
+    verdict = Verdict("run", {Axis.SAFETY: Finding(False)}, (known, Anomaly("lost-write", ("it is gone",))))
+    write_json(folder / "verdict.json", verdict.to_json())
+    write_json(folder / "run.json", {"config": {"system": "thing", "seed": 7}})
+    return verdict
+
+
+def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
+    verdict = stored(tmp_path, BUG.link)
+    sentence = "stale-read matches the known bug old-reads: an old leader reads"
+    assert problems(verdict)[-2:] == [f"known   {sentence} ({BUG.link})", "new     no known bug matches lost-write"]
+    known, new = json.loads((tmp_path / "verdict.json").read_text())["anomalies"]
+    assert known["known_bug"] == {"name": "old-reads", "title": BUG.title, "link": BUG.link}
+    assert "known_bug" not in new
+    write_issue(tmp_path)
+    assert f"> {sentence} ({BUG.link})." in (tmp_path / "issue.md").read_text()
+    assert f'{sentence} (<a href="{BUG.link}"' in render(tmp_path)
+
+
+def test_a_page_links_only_to_the_web(tmp_path: Path) -> None:
+    stored(tmp_path, "javascript:alert(1)")
+    assert 'href="javascript' not in render(tmp_path)
