@@ -6,6 +6,7 @@ Several servers are compared: what differs is a node's own, and a list with all 
 from __future__ import annotations
 
 import http.client
+import os
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -151,8 +152,9 @@ def _servers(here: Path) -> Iterator[Server]:
             continue
         made = "/go-build" in program and folder == here
         for at, word in enumerate(words):
-            path = here if made else (folder / word).resolve()
-            if made or (path.is_file() and path.is_relative_to(here)):
+            path = here if made else Path(os.path.realpath(folder / word))
+            # Unlike Path.is_file, this accepts a word that is too long for a file name.
+            if made or (path.is_relative_to(here) and os.path.isfile(path)):  # noqa: PTH113
                 http = [port for port, ip in sorted(ports.items()) if _speaks_http(ip, port)]
                 client = http[0] if http else min(ports)
                 others = [port for port in sorted(ports) if port != client]

@@ -22,8 +22,8 @@ from typing import IO, Any
 import docker.errors
 
 from capsize.cluster.backends.backend import CAPABILITIES
-from capsize.cluster.backends.docker import DockerNode
 from capsize.cluster.backends.docker_engine import connect
+from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.loading import enter
 from capsize.cluster.loading.container_images import files_of, node_image_with
 from capsize.cluster.loading.described import DescribedSystem

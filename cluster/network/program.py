@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import sys
 
 PIPE_BYTES = 1 << 20
 SHOWN_MAX = 120
@@ -28,8 +29,9 @@ class Program:
         """The program's ends of both pipes."""
         for end in (self.stdin, self.stdout):
             os.set_blocking(end, False)
-            with contextlib.suppress(OSError, AttributeError):  # larger pipes are faster, if the kernel allows them
-                fcntl.fcntl(end, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
+            if sys.platform == "linux":
+                with contextlib.suppress(OSError):  # larger pipes are faster, if the kernel allows them
+                    fcntl.fcntl(end, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
         self.unfinished: list[bytes] = []
         """The parts of a line that is not complete yet."""
         self.unfinished_bytes = 0

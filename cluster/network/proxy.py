@@ -33,6 +33,8 @@ from capsize.cluster.network.flow import Flow, Side
 if TYPE_CHECKING:  # imported for the first Maelstrom program only
     from capsize.cluster.network.router import Router
 
+MAX_FILES_ON_MACOS = 10_240
+"""macOS has no hard limit of open files, but rejects a soft limit above this one."""
 Place = tuple[str, int] | str
 """The address of a socket: (host, port), or the path of a Unix socket."""
 
@@ -259,8 +261,9 @@ async def serve(host: str) -> None:
 
 def main() -> None:
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    with contextlib.suppress(ValueError, OSError):  # macOS has no limit, and rejects this call
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each connection needs two files
+    wanted = MAX_FILES_ON_MACOS if most == resource.RLIM_INFINITY else most
+    with contextlib.suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))  # each connection needs two files
     asyncio.run(serve(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1"))
 
 

@@ -312,7 +312,8 @@ def test_init_takes_ports_and_flags_from_a_running_server(folder: Path, capsys: 
     (folder / "kv.py").write_text(SERVER)
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         raft, web = one.getsockname()[1], other.getsockname()[1]
-    argv = [sys.executable, "kv.py", f"--raft=127.0.0.1:{raft}", f"--port={web}", f"--peer=10.0.0.1:{raft}0", "serve"]
+    argv = [sys.executable, "-X" + "long" * 100, "kv.py"]  # the second word is too long for a file name
+    argv += [f"--raft=127.0.0.1:{raft}", f"--port={web}", f"--peer=10.0.0.1:{raft}0", "serve"]
     with subprocess.Popen(argv, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as server:
         assert server.stdout is not None
         try:

@@ -190,9 +190,10 @@ def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypa
     cluster: Any = SimpleNamespace(
         tells_leader=True, nodes=(leader, other, other), statuses=dict, key=str, number=int, write=lambda *_: None
     )
+    cluster.system = SimpleNamespace(election_s=3.0)
     monkeypatch.setattr(leadership, "_named", lambda *_, **__: next(terms))
     monkeypatch.setattr(leadership, "_stall", lambda _, absent, __: 4.3 if absent is leader else 0.1)
-    for election_s, verdicts in ((1.2, ["good"]), (5.0, ["note", "good"])):
+    for election_s, verdicts in ((1.2, ["good"]), (5.0, ["note", "note", "good"])):
         monkeypatch.setattr(leadership, "_election", lambda _, took=election_s: took)
         assert [result.verdict for result in leadership.leader(cluster)] == verdicts
 
