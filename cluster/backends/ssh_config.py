@@ -5,6 +5,8 @@ from __future__ import annotations
 import logging
 import os
 import pwd
+import re
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -43,14 +45,35 @@ class HostSettings:
     jumps: tuple[Host, ...] = ()
     """Hosts to go through, the nearest first."""
     command: str | None = None
-    """A program whose stdin and stdout are the connection."""
+    """A shell command whose stdin and stdout are the connection, with its `%` tokens."""
+    alias: str = ""
+    """The name that the user gave for the host."""
+
+    def proxy_argv(self, user: str, port: int) -> list[str]:
+        """Return how ssh would run `command` for this login; raises BackendError if a shell would misread a value."""
+        values = {"%": "%", "h": self.address, "n": self.alias, "p": str(port), "r": user}
+
+        def expand(token: re.Match[str]) -> str:
+            value = values[token[1]]
+            if shlex.quote(value) != value:
+                raise BackendError(f"ssh: ProxyCommand, {token[0]}: a shell would interpret {value!r}")
+            return value
+
+        command = re.sub("%([%hnpr])", expand, self.command or "")
+        return [os.environ.get("SHELL") or "/bin/sh", "-c", f"exec {command}"]
+
+
+class _Config(paramiko.SSHConfig):
+    """Leaves the tokens of ProxyCommand alone: paramiko knows only some, and not the user and port of a nodes file."""
+
+    TOKENS_BY_CONFIG_KEY = {**paramiko.SSHConfig.TOKENS_BY_CONFIG_KEY, "proxycommand": []}  # noqa: RUF012
 
 
 def settings_of(name: str) -> HostSettings:
     """Return the settings for the host `name`; raises BackendError for an invalid configuration."""
     user = Path("~/.ssh/config").expanduser()
     try:
-        entries = paramiko.SSHConfig.from_text(_configuration(name, (user, SYSTEM))).lookup(name)
+        entries = _Config.from_text(_configuration(name, (user, SYSTEM))).lookup(name)
         jumps = str(entries.get("proxyjump", "none"))
         return HostSettings(
             entries["hostname"],
@@ -58,11 +81,12 @@ def settings_of(name: str) -> HostSettings:
             int(entries["port"]) if "port" in entries else None,
             tuple(_files(entries.get("identityfile", []))),
             entries.get("identitiesonly") == "yes",
-            tuple(_files([word for key, usual in KNOWN_HOSTS.items() for word in entries.get(key, usual).split()])),
+            tuple(path for key, usual in KNOWN_HOSTS.items() for path in _files_in(entries.get(key, usual))),
             entries.get("hostkeyalias"),
             entries.get("stricthostkeychecking") in ("no", "off", "false", "accept-new"),
             () if jumps == "none" else tuple(_jump(word.strip()) for word in jumps.split(",")),
             entries.get("proxycommand"),
+            name,
         )
     except (paramiko.SSHException, subprocess.TimeoutExpired, UsageError, ValueError) as error:
         raise BackendError(f"ssh: {user}, host {name}: {error}") from None
@@ -88,6 +112,7 @@ def _configuration(name: str, files: Sequence[Path]) -> str:
         raise ValueError(done.stderr.strip().partition("\n")[0].strip())
     home = os.path.join(pwd.getpwuid(os.getuid()).pw_dir, ".ssh/")  # noqa: PTH118 (keeps the slash)
     lines = [line for line in done.stdout.splitlines() if not line.startswith(("host ", "canonical"))]
+    lines = [line for line in lines if len(line.split()) > 1]  # OpenSSH 8.5 and 8.6 print `logverbose` without a value
     return "\n".join(line.replace(f" {home}", " ~/.ssh/") if "knownhosts" in line else line for line in lines)
 
 
@@ -107,6 +132,18 @@ def _files(words: Sequence[str]) -> Iterator[Path]:
         path = Path(word).expanduser()
         if path.exists():
             yield path
+
+
+def _files_in(text: str) -> Iterator[Path]:
+    """Yield the existing files of a list. `ssh -G` prints names with spaces without quotes, so the longest one wins."""
+    words = text.replace('"', "").split(" ")
+    while words:
+        # os.path, because pathlib raises for an unknown ~user and for a name that is too long.
+        names = [os.path.expanduser(" ".join(words[: count + 1])) for count in range(len(words))]  # noqa: PTH111
+        existing = [count for count, name in enumerate(names) if os.path.isfile(name)]  # noqa: PTH113
+        if existing:
+            yield Path(names[existing[-1]])
+        del words[: max(existing, default=0) + 1]
 
 
 def _jump(text: str) -> Host:

@@ -6,6 +6,7 @@ import base64
 import contextlib
 import getpass
 import logging
+import shlex
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -117,7 +118,7 @@ class Connector:
                     client.offer_only(settings.keys)
                 client.connect(
                     settings.address, port, user, timeout=CONNECT_S, banner_timeout=CONNECT_S, auth_timeout=CONNECT_S,
-                    channel_timeout=CONNECT_S, sock=_way_to(settings, port, through), **keys,
+                    channel_timeout=CONNECT_S, sock=_way_to(settings, user, port, through), **keys,
                 )  # fmt: skip
             except paramiko.BadHostKeyException as error:
                 client.close()
@@ -186,10 +187,10 @@ def _load(known: paramiko.HostKeys, path: Path) -> None:
 Way = paramiko.Channel | paramiko.ProxyCommand | None
 
 
-def _way_to(settings: HostSettings, port: int, through: Connection | None) -> Way:
+def _way_to(settings: HostSettings, user: str, port: int, through: Connection | None) -> Way:
     """Return the channel for an indirect connection; None for a direct one."""
     if through is None:
-        return paramiko.ProxyCommand(settings.command) if settings.command else None
+        return paramiko.ProxyCommand(shlex.join(settings.proxy_argv(user, port))) if settings.command else None
     transport = through.get_transport()
     assert transport is not None
     return transport.open_channel("direct-tcpip", (settings.address, port), ("127.0.0.1", 0), timeout=CONNECT_S)

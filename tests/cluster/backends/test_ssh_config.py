@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -48,7 +49,32 @@ def test_a_host_without_an_entry_and_a_user_without_a_file_have_the_defaults(fol
 def test_the_known_hosts_of_the_machine_count_and_tokens_are_replaced(folder: Path) -> None:
     (folder / "config").write_text(f"GlobalKnownHostsFile {folder}/known_lab\nProxyCommand nc %h %p\nPort 2200\n")
     assert settings_of("one").known_hosts == (folder / "known_hosts", folder / "known_lab")
-    assert settings_of("one").command == "nc one 2200"
+    assert settings_of("one").proxy_argv("me", 2200)[1:] == ["-c", "exec nc one 2200"]
+
+
+def test_a_shell_runs_the_proxy_command_with_all_its_tokens(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHELL", "/bin/sh")
+    monkeypatch.setenv("GATE", "gate")
+    (folder / "config").write_text("Host one\n HostName 10.0.0.1\n ProxyCommand /bin/echo $GATE %n %r@%h:%p 100%%h\n")
+    assert subprocess.check_output(settings_of("one").proxy_argv("ops", 2222)) == b"gate one ops@10.0.0.1:2222 100%h\n"
+    with pytest.raises(BackendError, match="a shell would interpret 'a;b'"):
+        settings_of("one").proxy_argv("a;b", 22)
+
+
+def test_known_hosts_may_have_spaces_in_their_names(folder: Path) -> None:
+    (folder / "lab of mine").write_text("")
+    (folder / "config").write_text('UserKnownHostsFile "~/.ssh/lab of mine" ~/.ssh/gone "~/.ssh/known_lab"\n')
+    assert settings_of("one").known_hosts[:2] == (folder / "lab of mine", folder / "known_lab")
+
+
+@WITH_SSH
+def test_a_setting_without_a_value_as_openssh_8_5_prints_it_is_ignored(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (folder / "ssh").write_text("#!/bin/sh\necho 'hostname 10.0.0.1'; echo logverbose; echo 'port 2200'\n")
+    (folder / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(folder))
+    assert (settings_of("one").address, settings_of("one").port) == ("10.0.0.1", 2200)
 
 
 @WITH_SSH
