@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -10,7 +11,8 @@ from typing import Any
 import click
 
 from capsize.cli import options
-from capsize.errors import CapsizeError, no_such
+from capsize.config import BACKENDS
+from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.store import runs
 from capsize.report.plain import terminal_line
 
@@ -19,9 +21,10 @@ SHELVES = ("systems", "workloads", "faults", "models", "mutants", "runs")
 
 @click.command("list")
 @click.argument("shelf", metavar=f"[{'|'.join(SHELVES)}]", default="")
+@click.option("--backend", metavar="|".join(BACKENDS), help="With faults: show what only this backend lacks.")
 @options.store
 @options.as_json
-def listing(shelf: str, store: Path, as_json: bool) -> int:
+def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
     """List systems, workloads, faults and models.
 
     Also lists mutants, and the runs in the store. Without an argument, lists everything but the runs.
@@ -29,7 +32,11 @@ def listing(shelf: str, store: Path, as_json: bool) -> int:
     if shelf and shelf not in SHELVES:
         raise no_such("list", shelf, SHELVES)
     wanted = [shelf] if shelf else [name for name in SHELVES if name != "runs"]
-    shelves = {name: _shelf(name, store) for name in wanted}
+    if backend is not None and backend not in BACKENDS:
+        raise no_such("backend", backend, BACKENDS, flag="--backend")
+    if backend is not None and "faults" not in wanted:
+        raise UsageError(f"--backend: {shelf} do not depend on it; only `capsize list faults` takes it")
+    shelves = {name: _faults(backend) if name == "faults" else _shelf(name, store) for name in wanted}
     if as_json:
         print(json.dumps({"version": 1, "command": "list", **shelves}))
         return 0
@@ -38,22 +45,38 @@ def listing(shelf: str, store: Path, as_json: bool) -> int:
             print(f"{'' if number == 0 else chr(10)}{name}")
         indent = "" if shelf else "  "
         width = max((len(str(row["name"])) for row in rows), default=0)
+        reasons = _reasons(rows)
         for row in rows:
             more = f"  ({row['more']})" if row.get("more") else ""
             print(terminal_line(f"{indent}{row['name']!s:<{width}}  {row['says']}{more}".rstrip()))
-            for place, why in row.get("refused", {}).items():
-                print(f"{indent}{'':<{width}}    not on {place}: {why}")
+            refused = row.get("refused", {}).items()
+            if places := [place for place, why in refused if len(reasons[place, why]) < len(rows)]:
+                print(f"{indent}{'':<{width}}    not on {', '.join(places)}")
             for key, text in row.get("options", {}).items():
                 print(f"{indent}{'':<{width}}    --opt {key}=…  {text}")
+        if reasons:
+            print()
+        for (place, why), refusing in reasons.items():
+            what = "any fault" if len(refusing) == len(rows) else ", ".join(refusing)
+            print(f"{indent}{place} cannot inject {what}: {why}")
         if not rows:
             print(f"{indent}no {name}" + (f" in {store}" if name == "runs" else ""))
     return 0
 
 
+def _reasons(rows: Iterable[dict[str, Any]]) -> dict[tuple[str, str], list[str]]:
+    """Return the faults that are impossible for each backend and reason, so that a reason is printed once."""
+    reasons: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    for row in rows:
+        for place, why in row.get("refused", {}).items():
+            reasons[place, why].append(row["name"])
+    return dict(sorted(reasons.items()))
+
+
 def _shelf(name: str, store: Path) -> list[dict[str, Any]]:
     if name == "runs":
         return _runs(store)
-    shelves = {"systems": _systems, "workloads": _workloads, "faults": _faults, "models": _models, "mutants": _mutants}
+    shelves = {"systems": _systems, "workloads": _workloads, "models": _models, "mutants": _mutants}
     return shelves[name]()
 
 
@@ -82,14 +105,16 @@ def _workloads() -> list[dict[str, Any]]:
     ]
 
 
-def _faults() -> list[dict[str, Any]]:
+def _faults(backend: str | None) -> list[dict[str, Any]]:
+    """Return the faults, each with the backends that cannot inject it here: `backend`, or all."""
     from capsize.cluster.backends.choose import missing_here
     from capsize.nemesis.faults import FAULTS
 
-    places = missing_here()
+    places = missing_here(backend)
     rows: list[dict[str, Any]] = []
     for word, fault in FAULTS.items():
-        whys = {place: [lacks[need] for need in sorted(fault.needs & lacks.keys())] for place, lacks in places.items()}
+        needs = fault.needs or {"processes"}  # every fault needs nodes
+        whys = {place: [lacks[need] for need in sorted(needs & lacks.keys())] for place, lacks in places.items()}
         rows.append({
             "name": word, "says": fault.says(), "more": _needed(fault.needs, fault.hooks - {"status"}),
             "needs": sorted(fault.needs), "refused": {place: why[0] for place, why in whys.items() if why},

@@ -82,17 +82,25 @@ def place_instead(config: RunConfig, label: str, backend: Backend, error: Backen
     return LocalBackend(label, disk=config.disk), f"local: {reason}"
 
 
-def missing_here() -> Mapping[str, Mapping[str, str]]:
+def missing_here(name: str | None = None) -> Mapping[str, Mapping[str, str]]:
     """Return the missing capabilities of each backend on this machine, with reasons, without creating a node.
 
+    With `name`, return only that backend; "auto" is the one that a run would take.
     Some capabilities can only be checked on a node, such as loop devices and packet queues of Docker's kernel. They
     count as available here. The same holds for ssh hosts: root on Linux has all capabilities.
     """
-    from capsize.cluster.backends.docker_engine import engine_answers
+    missing: dict[str, Mapping[str, str]] = {}
+    if name in (None, "auto", "docker"):
+        from capsize.cluster.backends.docker_engine import engine_answers
 
-    answers, why = engine_answers()
-    docker = dict[str, str]() if answers else dict.fromkeys(CAPABILITIES, why)
-    return {"docker": docker, "local": LocalBackend("capsize-asks").missing, "ssh": {}}
+        answers, why = engine_answers(ANSWER_S)
+        missing["docker"] = {} if answers else dict.fromkeys(CAPABILITIES, why)
+        if name == "auto":
+            name = "docker" if answers else "local"
+    if name in (None, "local"):
+        missing["local"] = LocalBackend("capsize-asks").missing
+    missing["ssh"] = {}
+    return missing if name is None else {name: missing[name]}
 
 
 def _ssh(label: str, disk: str, nodes_file: Path | None, way: Mapping[str, Any]) -> tuple[Backend, str]:

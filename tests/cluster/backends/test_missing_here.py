@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -52,4 +53,31 @@ def test_the_list_names_every_word_what_it_needs_and_where_it_is_refused(
     assert set(rows["cut-clients"]["refused"]) == {"docker"}
     assert invoke(["list", "faults"]) == 0
     shown = capsys.readouterr().out
-    assert "not on docker: no Docker engine answers" in shown
+    assert shown.count("no Docker engine answers") == 1
+    assert "docker cannot inject any fault: no Docker engine answers" in shown
+    assert "not on docker" not in shown
+
+
+@pytest.mark.parametrize("backend", ["local", "auto"])
+def test_the_list_for_one_backend_marks_its_impossible_faults_and_gives_each_reason_once(
+    backend: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DOCKER_HOST", "unix:///nowhere/docker.sock")
+    monkeypatch.setattr("capsize.cluster.backends.local._why_no_clock", lambda: "no libfaketime")
+    assert invoke(["list", "faults", "--backend", backend]) == 0
+    shown = capsys.readouterr().out
+    assert "no Docker engine" not in shown
+    assert shown.count("not on local") > 1
+    assert shown.count("no libfaketime") == 1
+    assert re.search(r"^local cannot inject .*clock.*: no libfaketime$", shown, re.MULTILINE)
+
+
+@pytest.mark.parametrize(
+    ("words", "problem"),
+    [(["faults", "--backend", "dokcer"], "did you mean 'docker'"), (["models", "--backend", "ssh"], "only `capsize")],
+)
+def test_a_backend_that_is_unknown_or_changes_nothing_is_refused(
+    words: list[str], problem: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert invoke(["list", *words]) != 0
+    assert problem in capsys.readouterr().err
