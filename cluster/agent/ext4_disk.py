@@ -9,6 +9,7 @@ import errno
 import fcntl
 import os
 import struct
+import sys
 import threading
 import time
 from typing import Any
@@ -196,6 +197,8 @@ class Ext4Disk(Disk):
         """Use up all free space with one file."""
         if self.frozen:
             raise RequestError("a frozen disk cannot be filled")
+        if sys.platform != "linux":
+            raise RequestError("ext4 disks need Linux")
         filler = os.open(self.filler, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
         end = os.fstat(filler).st_size
         try:

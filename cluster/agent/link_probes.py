@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import sys
 import threading
 import time
 import zlib
@@ -82,8 +83,9 @@ class LinkProbes:
     def send_series(self, host: str, port: int, name: str, count: int, size: int, *, for_s: float) -> None:
         """Send numbered packets of at least `size` bytes, without UDP checksum: the kernel would drop damaged ones."""
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as out:
-            with contextlib.suppress(OSError):  # Linux only
-                out.setsockopt(socket.SOL_SOCKET, SO_NO_CHECK, 1)
+            if sys.platform == "linux":
+                with contextlib.suppress(OSError):  # some sandboxes lack it
+                    out.setsockopt(socket.SOL_SOCKET, SO_NO_CHECK, 1)
             for number in range(count):
                 head = f"series {name} {number} {time.monotonic_ns()} ".encode()
                 out.sendto(with_checksum(head + b"x" * max(0, size - len(head) - 8) + b" " * 9), (host, port))

@@ -8,6 +8,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.polling import attempts, wait_until
@@ -18,6 +19,8 @@ from capsize.cluster.agent.results import ProcessState
 EXIT_CODE_WITHIN_S = 0.5
 WHOLE_SYSTEM_SIGNALS = (signal.SIGKILL, signal.SIGSTOP, signal.SIGCONT)
 """These go to all processes of the system; any other signal goes to the main process's group only."""
+ENDED = (ProcessLookupError, PermissionError) if sys.platform == "darwin" else (ProcessLookupError,)
+"""How a signal fails if its processes have just ended. macOS refuses one to a group of zombies."""
 
 
 class Process:
@@ -154,7 +157,7 @@ class Process:
         """
         recorded = self.recorded()
         if recorded and self.state().alive:
-            with contextlib.suppress(ProcessLookupError):
+            with contextlib.suppress(*ENDED):
                 os.killpg(recorded[0], signal.SIGSTOP if number == signal.SIGKILL else number)
                 if number not in WHOLE_SYSTEM_SIGNALS:
                     return
@@ -162,7 +165,7 @@ class Process:
         while left := [pid for pid in self.members() if pid not in signalled]:
             for pid in left:
                 signalled.add(pid)
-                with contextlib.suppress(ProcessLookupError):
+                with contextlib.suppress(*ENDED):
                     (os.killpg if recorded and pid == recorded[0] else os.kill)(pid, number)
 
     def kill(self, wait_s: float = 5.0) -> bool:

@@ -10,6 +10,7 @@ import contextlib
 import os
 import socket
 import struct
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,6 +23,8 @@ CONTROLLER = "controller"
 NODE, RUN = "CAPSIZE_NODE", "CAPSIZE_RUN"
 NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, REQUEST = 4, 20, 1
 ANY = 0xFFFFFFFF
+SOL_LOCAL, LOCAL_PEERPID = 0, 2
+"""Of macOS's <sys/un.h>."""
 
 
 class Callers:
@@ -40,9 +43,8 @@ class Callers:
         Return None if that end is closed already, or belongs to an unrelated process.
         """
         if end.family == socket.AF_UNIX:
-            (pid,) = struct.unpack_from("=i", end.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
-            with contextlib.suppress(psutil.Error):
-                return self._belongs_to(psutil.Process(pid))
+            with contextlib.suppress(OSError, psutil.Error):
+                return self._belongs_to(psutil.Process(_peer_pid(end)))
             return None
         try:
             caller, called = end.getpeername(), end.getsockname()
@@ -93,11 +95,23 @@ class Callers:
         return None
 
 
+def _peer_pid(end: socket.socket) -> int:
+    """Return the process that has the other end of a Unix socket."""
+    if sys.platform == "linux":
+        credentials = end.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+    else:
+        credentials = end.getsockopt(SOL_LOCAL, LOCAL_PEERPID, 4)
+    return int(struct.unpack_from("=i", credentials)[0])
+
+
 def socket_number(caller: Address, called: Address) -> int:
     """Return the inode of the caller's socket; 0 if it is closed.
 
-    It uses sock_diag(7), because reading /proc/net/tcp takes milliseconds with thousands of sockets.
+    It uses sock_diag(7), because reading /proc/net/tcp takes milliseconds with thousands of sockets. Raises OSError
+    where there is no such interface.
     """
+    if sys.platform != "linux":
+        raise OSError("sock_diag needs Linux")
     ports = struct.pack("!HH", caller[1], called[1])
     addresses = b"".join(socket.inet_aton(host).ljust(16, b"\0") for host, _ in (caller, called))
     query = struct.pack("=BBBxI", socket.AF_INET, socket.IPPROTO_TCP, 0, ANY)

@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from capsize.cluster.network import callers
 from capsize.cluster.network.callers import CONTROLLER, NODE, RUN, Callers
 
 CALL = "import socket, sys; end = socket.create_connection((sys.argv[1], int(sys.argv[2]))); end.recv(1)"
@@ -59,10 +58,8 @@ def test_connections_that_a_node_opens_at_once_are_all_its_own(found: Callers, s
 def test_elsewhere_than_on_linux_processes_are_asked(
     found: Callers, server: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def refused(*_: object) -> int:
-        raise OSError("no such interface")
-
-    monkeypatch.setattr(callers, "socket_number", refused)
+    monkeypatch.setattr("sys.platform", "darwin")
+    monkeypatch.delattr("socket.AF_NETLINK", raising=False)
     assert named(found, server, **{NODE: "n1"}) == "n1"
 
 
