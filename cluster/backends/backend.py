@@ -62,9 +62,9 @@ class Backend(ABC):
         """Why clients can no longer reach any node, whatever the system does; None while they can."""
         return None
 
-    def leaked_ports(self) -> Sequence[tuple[str, str]]:
-        """Return (node, port) of each address of the relay that the adapter gave to a node, where it leads nowhere."""
-        return ()
+    def address_problem(self) -> str:
+        """Return what to change if the adapter gave a node an address of the relay, which leads nowhere; else ""."""
+        return ""
 
     def miss(self, why: str, *capabilities: str) -> None:
         """Mark these capabilities as missing, with the reason `why`; do nothing if that is ""."""

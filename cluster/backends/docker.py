@@ -99,11 +99,16 @@ class DockerBackend(Backend):
     def failure(self) -> BackendError | None:
         return self._relay.failure if self._relay else None
 
-    def leaked_ports(self) -> Sequence[tuple[str, str]]:
-        nodes = {node.address: node.name for node in self.nodes}
-        ports = {number: name for name, number in self._ports.items()}
-        leaked = sorted(self._relay.leaked) if self._relay else []
-        return [(nodes[host], ports.get(number, str(number))) for host, number in leaked]
+    def address_problem(self) -> str:
+        if self._relay is None or not self._relay.leaked:
+            return ""
+        host, number = min(self._relay.leaked)
+        node = next(node.name for node in self.nodes if node.address == host)
+        port = next((name for name, known in self._ports.items() if known == number), str(number))
+        return (
+            f"the adapter gave {node}.reach({port!r}) to a node, but with this engine that is a loopback port of the "
+            f"controller; use reach({port!r}, frm=node) for addresses that nodes get"
+        )
 
     def describe(self) -> dict[str, object]:
         engine = self._client.version()["Version"]

@@ -113,7 +113,7 @@ class Relay:
     def __init__(self, far: FarProcess) -> None:
         self.failure: BackendError | None = None
         """Why the relay has stopped, unless `close` stopped it. All its ports refuse connections then."""
-        self.leaked: set[Address] = set()
+        self.leaked = frozenset[Address]()
         """Targets whose loopback address was sent to a server, where it leads nowhere."""
         self._far = far
         self._stream = Multiplexer(self._write, self._control)
@@ -167,7 +167,7 @@ class Relay:
         text = b" ".join(words)
         if LOOPBACK.encode() in text:
             numbers = {int(number) for number in re.findall(rb"(?<![\w.])\d{5}(?![\w.])", text)}
-            self.leaked |= {port.target for port in self._ports.values() if port.address[1] in numbers}
+            self._note_leaked(numbers)
 
     def close(self) -> None:
         """Reset all connections, and free the ports."""
@@ -184,6 +184,10 @@ class Relay:
             check = self._checks[number] = Future()
             self._loop.call_soon_threadsafe(self._stream.send, Frame.CHECK, number, pack_address(target))
         return check
+
+    def _note_leaked(self, numbers: set[int]) -> None:
+        with self._lock:
+            self.leaked |= {port.target for port in self._ports.values() if port.address[1] in numbers}
 
     def _raise_if_stopped(self) -> None:
         if self._stopped.is_set():
@@ -284,4 +288,4 @@ class Relay:
         """Note loopback addresses in a request, except its own: HTTP sends that one in every request."""
         if LOOPBACK.encode() in request:
             numbers = {int(number) for number in LOOPBACK_ADDRESS.findall(request)} - {through.address[1]}
-            self.leaked |= {port.target for port in self._ports.values() if port.address[1] in numbers}
+            self._note_leaked(numbers)
