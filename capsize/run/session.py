@@ -144,6 +144,8 @@ class ClusterSession:
 
     def _start(self, why: str) -> None:
         cluster = self.cluster
+        if cluster.backend.relayed:
+            why += "; clients connect through a relay"
         self.say(f"backend   {why}")
         self.plan = fit(self.plan, cluster.backend)
         for reason in self.plan.left_out:
@@ -240,8 +242,16 @@ class ClusterSession:
 
     @property
     def failure(self) -> CapsizeError | None:
-        """Why the run cannot continue: the history cannot be written, or the workload broke. None if it can."""
-        return self.recorder.failure or next((load.failure for load in self._loads if load.failure), None)
+        """Why the run cannot continue: the history cannot be written, or the backend or the workload broke."""
+        failures = [self.recorder.failure, self.cluster.backend.failure, *(load.failure for load in self._loads)]
+        return next(filter(None, failures), None)
+
+    def _raise_failure(self) -> None:
+        """Raise `failure`, if there is one. The history records the backend's, so that no check blames the system."""
+        if self.cluster.backend.failure is not None:
+            self.nemesis.report(str(self.cluster.backend.failure))
+        if self.failure is not None:
+            raise self.failure
 
     def show(self, phase: str, waits_for: str = "") -> None:
         """Send the current state to the listener."""
@@ -311,12 +321,13 @@ class ClusterSession:
         """
         with self.judgeable():
             self.calm()
-            if self.failure is not None:
-                raise self.failure
+            self._raise_failure()
             if not self.interruption.is_set():
                 self._recover()
+                self._raise_failure()
             if not self.interruption.is_set():
                 self._read_finally()
+                self._raise_failure()
                 self._look_for_retries()
             self._report_interruption()
             self.service.close()
