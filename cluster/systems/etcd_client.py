@@ -35,6 +35,10 @@ TOO_MANY_REQUESTS = "etcdserver: too many requests"
 
 ALL_KEYS = {"key": base64.b64encode(b'"').decode(), "range_end": "AA=="}
 """The range of all keys of clients, which are JSON texts. etcd refuses a rewrite of a range that has an end."""
+MAX_REWRITTEN_KEYS = 126
+"""etcd allows 128 operations in a transaction; the deletion and the written key are two of them."""
+MAX_REWRITTEN_BYTES = 1_000_000
+"""Of keys and values in base64; etcd allows requests of 1.5 MB."""
 
 
 class EtcdClient(Client):
@@ -128,15 +132,19 @@ class EtcdClient(Client):
         return self._ask("/v3/kv/txn", {"success": [old, {"request_put": put}]})
 
     def _rewritten(self, put: Mapping[str, str]) -> Any:
-        """Write by deleting all keys and writing them again, in one transaction that fails if any key changed."""
+        """Write by deleting all keys and writing them again, in one transaction that fails if any key changed.
+
+        If they do not fit into one transaction, it takes the last keys that do.
+        """
         for _ in range(TRIES):
             with nothing_written_yet():
                 current = self._ask("/v3/kv/range", ALL_KEYS)
-            values = {entry["key"]: entry["value"] for entry in current.get("kvs", ())} | {put["key"]: put["value"]}
+            rewritten, entries = _last_keys(current.get("kvs", []))
+            values = {entry["key"]: entry["value"] for entry in entries} | {put["key"]: put["value"]}
             next_revision = str(int(current["header"]["revision"]) + 1)
-            unchanged = {**ALL_KEYS, "target": "MOD", "result": "LESS", "mod_revision": next_revision}
+            unchanged = {**rewritten, "target": "MOD", "result": "LESS", "mod_revision": next_revision}
             puts = [{"request_put": {"key": key, "value": value}} for key, value in values.items()]
-            everything = [{"request_delete_range": ALL_KEYS}, *puts]
+            everything = [{"request_delete_range": rewritten}, *puts]
             answer = self._ask("/v3/kv/txn", {"compare": [unchanged], "success": everything})
             if answer.get("succeeded"):
                 return answer
@@ -216,6 +224,15 @@ class EtcdClient(Client):
             "term": int(header.get("raft_term", 0)),
             "served_by": self.node.name,
         }
+
+
+def _last_keys(entries: Sequence[Mapping[str, str]]) -> tuple[Mapping[str, str], Sequence[Mapping[str, str]]]:
+    """Return the range and the entries of the last keys that one transaction can rewrite; `entries` are sorted."""
+    sizes = itertools.accumulate(len(entry["key"]) + len(entry["value"]) for entry in reversed(entries))
+    fitting = min(MAX_REWRITTEN_KEYS, max(1, sum(size <= MAX_REWRITTEN_BYTES for size in sizes)))
+    if fitting >= len(entries):
+        return ALL_KEYS, entries
+    return {**ALL_KEYS, "key": entries[-fitting]["key"]}, entries[-fitting:]
 
 
 def _versioned(answer: Any) -> Versioned:

@@ -7,15 +7,17 @@ confirmed. A watch shows each revision once, in order.
 from __future__ import annotations
 
 import base64
-import contextlib
 import threading
 import time
 from abc import ABC, abstractmethod
+from collections.abc import Iterable
+from http.client import HTTPException
 from typing import Any
 
 from capsize.cluster.node import Node
-from capsize.cluster.protocols.http_client import post_json
+from capsize.cluster.protocols.http_client import HttpStatusError, post_json
 from capsize.cluster.systems.etcd_watch import KEPT, EtcdWatch
+from capsize.errors import DefiniteError, in_words
 
 TTL_S = 2
 """What is asked for. It is well above an election timeout: a leader that is cut off must step down before it would end
@@ -24,16 +26,23 @@ RENEWALS = 4
 """Renewals in the time of a lease."""
 ASKED_WITHIN_S = 3.0
 """Everything is given up when nobody has asked for so long: the run is over."""
+NO_SERVICE = (OSError, HTTPException, HttpStatusError, DefiniteError)
+"""The errors of a node that a fault keeps from serving."""
 
 
 class Kept(ABC):
     """Call `look` often: it returns what etcd did wrong since the last call, as `name: sentence`, or ""."""
 
+    check: str
+    """What it checks, in words that follow "not checked:"."""
     pause_s: float = 0.05
 
     def __init__(self, node: Node) -> None:
         self.node = node
         self.wrong: list[str] = []
+        self.has_checked = False
+        self.error: Exception | None = None
+        """Why the last step failed, if it did."""
         self._asked_s = 0.0
         self._thread: threading.Thread | None = None
 
@@ -47,10 +56,18 @@ class Kept(ABC):
 
     def _keep(self) -> None:
         while time.monotonic() - self._asked_s < ASKED_WITHIN_S:
-            with contextlib.suppress(Exception):  # faults may keep the node from answering; then nothing is sure
-                self.go_on()
+            self.step()
             time.sleep(self.pause_s)
         self.end()
+
+    def step(self) -> None:
+        """Take the next step; never raises."""
+        try:
+            self.go_on()
+        except Exception as error:  # faults may keep the node from answering; then nothing is sure
+            self.error = error
+        else:
+            self.error = None
 
     @abstractmethod
     def go_on(self) -> None:
@@ -63,6 +80,8 @@ class Kept(ABC):
 
 class KeptLease(Kept):
     """A lease that is renewed in time. It must not end, nor may the key that belongs to it."""
+
+    check = "that leases last"
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -88,6 +107,7 @@ class KeptLease(Kept):
     def _renew(self) -> None:
         sent_s = time.monotonic()
         answer = self._ask("lease/keepalive", {"ID": self._lease})
+        self.has_checked = self.has_checked or "result" in answer
         if int(answer.get("result", {}).get("TTL", 0)) > 0:
             self._sure_until_s = sent_s + self._ttl_s
             return
@@ -106,6 +126,8 @@ class KeptLease(Kept):
 
 class KeptWatch(Kept):
     """A watch that continues after the last revision that it showed."""
+
+    check = "that watches repeat no change"
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -126,7 +148,24 @@ class KeptWatch(Kept):
                     f"revision {self._last:,}."
                 )
                 return
-            self._last = revision
+            self._last, self.has_checked = revision, True
 
     def end(self) -> None:
         self._watch.close()
+
+
+def unchecked(kept: Iterable[Kept]) -> dict[str, str]:
+    """Return the checks that worked through no node, or that are stuck at an answer: check -> why."""
+    by_check: dict[str, list[Kept]] = {}
+    for each in kept:
+        by_check.setdefault(each.check, []).append(each)
+    reasons: dict[str, str] = {}
+    for check, alike in by_check.items():
+        errors = [(each.node.name, each.error) for each in alike if each.error is not None]
+        stuck = [(name, error) for name, error in errors if not isinstance(error, NO_SERVICE)]
+        if stuck:
+            name, error = stuck[0]
+            reasons[check] = f"capsize could not read an answer of {name} ({in_words(error)})"
+        elif not any(each.has_checked for each in alike):
+            reasons[check] = "no node served it" + "".join(f" ({in_words(error)})" for _, error in errors[:1])
+    return reasons

@@ -112,4 +112,9 @@ def _change(event: Mapping[str, Any]) -> tuple[Value, Value]:
 
 
 def _value(text: str) -> Value:
-    return freeze(json.loads(base64.b64decode(text)))
+    """Return a key or value of capsize's clients, which write JSON; others, such as those of locks, as text."""
+    data = base64.b64decode(text)
+    try:
+        return freeze(json.loads(data))
+    except (ValueError, TypeError, RecursionError):
+        return data.decode(errors="backslashreplace")

@@ -6,6 +6,8 @@ import base64
 import json
 from typing import Any
 
+import pytest
+
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.etcd_client import ALL_KEYS, EtcdClient
 from capsize.cluster.systems.etcd_watch import KEPT
@@ -60,6 +62,20 @@ def test_every_second_write_deletes_all_keys_and_puts_back_what_was_there() -> N
     assert deleted == {"request_delete_range": ALL_KEYS}
     assert [put["request_put"]["value"] for put in puts] == [coded("10"), coded("21")]
     assert client.asked[-1]["compare"][0]["mod_revision"] == "8"
+
+
+@pytest.mark.parametrize(("keys", "size"), [(300, 1), (20, 200_000)])
+def test_a_rewrite_stays_within_etcds_limits_and_puts_back_all_that_it_deletes(keys: int, size: int) -> None:
+    there = [held(key, "7" * size, 5) for key in sorted(map(str, range(keys)))]
+    client = Scripted({}, {"kvs": there}, {"succeeded": True}, rewrites=True)
+    client.invoke(Invocation("write", 0, 11))
+    client.invoke(Invocation("write", 0, 12))
+    deleted, *puts = client.asked[-1]["success"]
+    assert 3 < 1 + len(puts) <= 128
+    assert len(json.dumps(client.asked[-1])) < 1_500_000
+    first = base64.b64decode(deleted["request_delete_range"]["key"])
+    gone = {entry["key"] for entry in there if base64.b64decode(entry["key"]) >= first}
+    assert {put["request_put"]["key"] for put in puts} == gone | {coded("0")}
 
 
 def test_a_rewrite_covers_every_key_of_a_client_but_not_those_of_kept_leases() -> None:
