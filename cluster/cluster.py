@@ -16,7 +16,8 @@ from typing import TypeVar
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
-from capsize.cluster.node import SIGTERM, Node
+from capsize.cluster.node import SIGTERM, Command, Node
+from capsize.cluster.protocols.routes import configuring_nodes
 from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, UsageError, in_words
@@ -123,9 +124,18 @@ class Cluster:
         if self.system.same_ports:
             for node in self.nodes:
                 node.keep_ports()
-        self._on_all("install", self.system.install)
-        self._on_all("start", lambda node: node.start(self.system.command(node)))
+        self._on_all("install", self._install)
+        self._on_all("start", lambda node: node.start(self.command(node)))
         self._set_up.begin()
+
+    def _install(self, node: Node) -> None:
+        with configuring_nodes():
+            self.system.install(node)
+
+    def command(self, node: Node) -> Command:
+        """Return how the system starts on the node."""
+        with configuring_nodes():
+            return self.system.command(node)
 
     def wait_ready(self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None) -> float:
         """Wait until there is a leader, a write succeeds, and all nodes accept clients; return the seconds it took.
@@ -141,6 +151,8 @@ class Cluster:
         last = "no attempt was made"
         attempt = looks = 0
         while time.monotonic() < deadline:
+            if self.backend.failure is not None:
+                raise self.backend.failure
             if problem := self._set_up.problem:
                 last = problem
             elif has_status and self.leader()[0] is None:
@@ -159,6 +171,8 @@ class Cluster:
             if looks % PROCESSES_EVERY == 0:
                 self._raise_if_all_dead()
             time.sleep(0.05)  # each look takes CPU time from nodes that start on this machine
+        if problem := self.backend.address_problem():
+            last += f" ({problem})"
         raise AdapterError(f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}")
 
     def _write_ready(self, client: Client) -> None:
@@ -275,7 +289,7 @@ class Cluster:
             log.info("%s is not started: its data was deleted, and it is not a member again", node.name)
             return 0
         self._set_up.before_restart()
-        return node.start(self.system.command(node))
+        return node.start(self.command(node))
 
     def last_words(self, node: Node) -> str:
         """Return the line of the node's log that explains why its process ended; "" if there is none."""
@@ -287,7 +301,7 @@ class Cluster:
 
     def _end_of_log(self, node: Node) -> str:
         try:
-            log = f"{node.log_dir}/{self.system.command(node).log}"
+            log = f"{node.log_dir}/{self.command(node).log}"
             return node.run(["tail", "-c", str(LOG_END), log]).out
         except (CapsizeError, OSError):
             return ""
