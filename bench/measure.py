@@ -6,6 +6,7 @@
     python bench/measure.py simulator      complete runs of the reference Raft a minute, in virtual time
     python bench/measure.py core --core ./driver    runs of a Raft library a minute and core, in virtual time
     python bench/measure.py runs           what tracing, and capsize's own disk, cost a cluster
+    python bench/measure.py relay          the latency of clients that connect directly, and through the relay
     python bench/measure.py report         the page of 100,000 operations: writing, opening, zooming
 
 Two sides are measured in turns, and their ratio is printed: one figure alone tells more of the machine's other work.
@@ -241,7 +242,7 @@ def answered(folder: Path, *options: str) -> int:
         raise SystemExit(f"{' '.join(options)}: exit {done.returncode}: {done.stdout}{done.stderr}")
     verdict = json.loads((store / "latest" / "verdict.json").read_text())
     shutil.rmtree(store)
-    return int(verdict["figures"]["health"]["ok"])
+    return int(verdict["figures"]["health"]["outcomes"]["ok"])
 
 
 def runs(folder: Path, *, rounds: int = 5) -> int:
@@ -256,6 +257,45 @@ def runs(folder: Path, *, rounds: int = 5) -> int:
         pairs = [(answered(folder, *options), answered(folder, *plain)) for _ in range(rounds)]
         ours, theirs = (statistics.median(column) / 5 for column in zip(*pairs, strict=True))
         row(name, f"{ours:.0f}", f"{theirs:.0f}", f"{statistics.median(a / b for a, b in pairs):.2f}")
+    return 0
+
+
+# -- relay ---------------------------------------------------------------------------------------------------------
+def latencies_ms(folder: Path, *, relayed: bool) -> list[float]:
+    """Load five containers at the default rate, without faults; return the latency of each operation that succeeded."""
+    store = folder / "store"
+    argv = [*CAPSIZE, "run", "--backend", "docker", "--faults", "none", "--time-limit", "8", "--store", str(store)]
+    environment = {**os.environ, "CAPSIZE_RELAY": "always" if relayed else "auto"}
+    done = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=180, check=False)
+    if done.returncode:
+        raise SystemExit(f"relay: exit {done.returncode}: {done.stdout}{done.stderr}")
+    if json.loads((store / "latest" / "run.json").read_text())["backend"]["relayed"] != relayed:
+        raise SystemExit("relay: the comparison needs an engine whose containers this machine can route to")
+    called_ns, latencies = dict[int, int](), list[float]()
+    for event in map(json.loads, (store / "latest" / "history.jsonl").read_text().splitlines()[1:]):
+        if event["f"] == "phase" and event["value"]["phase"] != "load":
+            break
+        if event["type"] == "invoke":
+            called_ns[event["process"]] = event["time_ns"]
+        elif event["type"] == "ok":
+            latencies.append((event["time_ns"] - called_ns[event["process"]]) / 1e6)
+    shutil.rmtree(store)
+    return latencies
+
+
+def relay(folder: Path, *, rounds: int = 4) -> int:
+    """Compare the latency of direct clients and of clients behind the relay, in turns."""
+    measured: dict[bool, list[float]] = {False: [], True: []}
+    for number in range(rounds):
+        for relayed in (False, True) if number % 2 else (True, False):
+            measured[relayed] += latencies_ms(folder, relayed=relayed)
+    direct, relayed_ms = (statistics.quantiles(measured[relayed], n=100) for relayed in (False, True))
+    head("", "direct", "relay", "more", "relay over direct")
+    for name, index in (("median", 49), ("99th percentile", 98)):
+        ours, theirs = relayed_ms[index], direct[index]
+        row(name, f"{theirs:.1f} ms", f"{ours:.1f} ms", f"{ours - theirs:.1f} ms", f"{ours / theirs:.2f}")
+    counts = [len(measured[relayed]) for relayed in (False, True)]
+    row("operations that succeeded", *counts, "", f"{counts[1] / counts[0]:.2f}")
     return 0
 
 
@@ -297,7 +337,7 @@ def report(folder: Path, *, operations: int = 100_000) -> int:
     return 0
 
 
-PARTS = {"transactions": transactions, "simulator": simulator, "runs": runs, "report": report}
+PARTS = {"transactions": transactions, "simulator": simulator, "runs": runs, "relay": relay, "report": report}
 
 
 def main() -> int:
