@@ -6,13 +6,15 @@
     python bench/planted.py --only etcd-commits-old-terms --build      # only builds the server and prints its path
     python bench/planted.py --system etcd --jobs 2                  # all mistakes of etcd, two at the same time
     python bench/planted.py --system etcd --control                 # the unchanged server instead
+    python bench/planted.py --page                                  # only writes the page from the recorded figures
 
 The recipes are in examples/planted/, one file a system. A recipe names one line of a Go module (`module`, or else the
 server's own) and its replacement: `find` is the whole line without its indentation and must occur once. If it occurs
-more often, `after` is a unique line above it. `replace` may have several lines, or none.
+more often, `after` is a unique line above it. `replace` may have several lines, or none. `known` lists anomalies
+that the unchanged server has shown in campaigns outside this program; a campaign's later runs never count them.
 
 The figures are written after each mistake, to examples/planted/figures/ and docs/track-record-servers.md. With
-`--figures FILE` they go to that file alone.
+`--figures FILE` they go to that file alone. Only this program writes those files.
 """
 
 from __future__ import annotations
@@ -46,18 +48,27 @@ HERE = ROOT / "examples" / "planted"
 FIGURES = HERE / "figures"
 PAGE = ROOT / "docs" / "track-record-servers.md"
 SEEDS = (1, 2, 3)
-HEAD = """# Mistakes planted in real servers
+HEAD = """# Regression suite: bugs planted in etcd and NATS
 
-Each row is one mistake, planted alone in a released server as it was once published for this or another system. They
-were chosen by what was published, by a model, before they were measured.
+Each row is one bug, planted alone in a released server. A model chose the bugs from published reports about this or
+another system. **capsize was tuned on them**, so the scores show that it still finds these bugs, and not how likely it
+is to find yours. For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
+
+- **etcd: the first score was 1 of 15** by default runs. Faults and checkers were then written with the bugs at hand.
+  One bug that was not found, `etcd-revision-goes-back`, was replaced by `etcd-snapshot-without-leases`, because it was
+  thought unable to show in this release.
+- **NATS** has no score from before the tuning. Four of the bugs that are found each got a checker or a probe of their
+  own, which so far only the NATS adapter uses.
 
 ```
 $ python bench/planted.py --only {example} --campaign
 ```
 This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and up
-to five runs of a default campaign, until one finds it. A mistake counts as found if the verdict is invalid, with an
-anomaly that the unchanged server does not show. The table names what was found, and the seconds until then. Runs that
-share the machine with others find less. The recipes are in [examples/planted](../examples/planted).
+to five runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
+anomaly that the unchanged server did not show in the same kind of run: default runs, or the later runs of a campaign.
+The table names the anomalies, and the seconds until then. `library-…` is an anomaly of the server's Raft library in the
+simulator, not of the running servers. Runs that share the machine with others find less. The recipes are in
+[examples/planted](../examples/planted).
 """
 
 
@@ -68,6 +79,8 @@ class Server:
     system: str
     module: str
     version: str
+    known: tuple[str, ...] = ()
+    """Anomalies that the unchanged server has shown in campaigns that are not recorded in the figures."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -116,7 +129,7 @@ def recipes(folder: Path = HERE) -> Iterator[tuple[Server, list[Mistake]]]:
     for path in sorted(folder.glob("*.json")):
         data = json.loads(path.read_text(encoding="utf-8"))
         mistakes = [Mistake(**item) for item in data["mistakes"]]
-        yield Server(data["system"], data["module"], data["version"]), mistakes
+        yield Server(data["system"], data["module"], data["version"], tuple(data.get("known", ()))), mistakes
 
 
 def build(server: Server, mistake: Mistake | None) -> Path:
@@ -196,7 +209,7 @@ def measure(
     `control` has the figures of the unchanged server: what that shows, too, is not the mistake. With None, all runs are
     made. The first run of a campaign is the default run with its seed, so it is not repeated.
     """
-    known, late = (found_by((control or {}).get(key, ())) for key in ("runs", "campaign"))
+    known, late = _excluded(server, control or {})
     here = ["--opt", f"version={program}", "--store", str(store), "--name", name]
     runs: list[dict[str, Any]] = []
     for seed in SEEDS:
@@ -212,6 +225,11 @@ def measure(
             words = shlex.split(config.command())[1:]
             figures["campaign"].append(outcome({"seed": config.seed, **ask([*words, *here])}))
     return figures
+
+
+def _excluded(server: Server, control: Mapping[str, Any]) -> tuple[list[str], list[str]]:
+    """Return the anomalies that the unchanged server shows: in default runs, and in the runs of a campaign."""
+    return found_by(control.get("runs", ())), sorted({*found_by(control.get("campaign", ())), *server.known})
 
 
 def campaign_of(system: str) -> list[RunConfig]:
@@ -244,10 +262,9 @@ def page(systems: Sequence[tuple[Server, Sequence[Mistake]]], figures: Mapping[s
             continue
         example = example or measured[0].name
         dates = sorted({figures[item.name]["measured"] for item in measured})
-        control = figures.get(f"{server.system}-released", {})
-        known = found_by(control.get("runs", ()))
-        late = found_by(control.get("campaign", ()))
-        by_runs = sum(bool(found_by(figures[item.name]["runs"], known)) for item in measured)
+        known, late = _excluded(server, figures.get(f"{server.system}-released", {}))
+        anomalies = {item.name: found_by(figures[item.name]["runs"], known) for item in measured}
+        by_runs = sum(map(bool, anomalies.values()))
         campaigns = [figures[item.name]["campaign"] for item in measured if "campaign" in figures[item.name]]
         by_campaign = sum(bool(_by_campaign(one, known, late)) for one in campaigns)
         parts.append(f"\n## {server.system} {server.version}\n")
@@ -256,7 +273,8 @@ def page(systems: Sequence[tuple[Server, Sequence[Mistake]]], figures: Mapping[s
             f"Found by default runs: {by_runs} of {len(measured)}. By a default campaign: {by_campaign} of "
             f"{len(campaigns)}. Measured {when}.{_control(server, figures)}\n"
         )
-        parts.append("| mistake | published | default runs | default campaign |\n|---|---|---|---|")
+        parts += _reservations(anomalies, late)
+        parts.append("| bug | published | default runs | default campaign |\n|---|---|---|---|")
         for item in measured:
             row = figures[item.name]
             found = f"{_runs(row, known)} | {_campaign(row, known, late)}"
@@ -271,8 +289,25 @@ def _control(server: Server, figures: Mapping[str, Any]) -> str:
     runs = [*row["runs"], *row.get("campaign", ())[1:]]
     names = ", ".join(f"`{name}`" for name in found_by(runs))
     invalid = sum(bool(run.get("found")) for run in runs)
-    shows = f", with {names}. Such names do not count as found there" if names else ""
-    return f" The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
+    shows = f", with {names}" if names else ""
+    text = f" The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
+    if server.known:
+        names = ", ".join(f"`{name}`" for name in server.known)
+        text += f" In [further runs](results.md#real-clusters) it showed {names}."
+    return text
+
+
+def _reservations(anomalies: Mapping[str, Sequence[str]], unchanged: Sequence[str]) -> list[str]:
+    """Return a paragraph for each kind of weaker evidence. `anomalies` has what default runs found, by bug."""
+    found = {bug: names for bug, names in anomalies.items() if names}
+    paragraphs: list[str] = []
+    if simulated := sum(all(name.startswith("library-") for name in names) for names in found.values()):
+        paragraphs.append(f"Default runs found {simulated} of these {len(found)} only in the simulated library.\n")
+    if doubtful := ", ".join(f"`{bug}`" for bug, names in found.items() if set(names) <= set(unchanged)):
+        paragraphs.append(
+            f"Counted, although the unchanged server shows the same anomalies in a campaign: {doubtful}.\n"
+        )
+    return paragraphs
 
 
 def _runs(row: Mapping[str, Any], known: Iterable[str]) -> str:
@@ -291,7 +326,7 @@ def _campaign(row: Mapping[str, Any], known: Iterable[str], late: Iterable[str])
     if "campaign" not in row:
         return "not run"
     names = ", ".join(f"`{name}`" for name in _by_campaign(row["campaign"], known, late))
-    return names or "not found"
+    return names or f"not in {len(row['campaign'])} runs"
 
 
 class Record:
@@ -340,10 +375,14 @@ def main() -> int:
     parser.add_argument("--campaign", action="store_true", help="also make one default campaign each")
     parser.add_argument("--smoke", action="store_true", help="only one run of ten seconds without faults")
     parser.add_argument("--build", action="store_true", help="only build, and print the paths")
+    parser.add_argument("--page", action="store_true", help="only write the page from the recorded figures")
     parser.add_argument("--jobs", type=int, default=1, help="mistakes to measure at the same time")
     parser.add_argument("--figures", type=Path, help="write the figures to this file, and no page")
     parser.add_argument("--store", type=Path, default=Path(tempfile.gettempdir()) / "capsize-planted")
     chosen = parser.parse_args()
+    if chosen.page:
+        write_page()
+        return 0
     systems = list(recipes())
     wanted = {name for name in chosen.only.split(",") if name}
     if unknown := wanted - {item.name for _, mistakes in systems for item in mistakes}:

@@ -19,12 +19,21 @@ from capsize.selftest.simulated_score import SimulatedScore
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "track-record.md"
 DATA = PAGE.with_suffix("")
 
-TEXT = """# Track record: which planted bugs capsize finds
+TEXT = """# Regression suite: the mutants of the reference Raft
 
 A mutant is one small deviation from correct Raft, planted in the [reference Raft](reference-raft.md#mutants). The
-checks do not know which one they judge. `capsize mutants` repeats the measurement in the simulator, and with
-`--backend docker` on containers. Of 75 mutants, 2 are harmless controls; 5 need real disks or transactions and show
-only on containers.
+checkers do not know which one they face, but **capsize was tuned on the mutants**: checkers, faults and scenarios were
+developed with them. The scores show that capsize still finds these bugs, and not how likely it is to find yours. For
+that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
+
+The first recorded scores, of the 67 bugs that the suite had then, were 66 in the simulator (49 by random runs) and 52
+on containers. They were not independent of the development either.
+
+```
+capsize mutants --runs 30           # in the simulator
+capsize mutants --backend docker    # on containers
+```
+Of 75 mutants, 2 are harmless controls; 5 need real disks or transactions and show only on containers.
 
 | | simulator | containers |
 |---|---|---|
@@ -54,7 +63,7 @@ def page() -> str:
     harmless = {item.name for item in catalogue() if item.control}
     bugs = [score for name, score in simulated.items() if name not in harmless | {CLEAN}]
     real_bugs = [score for name, score in real.items() if name not in harmless | {CLEAN}]
-    attempts = [attempt for score in real.values() for attempt in score.attempts]
+    dates = sorted(attempt.date for score in real.values() for attempt in score.attempts if attempt.date)
     table = ["| part of Raft | simulator | by random runs | containers |", "|---|---|---|---|"]
     caught: list[str] = []
     for family in dict.fromkeys(score.name.partition(".")[0] for score in (*bugs, *real_bugs)):
@@ -80,7 +89,7 @@ def page() -> str:
         real_controls=sum(name in harmless for name in real),
         real_accused=sum(score.caught is not None for name, score in real.items() if name in harmless),
         real_alarms=int(real[CLEAN].caught is not None),
-        real_date=max(attempt.date for attempt in attempts if attempt.date),
+        real_date=" to ".join(dict.fromkeys((dates[0], dates[-1]))),
         table="\n".join(table), caught=", ".join(caught),
         directed=", ".join(f"`{score.name}`" for score in bugs if score.found and not score.caught),
         missed=", ".join(f"`{score.name}`" for score in real_bugs if score.caught is None),

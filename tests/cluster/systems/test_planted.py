@@ -101,6 +101,28 @@ def test_the_page_counts_what_was_found(planted: Any) -> None:
     assert "`three`" not in text
 
 
+def test_the_page_says_which_evidence_is_weaker(planted: Any) -> None:
+    server = planted.Server("nats", "", "2.15.3", known=("stale-read",))
+    shown = {"one": ["stale-read"], "two": ["library-crashed"], "three": ["library-crashed", "lost-write"]}
+    figures = {name: {"measured": "2026-12-22", "runs": [{"found": found}]} for name, found in shown.items()}
+    figures["two"]["campaign"] = [{"found": []}, {"found": ["stale-read"]}]
+    text = planted.page([(server, [mistake(planted, name=name) for name in shown])], figures)
+    assert "Found by default runs: 3 of 3. By a default campaign: 0 of 1." in text
+    assert "found 1 of these 3 only in the simulated library" in text
+    assert "shows the same anomalies in a campaign: `one`." in text
+
+
+def test_the_published_page_is_the_page_of_the_recorded_figures(planted: Any) -> None:
+    page = planted.page(list(planted.recipes()), planted.recorded())
+    assert planted.PAGE.read_text(encoding="utf-8") == page, "run python bench/planted.py --page"
+
+
+def test_the_recorded_figures_hold_only_runs_that_the_program_makes(planted: Any) -> None:
+    for name, row in planted.recorded().items():
+        for runs in (row["runs"], row.get("campaign", [])):
+            assert [one["seed"] for one in runs] == list(range(1, len(runs) + 1)), name
+
+
 def test_the_first_run_of_the_campaign_counts_as_the_first_default_run(
     planted: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
