@@ -242,7 +242,7 @@ def answered(folder: Path, *options: str) -> int:
         raise SystemExit(f"{' '.join(options)}: exit {done.returncode}: {done.stdout}{done.stderr}")
     verdict = json.loads((store / "latest" / "verdict.json").read_text())
     shutil.rmtree(store)
-    return int(verdict["figures"]["health"]["outcomes"]["ok"])
+    return sum(counts.get("ok", 0) for counts in verdict["figures"]["health"]["outcomes"].values())
 
 
 def runs(folder: Path, *, rounds: int = 5) -> int:
