@@ -47,8 +47,9 @@ class SimulatedShrinker:
         for name in ("spare", "echoes", "voters"):
             if self.best.others.get(name):
                 self._fails(self.best.having(**{name: 0}))
-        if self.best.others.get("minority"):
-            self._fails(self.best.having(minority=""))
+        for name in ("minority", "claim"):
+            if self.best.others.get(name):
+                self._fails(self.best.having(**{name: ""}))
         self._drop_requests()
         self._drop_messages()
         self._shrinker.drop_faults(self.best)

@@ -79,8 +79,6 @@ def draw(
         "disk_ms": rng.choice(([0.3, 2.0], [0.3, 2.0], [2.0, 20.0])),
         "together_ms": rng.choice((0.1, 1.0, 2.0, 2.0)),
         "spare": rng.random() < 0.5,
-        "minority": _minority(stream(seed, "minority", "fate"), about, words),
-        "converges": True,
         "echoes": rng.choice((0.0, 0.3, 1.0)) if "messages" in words else 0.0,
         "load": {
             "rate": rng.choice((30.0, 60.0, 100.0)),
@@ -93,6 +91,7 @@ def draw(
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
+    options |= _lasting_faults(stream(seed, "lasting"), about, words, options)
     places = (*PLACES, *about.places)
     steps = _strikes(rng, words, places, limit_s) + _crashes(rng, words, places, limit_s)
     steps += _depositions(rng, words, limit_s) + _successions(rng, words, limit_s)
@@ -103,11 +102,24 @@ def draw(
     return options, Schedule(tuple(sorted(steps, key=lambda step: (step.at_s, step.kind))), seed)
 
 
-def _minority(rng: random.Random, about: About, words: Sequence[str]) -> str:
-    """Return what happens to a minority while the others must serve; "" if all nodes are healed at once."""
-    faults = {CUT_OFF: "partition", DOWN: "kill", PARTIAL_PARTITION: "partition", STALLED_DISK: "pause-disk"}
-    possible = [fate for fate in (CUT_OFF, DOWN, *sorted(about.claims)) if faults[fate] in words]
-    return rng.choice(possible) if possible and rng.random() < MAJORITY_FIRST else ""
+def _lasting_faults(
+    rng: random.Random, about: About, words: Sequence[str], options: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the options for faults under which a majority must serve (`liveness`)."""
+    fates = [fate for fate, word in ((CUT_OFF, "partition"), (DOWN, "kill")) if word in words]
+    drawn: dict[str, Any] = {"converges": True}
+    if fates and rng.random() < MAJORITY_FIRST:
+        drawn["minority"] = rng.choice(fates)
+    claims = [
+        claim
+        for claim, word in ((PARTIAL_PARTITION, "partition"), (STALLED_DISK, "pause-disk"))
+        if word in words and about.survives(claim, options["options"])
+    ]
+    if options["nodes"] <= 3 and PARTIAL_PARTITION in claims:  # a leader and one follower would be a majority
+        claims.remove(PARTIAL_PARTITION)
+    if claims and (len(claims) > 1 or not options["spare"]):
+        drawn |= {"claim": rng.choices(claims, (3, 1)[: len(claims)])[0], "spare": False}
+    return drawn
 
 
 def _asking_again(rng: random.Random) -> dict[str, Any]:

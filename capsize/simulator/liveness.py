@@ -1,7 +1,8 @@
 """A majority that works must serve, in a simulated run (docs/verdicts.md, "Liveness").
 
 Some runs first heal only a majority, as TigerBeetle's simulator does: the other nodes stay down or cut off, and the
-majority must serve alone. After the last heal, every member must take writes and reach the leader's index.
+majority must serve alone. After the last heal, every member must take writes and reach the leader's index. A core
+that claims it must then also replace a leader whose disk hangs, or that reaches only one follower.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 Steps = Generator[Event, Answer, None]
 
 CUT_OFF, DOWN = "cut-off", "down"
-"""What may happen to the nodes outside the majority in any run. A core may claim to survive more."""
+"""What may happen to the nodes outside the majority, without any claim."""
 LIMIT_US = 30_000_000
 """How long a stall may last. Virtual time is cheap, and a core does not say how long its elections take."""
 LOAD_US = 1_000_000
@@ -32,7 +33,7 @@ CONFIRM_US = 2_000_000
 """How long the leader may take to confirm the members. Without that, they are not checked."""
 RETRY_US = 250_000
 FAULT_NUMBER = 10_000
-"""The number of the lasting fault; no step of a schedule has it."""
+"""Lasting faults have numbers above this; no step of a schedule has them."""
 
 
 class Liveness:
@@ -41,6 +42,8 @@ class Liveness:
     def __init__(self, run: Run) -> None:
         self._run = run
         self.stalls: list[Stall] = []
+        self._fault = FAULT_NUMBER
+        """The number of the last lasting fault."""
         self._writes = ServiceTally()
         self._counted = 0
         """How many operations of the history `_writes` has seen."""
@@ -49,16 +52,34 @@ class Liveness:
         self._facts_read = 0
 
     def majority_serves(self) -> Steps:
-        """Keep a minority out of service, as `Settings.minority` says, until the others serve without it."""
+        """Keep a minority out of service after the faults, as `Settings.minority` says, until the others serve."""
         run, nodes = self._run, list(self._run.nodes.values())
-        how, size = run.settings.minority, (len(nodes) - 1) // 2
-        is_promised = how in (CUT_OFF, DOWN) or run.about.survives(how, run.settings.core)
-        if not is_promised or not size or run.changes_members:
+        if len(nodes) >= 3 and not run.changes_members:
+            leader = run.nemesis.leader()[0] if stream(run.seed, "minority", "leader").random() < 0.5 else None
+            yield from self._serves_without(self._choose_minority(nodes, leader), nodes, run.settings.minority)
+
+    def members_serve(self) -> Steps:
+        """Check that each member of the healed cluster takes a write and catches up; then test the core's claim."""
+        run, operator = self._run, self._run.nemesis.operator
+        if run.changes_members:  # an order without an answer may have changed them
+            operator.confirm()
+            yield from run.until(run.now + CONFIRM_US, lambda: operator.settled)
+            if not operator.settled:
+                return
+        members = [run.nodes[number] for number in sorted(operator.members)]
+        sound = [node for node in members if not node.gone and node.number not in run.nemesis.damaged]
+        yield from self._converges(sound)
+        claim, leader = run.settings.claim, run.nemesis.leader()[0]
+        if self.stalls or len(members) < 3 or sound != members or not run.about.survives(claim, run.settings.core):
             return
-        lost = self._choose_minority(nodes, size)
+        yield from self._serves_without(self._choose_minority(members, leader), members, claim)
+
+    def _serves_without(self, lost: Sequence[SimulatedNode], nodes: Sequence[SimulatedNode], how: str) -> Steps:
+        run = self._run
         majority = [node for node in nodes if node not in lost]
         fault = self._strike(how, lost, majority)
-        yield from run.until(run.now + LOAD_US)
+        if not run.clients.closing:
+            yield from run.until(run.now + LOAD_US)
         run.clients.resting = True  # an overloaded cluster would never catch up
         conditions = () if how in (CUT_OFF, DOWN) else (how,)
         facts = Stall("", _names(majority), 0, 0, (fault,), _names(lost), conditions, LIMIT_US / 1e6)
@@ -70,16 +91,8 @@ class Liveness:
         run.clients.resting = False
         self._heal(lost)
 
-    def members_serve(self) -> Steps:
-        """Check that each member of the healed cluster takes a write, and reaches the index of the leader."""
-        run, operator = self._run, self._run.nemesis.operator
-        if run.changes_members:  # an order without an answer may have changed them
-            operator.confirm()
-            yield from run.until(run.now + CONFIRM_US, lambda: operator.settled)
-            if not operator.settled:
-                return
-        members = [run.nodes[number] for number in sorted(operator.members - run.nemesis.damaged)]
-        members = [node for node in members if not node.gone]
+    def _converges(self, members: Sequence[SimulatedNode]) -> Steps:
+        run = self._run
         facts = Stall("", (), 0, 0, limit_s=LIMIT_US / 1e6, final=True)
         yield from self._each_takes_a_write(members, facts)
         leader = next((node for node in members if node.name == run.nemesis.leader()[0]), None)
@@ -98,20 +111,20 @@ class Liveness:
             self._found(replace(facts, name=LEFT_BEHIND, goal=goal), stuck)
 
     # -- the lasting fault -------------------------------------------------------------------------------------------
-    def _choose_minority(self, nodes: Sequence[SimulatedNode], size: int) -> list[SimulatedNode]:
-        """Return the nodes with damaged files, often the leader, and random ones."""
-        run = self._run
-        rng = stream(run.seed, "minority")
-        leader = run.nemesis.leader()[0] if rng.random() < 0.5 else None
-        mixed = rng.sample(list(nodes), len(nodes))
-        return sorted(mixed, key=lambda node: (node.number not in run.nemesis.damaged, node.name != leader))[:size]
+    def _choose_minority(self, nodes: Sequence[SimulatedNode], leader: str | None) -> list[SimulatedNode]:
+        """Return the largest minority: first the nodes with damaged files, then `leader`, then random ones."""
+        damaged = self._run.nemesis.damaged
+        mixed = stream(self._run.seed, "minority").sample(list(nodes), len(nodes))
+        mixed.sort(key=lambda node: (node.number not in damaged, node.name != leader))
+        return mixed[: (len(nodes) - 1) // 2]
 
     def _strike(self, how: str, lost: Sequence[SimulatedNode], majority: Sequence[SimulatedNode]) -> str:
         """Inject the fault, and return its name."""
         run, rng = self._run, stream(self._run.seed, "minority", "links")
         word = {DOWN: "kill", STALLED_DISK: "pause-disk"}.get(how, "partition")
+        self._fault += 1
         does = ["restarts"] if how == DOWN else []
-        run.nemesis.lines.landed(FAULT_NUMBER, word, {"fault": word, "target": _names(lost)}, _names(lost), does)
+        run.nemesis.lines.landed(self._fault, word, {"fault": word, "target": _names(lost)}, _names(lost), does)
         cuts: dict[int, set[int]] = {number: set() for number in run.nodes}
         for node in lost:
             if how == DOWN:
@@ -120,19 +133,19 @@ class Liveness:
             elif how == STALLED_DISK:
                 node.disk.frozen = True
             else:
-                reached = rng.choice(majority) if how == PARTIAL_PARTITION else None
-                for other in (other for other in majority if other is not reached):
+                reached = rng.choice(majority) if how == PARTIAL_PARTITION and node is lost[0] else None
+                for other in (other for other in run.nodes.values() if other not in (node, reached)):
                     cuts[node.number].add(other.number)
                     cuts[other.number].add(node.number)
-        run.network.cut(FAULT_NUMBER, {number: frozenset(senders) for number, senders in cuts.items()})
+        run.network.cut(self._fault, {number: frozenset(senders) for number, senders in cuts.items()})
         return word
 
     def _heal(self, lost: Sequence[SimulatedNode]) -> None:
         run = self._run
         if self.stalls:  # the report shows the nodes as they were
             return
-        run.nemesis.lines.healed(FAULT_NUMBER)
-        run.network.heal(FAULT_NUMBER)
+        run.nemesis.lines.healed(self._fault)
+        run.network.heal(self._fault)
         for node in lost:
             node.gone = node.disk.frozen = False
             run.thaw(node)

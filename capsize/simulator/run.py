@@ -83,6 +83,8 @@ class Settings:
     """Whether the leader is lost for good in the end, and the others must serve alone."""
     minority: str = ""
     """What happens to a minority after the faults, while the others must serve: see `liveness`. "": nothing."""
+    claim: str = ""
+    """The condition that the healed cluster must survive in the end, if its core claims that: see `About.claims`."""
     converges: bool = False
     """Whether every member must take writes and catch up in the end. Trials of earlier releases do not ask that."""
     echoes: float = 0.0
@@ -211,7 +213,8 @@ class Run:
             yield from self.until(self.now + 2_000_000, lambda: not self.clients.open)
             if self.settings.converges:
                 yield from self.liveness.members_serve()
-            yield from self._asks_again()
+            if not self.liveness.stalls:
+                yield from self._asks_again()
 
     def _asks_again(self) -> Generator[Event, Answer, None]:
         """Ask the healed cluster for each kind of request that has not succeeded yet."""

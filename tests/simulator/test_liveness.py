@@ -1,0 +1,73 @@
+"""Each kind of stall is found in a mutant of the reference Raft, and none in the Raft itself."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from capsize.errors import AdapterError
+from capsize.history.verdict import Verdict
+from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.schedule import Schedule, Step
+from capsize.simulator import liveness
+from capsize.simulator.clients import Load
+from capsize.simulator.core import PROTOCOL, about_from
+from capsize.simulator.judge import judge
+from capsize.simulator.many import SideBySide
+from capsize.simulator.reference import ReferenceRaft
+from capsize.simulator.run import Run, Settings
+
+CORE = {"pre_vote": True, "check_quorum": True, "snapshot_every": 10}
+BASE = Settings(seed=1, nodes=5, time_limit_s=2.0, load=Load(clients=10, rate=60), converges=True)
+
+
+@pytest.fixture(autouse=True)
+def short_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(liveness, "LIMIT_US", 4_000_000)
+
+
+def killing(target: str) -> Schedule:
+    return Schedule((Step(1.2, 0.7, "kill", 0, Kill(target)),), 1)
+
+
+def judged(mutant: str, core: dict[str, Any] = CORE, **changes: Any) -> Verdict:
+    settings = replace(BASE, core={**core, "mutant": mutant}, **changes)
+    side = SideBySide(ReferenceRaft, width=1)
+    (run,) = side.carry_out([lambda handle: Run(settings, side.core.about, handle=handle)])
+    return judge(run)
+
+
+STALLS = [
+    ("stall.waits_for_slowest", {"minority": "down"}, "majority-stalled"),
+    ("stall.waits_for_slowest", {"minority": "cut-off"}, "majority-stalled"),
+    ("stall.leader_without_disk", {"claim": "stalled-disk"}, "majority-stalled"),
+    ("stall.leader_without_majority", {"claim": "partial-partition"}, "majority-stalled"),
+    ("stall.forwarding_ends", {"schedule": killing("leader"), "network_ms": (20.0, 30.0)}, "node-stalled"),
+    ("stall.no_snapshot_sent", {"schedule": killing("follower"), "load": Load(1, 60)}, "replica-left-behind"),
+]
+
+
+@pytest.mark.parametrize(("mutant", "changes", "name"), STALLS)
+def test_a_stall_is_found_in_the_mutant_only(mutant: str, changes: dict[str, Any], name: str) -> None:
+    verdict = judged(mutant, **changes)
+    assert (verdict.valid, [anomaly.name for anomaly in verdict.anomalies]) == (False, [name])
+    assert "In the end, n" in verdict.anomalies[0].because[-1]
+    assert judged("", **changes).valid is True
+
+
+def test_a_trial_of_an_earlier_release_asks_for_none_of_this() -> None:
+    assert judged("stall.no_snapshot_sent", **STALLS[-1][1], converges=False).valid is True
+
+
+def test_a_claim_holds_only_with_the_settings_that_it_names() -> None:
+    without = {**CORE, "check_quorum": False}
+    assert judged("stall.leader_without_majority", without, claim="partial-partition").valid is True
+
+
+def test_a_driver_states_its_claims_in_its_hello() -> None:
+    hello = {"protocol": PROTOCOL, "survives_stalled_disks": True, "survives_partial_partitions": {"pre_vote": True}}
+    assert about_from(hello).claims == {"stalled-disk": {}, "partial-partition": {"pre_vote": True}}
+    with pytest.raises(AdapterError, match="survives_stalled_disks must be true, false or"):
+        about_from({"protocol": PROTOCOL, "survives_stalled_disks": "yes"})
