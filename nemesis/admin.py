@@ -143,7 +143,7 @@ class ClusterAdmin:
     def log_path(self, name: str) -> str:
         """Return the path of the node's log file on the node."""
         node = self.node(name)
-        return f"{node.log_dir}/{self.system.command(node).log}"
+        return f"{node.log_dir}/{self._cluster.command(node).log}"
 
     # -- requests ----------------------------------------------------------------------------------------------
     def remove(self, name: str, *, within_s: float = 5.0) -> None:
