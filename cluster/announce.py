@@ -13,6 +13,11 @@ log = logging.getLogger(__name__)
 AGAIN_S = 10.0
 
 
+def announce(what: str) -> None:
+    """Log one line about a system's files."""
+    log.info("%s", what, extra={"word": "files"})
+
+
 @contextmanager
 def announced(what: str, *, after_s: float = 0.0, word: str = "files") -> Generator[None]:
     """Log what this block does, and every 10 s how long it has taken; nothing if it ends within `after_s`.

@@ -6,7 +6,6 @@ The node's agent carries out each request. Faults call its parts directly: `node
 
 from __future__ import annotations
 
-import platform
 import secrets
 import socket
 import time
@@ -18,7 +17,9 @@ from typing import TYPE_CHECKING
 from capsize.cluster import transfer
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.agent.results import ProcessState
+from capsize.cluster.executables import why_unfit
 from capsize.cluster.former_methods import former_method
+from capsize.cluster.platforms import PROBE, Platform
 from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
@@ -325,17 +326,22 @@ class Node:
     def why_no_clock(self) -> str:
         """Return why clocks cannot be shifted on this node; "" if they can.
 
-        If libfaketime is missing there, upload it from this machine, provided that both have the same processor type.
+        If libfaketime is missing there, upload it from this machine, if it fits the node's processor and C library.
         """
         missing = self.agent.clock.missing_library()
         if missing is None:
             return ""
-        path, machine = missing
+        path, _ = missing
+        advice = "(Debian: apt-get install libfaketime)"
         libraries = sorted(Path("/").glob(f"{LIBRARIES[1:]}/libfaketimeMT.so.1"))
-        if not libraries or platform.machine() != machine:
-            return "libfaketime is installed neither there nor on this machine (Debian: apt-get install libfaketime)"
-        self.upload(libraries[0], path)
-        return ""
+        if not libraries:
+            return f"libfaketime is installed neither there nor on this machine {advice}"
+        platform = Platform.parse(self.run(["sh", "-c", PROBE]).out)
+        for library in libraries:
+            if not why_unfit(library, platform):
+                self.upload(library, path)
+                return ""
+        return f"libfaketime is not installed there, and this machine's {why_unfit(libraries[0], platform)} {advice}"
 
     def why_no_pressure(self) -> str:
         """Return why CPU and memory cannot be limited on this host; "" if they can."""

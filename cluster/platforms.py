@@ -6,8 +6,9 @@ import contextlib
 import os
 import platform
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Generator
+from contextvars import ContextVar
+from dataclasses import dataclass
 from functools import cache
 
 PROBE = "uname -sm; getconf GNU_LIBC_VERSION 2>/dev/null; true"
@@ -30,7 +31,7 @@ class Platform:
         >>> Platform.parse("Welcome to n1\\nLinux aarch64\\nglibc 2.36\\n")
         Platform(os='linux', arch='arm64', glibc=(2, 36))
         """
-        lines = text.lower().strip().splitlines()
+        lines = ["unknown unknown", *text.lower().strip().splitlines()]
         glibc = None
         if match := re.fullmatch(r"glibc (\d+)\.(\d+).*", lines[-1]):
             glibc = int(match[1]), int(match[2])
@@ -66,13 +67,8 @@ def this_machine() -> Platform:
     return Platform.parse(f"{platform.system()} {platform.machine()}\n{libc}")
 
 
-def lowest(platforms: Sequence[Platform]) -> Platform:
-    """Return the platform of the first host, with the oldest glibc of all."""
-    versions = [host.glibc for host in platforms if host.glibc is not None]
-    return replace(platforms[0], glibc=min(versions, default=None))
-
-
 _nodes: Platform | None = None
+_for_this_machine = ContextVar("for_this_machine", default=False)
 
 
 def fetch_for(nodes: Platform | None) -> None:
@@ -86,4 +82,16 @@ def fetch_for(nodes: Platform | None) -> None:
 
 def nodes_platform() -> Platform:
     """Return the platform that `fetch_for` has set."""
-    return _nodes or this_machine()
+    if _nodes is None or _for_this_machine.get():
+        return this_machine()
+    return _nodes
+
+
+@contextlib.contextmanager
+def fetching_for_this_machine() -> Generator[None]:
+    """Ignore `fetch_for` in this block, for programs that run on the controller."""
+    token = _for_this_machine.set(True)
+    try:
+        yield
+    finally:
+        _for_this_machine.reset(token)

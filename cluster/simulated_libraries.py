@@ -15,8 +15,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import capsize
-from capsize.cluster.packages import fetch, libraries_from_debian, once
-from capsize.cluster.toolchains import BUILD_TIMEOUT_S, go_command
+from capsize.cluster.cache import fetch, once
+from capsize.cluster.debian import libraries_from_debian
+from capsize.cluster.platforms import fetching_for_this_machine
+from capsize.cluster.toolchains import BUILD_TIMEOUT_S, go_command, go_environment
 from capsize.cluster.versions import is_release
 from capsize.errors import AdapterError
 
@@ -59,7 +61,7 @@ def _source(folder: str, server: Path) -> Path:
         if (path / "go.mod").is_file():
             return path
     gone = f"{server} was built with etcd's raft in the folder {folder}, which is gone"
-    raise AdapterError(f"{gone}; name its source with --opt raft=FOLDER")
+    raise AdapterError(f"{gone}; name its source with --opt raft=FOLDER, or its release with --opt raft=RELEASE")
 
 
 def _etcd_raft(release: str, other: str) -> str:
@@ -67,7 +69,7 @@ def _etcd_raft(release: str, other: str) -> str:
 
     def build(work: Path) -> None:
         go = Path(shutil.which(go_command()) or go_command()).parent
-        env = {"CGO_ENABLED": "0", "GOWORK": "off", "PATH": f"{go}{os.pathsep}{os.environ.get('PATH', '')}"}
+        env = {**go_environment(go / "go"), "PATH": f"{go}{os.pathsep}{os.environ.get('PATH', '')}"}
         script = CORES / "etcd-raft-releases" / "make"
         argv: list[str | Path] = ["sh", script, release, work / "driver", *([other] if other else [])]
         fetch(argv, f"etcd's raft {release}", env=env, timeout_s=BUILD_TIMEOUT_S)
@@ -87,7 +89,8 @@ def canonical_raft() -> str:
         fetch(["make", "-s", "-C", CORES / "canonical-raft", *places], "dqlite's libraft", timeout_s=BUILD_TIMEOUT_S)
 
     folder = once(f"debian/libraft-{_content([CORES / 'canonical-raft'])}", build)
-    libraries = f"LD_LIBRARY_PATH={libraries_from_debian('go-dqlite')}"
+    with fetching_for_this_machine():
+        libraries = f"LD_LIBRARY_PATH={libraries_from_debian('go-dqlite')}"
     return shlex.join(["env", libraries, str(folder / "driver")])
 
 

@@ -9,13 +9,16 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from capsize.cluster.client import Client
 from capsize.cluster.node import Command, Node
 from capsize.cluster.probes import LinkQuality
 from capsize.config import DEFAULT_FAULTS
 from capsize.errors import UsageError
+
+if TYPE_CHECKING:
+    from capsize.cluster.sources import Program
 
 NO_CLOCK_IN_GO: Mapping[str, str] = {
     "clock": "its server is a Go program, which reads the clock without the C library, so it cannot be shifted"
@@ -160,6 +163,8 @@ class System(ABC):
     """The Docker image of the nodes, made from capsize's own; "" for that one. `prepare` may set it."""
     container: Mapping[str, Any] = {}
     """Additional `HostConfig` arguments (docker-py) for its containers; `prepare` may set them."""
+    provenance = cast("Program | None", None)  # not annotated: those attributes are keys of a TOML file
+    """The tested program and its source, for run.json; `prepare` may set it."""
     default_faults: Sequence[tuple[str, ...]] = DEFAULT_FAULTS
     """The faults of a run without `--faults`: from each group, the first one that is possible."""
     if_ended: str = ""

@@ -1,22 +1,25 @@
-"""Checks that a downloaded system is the requested release.
-
-npm, Maven and Go's proxy deliver exactly the requested release. Debian only has one: `etcd-server` is 3.4.23 on Debian
-12 and 3.5.16 on Debian 13. PyPI's packages with servers are not made by the servers' authors. In these two cases, the
-program's own `--version` or the package's file name decides.
-"""
+"""Release numbers: reads the option `version`, compares releases, and refuses another release than the requested."""
 
 from __future__ import annotations
 
 import re
-import subprocess
-from functools import cache
-from pathlib import Path
+from collections.abc import Mapping
+from typing import Any
 
-from capsize.cluster.packages import cache_dir
-from capsize.errors import AdapterError, UsageError
+from capsize.errors import UsageError
 
 ANOTHER_DEBIAN = "the release of Debian that has it"
 RELEASE = re.compile(r"\d+(?:\.\d+)+(?:-[\w.]+)?")
+
+
+def version_option(options: Mapping[str, Any], default: str) -> str:
+    """Return the option `version`; of a release, only its number.
+
+    >>> version_option({"version": "v3.6.17"}, "3.7.5"), version_option({"version": "vendor/etcd"}, "3.7.5")
+    ('3.6.17', 'vendor/etcd')
+    """
+    text = str(options.get("version", default)).strip()
+    return text[1:] if text.startswith(("v", "V")) and is_release(text[1:]) else text
 
 
 def is_release(text: str) -> bool:
@@ -52,48 +55,3 @@ for 3.4.30 version=PATH or URL of its binary
         raise UsageError(
             f"--opt version={wanted}: {origin} is {actual} here; use version={actual}, or for {wanted} {otherwise}"
         )
-
-
-def require_debian(wanted: str, package: str) -> None:
-    """Raise UsageError unless the downloaded Debian package is the release `wanted`; "" accepts any."""
-    (archive,) = (cache_dir() / "debian" / package).glob("*.deb")
-    if wanted:
-        require_release(wanted, upstream(archive.name), f"Debian's {package}", ANOTHER_DEBIAN)
-
-
-def upstream(archive: str) -> str:
-    """Return the release from the file name of a Debian package, without Debian's own suffixes.
-
-    >>> upstream("go-dqlite_1.11.5-1+b4_amd64.deb"), upstream("thing_2%3a3.4~rc1+dfsg-2_all.deb")
-    ('1.11.5', '3.4')
-    """
-    version = archive.split("_")[1].rpartition("%3a")[2]
-    return re.split(r"[-+~]", version)[0]
-
-
-def checked(program: Path, wanted: str, origin: str) -> Path:
-    """Return `program` if it is the release `wanted`, else raise UsageError."""
-    actual = release_of(program)
-    if actual is not None:
-        require_release(wanted, actual, origin)
-    return program
-
-
-@cache
-def release_of(program: Path) -> str | None:
-    """Return the release that `program --version` prints; None if the program cannot run on this machine.
-
-    Raises AdapterError if it prints no release.
-    """
-    argv = [str(program), "--version"]
-    try:
-        done = subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=30, check=False)
-    except OSError:  # built for the nodes, not for this machine
-        return None
-    except subprocess.TimeoutExpired:
-        raise AdapterError(f"{program} --version did not end within 30 s") from None
-    named = RELEASE.search(done.stdout)
-    if named is None:
-        output = (done.stderr or done.stdout).strip().splitlines()
-        raise AdapterError(f"{program} --version prints no release: {output[0] if output else 'no output'}")
-    return named[0]

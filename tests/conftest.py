@@ -12,11 +12,15 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from capsize.cluster.backends.local import why_no_fuse
+from capsize.cluster.cache import cache_dir
+from capsize.cluster.platforms import fetch_for
 
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE / "fakes"), str(HERE / "selftest" / "scenarios")]  # modules that tests of several folders use
@@ -63,6 +67,26 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             if REQUIRE_ALL:
                 pytest.fail(f"CAPSIZE_REQUIRE_ALL=1, and {missing(need)}", pytrace=False)
             pytest.skip(missing(need))
+
+
+@pytest.fixture
+def own_cache(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """An empty cache of downloads, for this machine's platform."""
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
+    fetch_for(None)
+    yield cache_dir()
+    fetch_for(None)
+
+
+@pytest.fixture
+def shelf(own_cache: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
+    """A web server on loopback, and an empty cache."""
+    from shelf import serving
+
+    for name in ("http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    with serving() as server:
+        yield server
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -12,6 +12,7 @@ from capsize.cluster.backends.choose import backend_for, place_instead, place_of
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
+from capsize.cluster.platforms import fetch_for
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
@@ -119,16 +120,27 @@ def open_real(plan: RunPlan, label: str) -> Place:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
     backend, why = place_of(plan.config, label)
     fit(plan, backend)
-    plan.system.prepare()
+    prepare_system(plan.system, backend)
     backend.container, backend.image = plan.system.container, plan.system.image
     backend.node_names = plan.system.node_names
     try:
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
     except BackendError as error:
+        prepared_for = backend.platform
         backend, why = place_instead(plan.config, label, backend, error)
         fit(plan, backend)
+        if backend.platform != prepared_for:
+            prepare_system(plan.system, backend)
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
     return Place(Cluster(plan.system, backend, nodes), why)
+
+
+def prepare_system(system: System, backend: Backend) -> None:
+    """Download or build the system for the nodes of `backend`. Raises AdapterError if it cannot run on them."""
+    fetch_for(backend.platform)
+    system.prepare()
+    if system.provenance is not None:
+        system.provenance.require_fit(backend.platform)
 
 
 def why_not(word: str, plan: RunPlan, backend: Backend) -> str:

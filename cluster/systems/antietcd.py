@@ -16,10 +16,11 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, post_json
 from capsize.cluster.protocols.revisions import change
+from capsize.cluster.sources import fetched
 from capsize.cluster.system import NodeStatus, System, choice
 from capsize.cluster.systems.etcd_client import EtcdClient
 from capsize.cluster.toolchains import from_npm, node_js
-from capsize.cluster.versions import is_release
+from capsize.cluster.versions import is_release, version_option
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
 
@@ -46,13 +47,13 @@ class Antietcd(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.version = str(options.get("version", "1.3.1"))
+        self.version = version_option(options, "1.3.1")
         self.stale = choice(options, "reads", ("linearizable", "stale")) == "stale"
         self.refusals = choice(options, "refusals", ("off", "on")) == "on"
         self.by_value = choice(options, "cas", ("revision", "value")) == "value"
 
     def prepare(self) -> None:
-        self._package()
+        self.provenance = fetched(self._package() / "node_modules", self.version, "npm's antietcd")
         node_js()
 
     def _package(self) -> Path:

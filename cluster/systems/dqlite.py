@@ -19,8 +19,9 @@ from capsize.cluster.packages import from_debian, libraries_from_debian
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
+from capsize.cluster.sources import DebianPackage
 from capsize.cluster.system import Library, NodeStatus, System, choice
-from capsize.cluster.versions import require_debian
+from capsize.cluster.versions import version_option
 from capsize.config import CALM_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -61,12 +62,11 @@ class Dqlite(System):
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
         self.linearizable = choice(options, "reads", ("linearizable", "leader")) == "linearizable"
-        self.version = str(options.get("version", ""))
+        self.version = version_option(options, "")
         self._complete = False
 
     def prepare(self) -> None:
-        from_debian("go-dqlite", "bin/dqlite-demo")
-        require_debian(self.version, "go-dqlite")
+        self.provenance = DebianPackage(self.version, "go-dqlite", "bin/dqlite-demo").get()
         libraries_from_debian("go-dqlite")
         from_debian(*WRAPPER)
 

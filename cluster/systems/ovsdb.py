@@ -17,9 +17,10 @@ from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
 from capsize.cluster.node import Command, Node
 from capsize.cluster.packages import from_debian, libraries_from_debian
+from capsize.cluster.sources import DebianPackage
 from capsize.cluster.system import NodeStatus, System, choice
 from capsize.cluster.systems.ovsdb_client import ROWS, TABLES, OvsdbClient
-from capsize.cluster.versions import require_debian
+from capsize.cluster.versions import version_option
 
 PACKAGE = "openvswitch-common"
 PROGRAMS = ("sbin/ovsdb-server", "bin/ovsdb-tool", "bin/ovs-appctl")
@@ -43,13 +44,12 @@ class Ovsdb(System):
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
         self.local_reads = choice(options, "reads", ("committed", "local")) == "local"
-        self.version = str(options.get("version", ""))
+        self.version = version_option(options, "")
         self._joining: set[str] = set()
         self._complete = False
 
     def prepare(self) -> None:
-        from_debian(PACKAGE, PROGRAMS[0])
-        require_debian(self.version, PACKAGE)
+        self.provenance = DebianPackage(self.version, PACKAGE, PROGRAMS[0]).get()
         self._files()
 
     def _files(self) -> tuple[list[Path], Path]:

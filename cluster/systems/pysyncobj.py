@@ -15,8 +15,9 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Command, Node
 from capsize.cluster.packages import from_place, from_pypi
 from capsize.cluster.protocols.json_lines import JsonLinesClient
+from capsize.cluster.sources import fetched
 from capsize.cluster.system import NodeStatus, System, choice, number
-from capsize.cluster.versions import is_release
+from capsize.cluster.versions import is_release, version_option
 from capsize.errors import AdapterError
 
 MEMBERS = (
@@ -42,7 +43,7 @@ class PySyncObj(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.version = str(options.get("version", "0.3.17"))
+        self.version = version_option(options, "0.3.17")
         self.journal = self.durable = choice(options, "journal", ("on", "off")) == "on"
         if not self.journal:
             self.unfair = {"restarts": "with --opt journal=off it keeps its state in memory"}
@@ -60,7 +61,7 @@ class PySyncObj(System):
         return self.unfair.get("restarts", "")
 
     def prepare(self) -> None:
-        self.package()
+        self.provenance = fetched(self.package(), self.version, "PyPI's pysyncobj")
 
     def install(self, node: Node) -> None:
         node.upload(self.package(), f"{node.install_dir}/pysyncobj")

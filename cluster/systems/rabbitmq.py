@@ -18,8 +18,9 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Command, Node
 from capsize.cluster.packages import installed_from_debian
 from capsize.cluster.protocols.amqp import AmqpConnection
+from capsize.cluster.sources import Program
 from capsize.cluster.system import NodeStatus, System, choice, number
-from capsize.cluster.versions import ANOTHER_DEBIAN, require_release
+from capsize.cluster.versions import ANOTHER_DEBIAN, require_release, version_option
 from capsize.config import CALM_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -91,7 +92,7 @@ class RabbitMQ(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.version = str(options.get("version", ""))
+        self.version = version_option(options, "")
         self.confirms = choice(options, "confirms", ("on", "off")) == "on"
         self.tick_s = number(options, "tick_s", 8, least=4, most=600)
         self.queues: list[str] = []
@@ -100,6 +101,8 @@ class RabbitMQ(System):
     def prepare(self) -> None:
         packaged = self.packaged_release
         require_release(self.version or packaged, packaged, f"Debian's {PACKAGE}", ANOTHER_DEBIAN)
+        server = installed_from_debian(PACKAGE) / "usr" / "lib" / "rabbitmq"
+        self.provenance = Program(server, f"Debian's {PACKAGE}", packaged)
 
     @cached_property
     def packaged_release(self) -> str:

@@ -14,10 +14,11 @@ from typing import Any
 from capsize.cluster.client import Client
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import Stream
+from capsize.cluster.sources import fetched
 from capsize.cluster.system import NodeStatus, System, choice, number
 from capsize.cluster.systems.zookeeper_client import SetClient, ZooKeeperClient
 from capsize.cluster.toolchains import from_maven, java_runtime
-from capsize.cluster.versions import is_release
+from capsize.cluster.versions import is_release, version_option
 from capsize.config import CALM_FAULTS
 
 MORE_JARS = (
@@ -50,13 +51,13 @@ class ZooKeeper(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.version = str(options.get("version", "3.9.6"))
+        self.version = version_option(options, "3.9.6")
         self.reads = choice(options, "reads", ("linearizable", "sync", "local"))
         self.tick_ms = number(options, "tick_ms", 500, least=50, most=10_000)
         self.properties = [word for word in str(options.get("properties", "")).split(",") if word]
 
     def prepare(self) -> None:
-        self._jars()
+        self.provenance = fetched(self._jars(), self.version, "Maven's org.apache.zookeeper:zookeeper")
         java_runtime()
 
     def _jars(self) -> Path:

@@ -1,16 +1,13 @@
-"""A system's packages by URL: from a small HTTP server on this machine, whole or not at all."""
+"""A system's packages by URL or path: from a small HTTP server on this machine, whole or not at all."""
 
 from __future__ import annotations
 
-import io
+import hashlib
 import subprocess
-import tarfile
-import threading
-from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
+from shelf import Shelf, packed
 
 from capsize.cluster import packages
 from capsize.cluster.systems.etcd import Etcd
@@ -18,63 +15,6 @@ from capsize.cluster.systems.nats import Nats
 from capsize.errors import AdapterError
 
 PROGRAM = b"#!/bin/sh\necho a server\n"
-
-
-class Shelf(ThreadingHTTPServer):
-    """A web server with files: path -> (content type, what is sent, the length that is told)."""
-
-    def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Answers)
-        self.files: dict[str, tuple[str, bytes, int]] = {}
-        self.asked: list[str] = []
-        self.url = f"http://127.0.0.1:{self.server_address[1]}"
-
-    def put(self, path: str, body: bytes, *, kind: str = "application/octet-stream", length: int | None = None) -> str:
-        self.files[path] = kind, body, len(body) if length is None else length
-        return self.url + path
-
-
-class Answers(BaseHTTPRequestHandler):
-    server: Shelf
-
-    def do_GET(self) -> None:
-        self.server.asked.append(self.path)
-        if self.path not in self.server.files:
-            self.send_error(404)
-            return
-        kind, body, length = self.server.files[self.path]
-        self.send_response(200)
-        self.send_header("Content-Type", kind)
-        self.send_header("Content-Length", str(length))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, format: str, *args: object) -> None:
-        return
-
-
-@pytest.fixture
-def shelf(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shelf]:
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
-    for name in ("http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"):
-        monkeypatch.delenv(name, raising=False)
-    server = Shelf()
-    thread = threading.Thread(target=server.serve_forever, daemon=True)
-    thread.start()
-    yield server
-    server.shutdown()
-    server.server_close()
-    thread.join(10)
-
-
-def packed(**files: bytes) -> bytes:
-    whole = io.BytesIO()
-    with tarfile.open(fileobj=whole, mode="w:gz") as tar:
-        for name, body in files.items():
-            about = tarfile.TarInfo(f"release-1/{name.replace('_', '-')}")
-            about.size = len(body)
-            tar.addfile(about, io.BytesIO(body))
-    return whole.getvalue()
 
 
 def test_a_binary_by_url_is_unpacked_made_executable_and_fetched_once(shelf: Shelf) -> None:
@@ -128,6 +68,38 @@ def test_what_is_not_there_or_does_not_come_whole_is_told_in_one_line(shelf: She
         assert "\n" not in str(error.value)
     shelf.put("/nats-server", PROGRAM)
     assert packages.from_place(half, "nats-server").read_bytes() == PROGRAM
+
+
+def test_a_checksum_at_the_end_of_a_url_is_checked(shelf: Shelf) -> None:
+    url = shelf.put("/etcd", PROGRAM)
+    with pytest.raises(AdapterError, match=f"refused {url}: its SHA-256 is"):
+        packages.from_place(f"{url}#sha256={'0' * 64}", "etcd")
+    with pytest.raises(AdapterError, match="cannot check #md5=1; expected #sha256="):
+        packages.from_place(f"{url}#md5=1", "etcd")
+    right = hashlib.sha256(PROGRAM).hexdigest().upper()
+    assert packages.from_place(f"{url}#sha256={right}", "etcd").read_bytes() == PROGRAM
+
+
+def test_a_long_signed_url_works_and_its_signature_is_not_recorded(shelf: Shelf) -> None:
+    etcd = Etcd(version=shelf.put(f"/etcd.tar.gz?signature={'s' * 600}", packed(etcd=PROGRAM)))
+    assert etcd.binary().read_bytes() == PROGRAM
+    assert etcd.provenance is not None
+    assert etcd.provenance.source == f"{shelf.url}/etcd.tar.gz"
+
+
+@pytest.mark.program("dpkg-deb")
+@pytest.mark.parametrize("compression", ["xz", "zstd"])
+def test_packages_of_debian_and_of_ubuntu_are_unpacked(tmp_path: Path, own_cache: Path, compression: str) -> None:
+    root, archive = tmp_path / "root", tmp_path / "server.deb"
+    (root / "DEBIAN").mkdir(parents=True, mode=0o755)
+    (root / "DEBIAN/control").write_text("Package: server\nVersion: 1\nArchitecture: all\n")
+    (root / "usr/bin").mkdir(parents=True)
+    (root / "usr/bin/server").write_bytes(PROGRAM)
+    subprocess.run(["dpkg-deb", f"-Z{compression}", "--build", root, archive], capture_output=True, check=True)
+    assert packages.from_place(str(archive), "bin/server").read_bytes() == PROGRAM
+    archive.write_bytes(archive.read_bytes()[:-100])
+    with pytest.raises(AdapterError, match=r"^cannot unpack server\.deb: [^\n]+$"):
+        packages.from_place(str(archive), "bin/server")
 
 
 @pytest.mark.slow

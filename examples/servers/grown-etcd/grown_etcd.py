@@ -26,7 +26,7 @@ class GrownEtcd(Etcd):
         self.upgrade = str(options.get("upgrade", "3.6.17"))
 
     @cached_property
-    def kept_for_followers(self) -> tuple[str, ...]:
+    def catch_up_flag(self) -> tuple[str, ...]:
         """Return no flag for it: the two versions call it by different names."""
         return ()
 

@@ -23,6 +23,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
+from capsize.cluster.systems.nats import Nats
 from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -127,6 +128,7 @@ def test_jetstream_loses_acknowledged_writes_with_the_default_sync_interval_and_
     early = tmp_path / "power-loss.json"
     early.write_text('{"steps": [{"at_s": 3, "duration_s": 1, "fault": {"fault": "power-loss", "target": "all"}}]}')
     more = ("--backend", "local", "--schedule", str(early), "--time-limit", "7", "--rate", "100")
+    more += ("--opt", f"version={Nats().version}")  # other tests have built it
     check_pair("jetstream-default-sync", tmp_path, *more)
 
 
@@ -151,7 +153,7 @@ def test_etcd_says_that_a_watch_is_complete_before_it_is(tmp_path: Path) -> None
 def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_path: Path) -> None:
     command = ["--system", "etcd", "--workload", "watch", "--faults", "kill-leader,partition,snapshot", "--nodes", "3",
                "--time-limit", "15", "--recovery-timeout", "60", "--backend", "docker"]  # fmt: skip
-    item = {"command": command, "sound": ["--opt", "version=3.7.4"]}
+    item = {"command": command, "sound": []}
     told = carry_out(item, "sound", 1, tmp_path)
     assert not found(told), told["anomalies"]
     assert told["valid"] is not False

@@ -1,0 +1,45 @@
+"""Whether a program runs on the nodes is read from its header."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from capsize.cluster.executables import why_unfit
+from capsize.cluster.platforms import Platform
+
+
+def elf(machine: int) -> bytes:
+    return b"\x7fELF\x02\x01".ljust(18, b"\0") + machine.to_bytes(2, "little").ljust(46, b"\0")
+
+
+@pytest.mark.parametrize(
+    ("content", "nodes", "why"),
+    [
+        (elf(62), Platform("linux", "amd64", (2, 17)), ""),
+        (elf(62), Platform("linux", "arm64", (2, 36)), "is for linux-amd64"),
+        (elf(183), Platform("darwin", "arm64"), "is for linux-arm64"),
+        (b"\xcf\xfa\xed\xfe" + bytes(60), Platform("linux", "arm64"), "is for macOS"),
+        (b"\xcf\xfa\xed\xfe" + bytes(60), Platform("darwin", "arm64"), ""),
+        (b"#!/bin/sh\n", Platform("linux", "arm64"), ""),
+        (elf(62)[:40] + b"\xff" * 24, Platform("linux", "amd64", (2, 36)), ""),
+    ],
+    ids=["same", "processor", "linux-on-mac", "mac-on-linux", "mac", "script", "damaged"],
+)
+def test_a_program_for_another_system_or_processor_is_unfit(
+    tmp_path: Path, content: bytes, nodes: Platform, why: str
+) -> None:
+    (tmp_path / "program").write_bytes(content)
+    assert why_unfit(tmp_path / "program", nodes) == why
+
+
+@pytest.mark.program("objdump", "dpkg")
+def test_a_program_needs_the_newest_glibc_that_objdump_lists_for_it() -> None:
+    listed = subprocess.run(["objdump", "-p", "/bin/ls"], capture_output=True, text=True, check=True).stdout
+    minor = max(map(int, re.findall(r"GLIBC_2\.(\d+)", listed)))
+    arch = subprocess.run(["dpkg", "--print-architecture"], capture_output=True, text=True, check=True).stdout.strip()
+    assert why_unfit(Path("/bin/ls"), Platform("linux", arch, (2, minor))) == ""
+    assert why_unfit(Path("/bin/ls"), Platform("linux", arch, (2, minor - 1))) == f"needs glibc 2.{minor}"
