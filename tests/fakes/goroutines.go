@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"math/rand"
 	"os"
+	"os/signal"
 	"time"
 
 	"driver/live"
@@ -23,6 +24,11 @@ type node struct {
 }
 
 var requests, spins int
+
+var started = func() time.Time { // a package that sleeps while it starts
+	time.Sleep(2 * time.Second)
+	return time.Now()
+}()
 
 func boot(b live.Boot, out *live.Out) live.Node { return &node{out, b.Disk} }
 func (n *node) Message(uint64, []byte)          {}
@@ -57,6 +63,21 @@ func (n *node) Request(f, _, _ string) (string, string) {
 		result = n.out.Sync() == nil
 	case "files":
 		result = files()
+	case "uptime":
+		result = time.Since(started).Milliseconds()
+	case "signals":
+		signals := make(chan os.Signal, 1)
+		signal.Notify(signals, os.Interrupt)
+		time.Sleep(time.Millisecond)
+		signal.Stop(signals)
+		result = len(signals)
+	case "temporary":
+		_, err := os.CreateTemp("", "file")
+		_, other := os.MkdirTemp("", "folder")
+		entries, _ := os.ReadDir(os.TempDir())
+		result = fmt.Sprint(err, other, len(entries))
+	case "sweep":
+		result = sweep()
 	case "panic":
 		fmt.Println("noise")
 		panic("broken")
@@ -74,6 +95,20 @@ func spin() {
 	for {
 		spins++
 	}
+}
+
+// sweep deletes each file of a large folder as soon as it is listed, and returns how many are left.
+func sweep() int {
+	os.Mkdir("many", 0o755)
+	for number := range 600 {
+		os.WriteFile(fmt.Sprint("many/a-long-name-of-a-file-", number), nil, 0o644)
+	}
+	folder, _ := os.Open("many")
+	for names, err := folder.Readdirnames(1); err == nil; names, err = folder.Readdirnames(1) {
+		os.Remove("many/" + names[0])
+	}
+	left, _ := os.ReadDir("many")
+	return len(left)
 }
 
 // files returns the result of each call.

@@ -1,6 +1,7 @@
 """Runs a Raft with goroutines as a core: a Go program, compiled to WebAssembly (docs/goroutines.md).
 
     compiled   checks and compiles `driver.wasm`, and returns the command that hosts it
+    signals    takes out its wait for signals, which would never sleep
     __main__   that command: speaks the protocol of a driver
     life       one instance of the module: one life of one node
     wasi.wat   its clock, randomness and idle wait

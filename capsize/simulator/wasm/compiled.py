@@ -11,8 +11,9 @@ import sys
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from capsize.cluster.packages import once
+from capsize.cluster.cache import once
 from capsize.errors import UsageError
+from capsize.simulator.wasm.signals import without_signal_loop
 
 BUILD = "GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -o driver.wasm ."
 WASMTIME = "51"
@@ -38,6 +39,7 @@ def host_command(path: Path) -> list[str]:
         raise UsageError(f"--core: {path}: {error.strerror}; build it: {BUILD}") from None
     if not code.startswith(b"\0asm"):
         raise UsageError(f"--core: {path} is not WebAssembly; build it: {BUILD}")
+    code = without_signal_loop(code)
     digest = hashlib.sha256(f"{installed} {platform.node()} ".encode() + code).hexdigest()[:16]  # for this processor
     folder = once(f"wasm/{path.stem}-{digest}", lambda work: _compile(code, path, work / MODULE))
     _forget_old(folder)

@@ -30,6 +30,8 @@ MAY_WRITE = 1 << 6
 FOLDER, FILE = 3, 4
 ROOT_FD = 3
 """wasi.wat names it "/"."""
+TEMPORARY = Path("/tmp")
+"""Made when the first name in it is created, so that other programs see an empty disk."""
 LARGEST = 64 << 20
 """Bytes of one file: it stays in memory."""
 
@@ -67,6 +69,8 @@ class Open:
     flags: int = 0
     writes: bool = False
     offset: int = 0
+    listing: Sequence[str] = ()
+    """Of a folder: its names when the listing began. A later page goes on in them, whatever was deleted meanwhile."""
 
 
 class FileCalls:
@@ -156,7 +160,7 @@ class FileCalls:
     def path_open(
         self, fd: int, _: int, at: int, size: int, how: int, rights: int, __: int, flags: int, fd_to: int
     ) -> None:
-        path = self._path(fd, at, size)
+        path = self._path(fd, at, size, creates=bool(how & CREATE))
         number, writes = self._files.find(path), bool(rights & MAY_WRITE)
         if number is None:
             if not how & CREATE:
@@ -182,7 +186,7 @@ class FileCalls:
         raise Refused(INVAL)
 
     def path_create_directory(self, fd: int, at: int, size: int) -> None:
-        path = self._path(fd, at, size)
+        path = self._path(fd, at, size, creates=True)
         if self._files.find(path) is not None:
             raise Refused(EXIST)
         self._files.make_folder(path)
@@ -198,7 +202,7 @@ class FileCalls:
         self._files.remove(path)
 
     def path_rename(self, fd: int, at: int, size: int, new_fd: int, new_at: int, new_size: int) -> None:
-        path, new = self._path(fd, at, size), self._path(new_fd, new_at, new_size)
+        path, new = self._path(fd, at, size), self._path(new_fd, new_at, new_size, creates=True)
         number, replaced = self._existing(path), self._files.find(new)
         if path in new.parents:
             raise Refused(INVAL)
@@ -208,13 +212,17 @@ class FileCalls:
             self._files.rename(path, new)
 
     def fd_readdir(self, fd: int, to: int, room: int, after: int, size_to: int) -> None:
-        number = self._opened(fd).number
-        if number > ROOT:
+        folder = self._opened(fd)
+        if folder.number > ROOT:
             raise Refused(NOTDIR)
+        entries = self._files.entries(folder.number)
+        if after == 0:
+            folder.listing = sorted(entries)
         listing = b""
-        for place, (name, inside) in enumerate(sorted(self._files.entries(number).items())[after:], after + 1):
-            word = name.encode()
-            listing += struct.pack("<QQIB3x", place, _inode(inside), len(word), _kind(inside)) + word
+        for place, name in enumerate(folder.listing[after:], after + 1):
+            if name in entries:
+                word, inside = name.encode(), entries[name]
+                listing += struct.pack("<QQIB3x", place, _inode(inside), len(word), _kind(inside)) + word
         self._memory.write(to, listing[:room])
         self._put(size_to, "I", min(room, len(listing)))
 
@@ -239,12 +247,14 @@ class FileCalls:
             raise Refused(FBIG)
         return file
 
-    def _path(self, fd: int, at: int, size: int) -> Path:
+    def _path(self, fd: int, at: int, size: int, *, creates: bool = False) -> Path:
         """Return the path that a call names. Its folder exists."""
         try:
             path = Path(posixpath.normpath(self._opened(fd).path / self._memory.read(at, size).decode()))
         except UnicodeDecodeError:
             raise Refused(INVAL) from None
+        if creates and path.parent == TEMPORARY and self._files.find(TEMPORARY) is None:
+            self._files.make_folder(TEMPORARY)
         if self._existing(path.parent) > ROOT:
             raise Refused(NOTDIR)
         return path

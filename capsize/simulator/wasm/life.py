@@ -95,6 +95,7 @@ class Life:
         leave = Func(store, FuncType([ValType.i32()], []), self._exit)
         world: Any = Instance(store, program.world, [memory, door["table"], call, leave]).exports(store)
         world["begin"](store, now_us, boot.get("seed", 0))
+        self._started = world["started"]
         self._room = 0
         self._lines: Any = [0] * 5
         """`lines` of `live`: address and size of the event, address and size of the answer, steps so far."""
@@ -109,6 +110,7 @@ class Life:
             self._exports["_initialize"](self._store)
         except (Trap, wasmtime.WasmtimeError) as error:
             raise self._end(error) from None
+        self._started(self._store, self._now_us)
 
     def step(self, event: Sequence[Any]) -> bytes:
         """Carry out an event; return the answer. Raises Ended or Spinning."""

@@ -104,6 +104,23 @@ def test_file_calls_answer_as_an_operating_system_does(core):
     ]
 
 
+def test_the_clock_does_not_go_back_after_a_package_slept_while_it_started(core):
+    assert result(ask(core, "uptime")) == 1
+
+
+def test_a_library_may_wait_for_signals_and_gets_none(core):
+    assert ask(core, "signals") == {"do": [], "wake": 2000}
+    assert result(core.exchange([(1, 2000, "tick")])[0]) == 0
+
+
+def test_temporary_files_and_folders_can_be_made(core):
+    assert result(ask(core, "temporary")) == "<nil> <nil> 2"
+
+
+def test_deleting_files_while_their_folder_is_listed_skips_none(core):
+    assert result(ask(core, "sweep")) == 0
+
+
 def test_a_panic_ends_one_node_with_its_stack(core):
     words = ask(core, "panic")["died"]
     assert words.startswith("panic: broken")
