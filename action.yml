@@ -8,29 +8,53 @@ inputs:
   artifact:
     description: Name of the artifact with the reports, histories and logs; "capsize-", the job and what makes it unique if left out
     default: ""
+  packages:
+    description: Python packages that your adapter imports, separated by spaces; they are installed beside capsize
+    default: ""
 runs:
   using: composite
   steps:
-    - uses: actions/setup-python@v7
-      with: {python-version: "3.12"}
-    - run: pip install "$GITHUB_ACTION_PATH"
+    # capsize gets a Python and an environment of its own. The job's `python` stays; only `capsize` is added to its PATH.
+    - id: python
+      uses: actions/setup-python@v7
+      with: {python-version: "3.12", update-environment: false}
+    - id: install
       shell: bash
+      env:
+        PYTHON: "${{ steps.python.outputs.python-path }}"
+        PACKAGES: "${{ inputs.packages }}"
+      run: |
+        set -f
+        home="$RUNNER_TEMP/capsize"
+        "$PYTHON" -m venv "$home"
+        "$home/bin/python" -m pip install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH" $PACKAGES
+        mkdir -p "$home/command"
+        ln -sf "$home/bin/capsize" "$home/command/capsize"
+        echo "$home/command" >> "$GITHUB_PATH"
     - id: capsize
-      shell: python
+      shell: bash
       env:
         RUN: "${{ inputs.run }}"
         ARTIFACT: "${{ inputs.artifact }}"
         JOB: "${{ github.job }}-${{ strategy.job-index }}"
       run: |
-        import os, secrets, shlex, subprocess, sys
-        name = os.environ["ARTIFACT"] or f"capsize-{os.environ['JOB']}-{secrets.token_hex(3)}"
-        with open(os.environ["GITHUB_OUTPUT"], "a") as outputs:
-            outputs.write(f"artifact={name}\n")
+        "$RUNNER_TEMP/capsize/bin/python" -I - <<'END'
+        import argparse, os, secrets, shlex, subprocess, sys
         try:
             words = shlex.split(os.environ["RUN"])
         except ValueError as error:
             sys.exit(f"capsize: the input 'run' is not quoted as in a shell ({error}): {os.environ['RUN']}")
+        parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+        parser.add_argument("--store", default="store")
+        store = os.path.abspath(parser.parse_known_args(words)[0].store)
+        name = os.environ["ARTIFACT"] or f"capsize-{os.environ['JOB']}-{secrets.token_hex(3)}"
+        with open(os.environ["GITHUB_OUTPUT"], "a") as outputs:
+            outputs.write(f"artifact={name}\nstore={store}\n")
         sys.exit(subprocess.run(["capsize", *words]).returncode)
+        END
     - uses: actions/upload-artifact@v7
       if: always() && steps.capsize.outputs.artifact
-      with: {name: "${{ steps.capsize.outputs.artifact }}", path: store, if-no-files-found: ignore}
+      with:
+        name: "${{ steps.capsize.outputs.artifact }}"
+        path: "${{ steps.capsize.outputs.store }}"
+        if-no-files-found: ignore

@@ -18,35 +18,36 @@ import json, sys
 print(json.dumps(sys.argv[1:]))
 sys.exit(1 if "invalid" in sys.argv else 0)
 """
+STEPS = yaml.safe_load((ROOT / "action.yml").read_text())["runs"]["steps"]
+
+
+def carry_out(name: str, folder: Path, context: dict[str, str], **variables: str) -> subprocess.CompletedProcess[str]:
+    """Run the step with this id in `folder`, which is also RUNNER_TEMP."""
+    (step,) = (step for step in STEPS if step.get("id") == name)
+    assert step["shell"] == "bash"
+    for variable, text in step["env"].items():
+        variables[variable] = re.sub(r"\$\{\{ *(.*?) *\}\}", lambda match: context[match[1]], text)
+    environment = {**os.environ, **variables, "RUNNER_TEMP": str(folder)}
+    argv = ["bash", "-eo", "pipefail", "-c", step["run"]]
+    return subprocess.run(argv, cwd=folder, env=environment, capture_output=True, text=True, check=False)
 
 
 def run_step(
     folder: Path, run: str, artifact: str = "", index: int = 0
-) -> tuple[subprocess.CompletedProcess[str], str]:
-    """Carry out the step that starts capsize, a program that prints its arguments; return its end and the artifact."""
-    steps = yaml.safe_load((ROOT / "action.yml").read_text())["runs"]["steps"]
-    (step,) = (step for step in steps if step.get("id") == "capsize")
-    assert step["shell"] == "python"
-    context = {
-        "inputs.run": run, "inputs.artifact": artifact, "github.job": "test", "strategy.job-index": str(index)
-    }  # fmt: skip
-    given = {
-        name: re.sub(r"\$\{\{ *(.*?) *\}\}", lambda match: context[match[1]], text)
-        for name, text in step["env"].items()
-    }
-    folder.mkdir()
-    (folder / "capsize").write_text(CAPSIZE)
-    (folder / "capsize").chmod(0o755)
-    (folder / "script.py").write_text(step["run"])
-    outputs = folder / "outputs"
-    given |= {"PATH": f"{folder}{os.pathsep}{os.environ['PATH']}", "GITHUB_OUTPUT": str(outputs)}
-    done = subprocess.run(
-        [sys.executable, str(folder / "script.py")],
-        env={**os.environ, **given}, capture_output=True, text=True, check=False,
-    )  # fmt: skip
-    (name,) = re.findall(r"^artifact=(.*)$", outputs.read_text(), re.MULTILINE)
-    assert steps[-1]["with"]["name"] == "${{ steps.capsize.outputs.artifact }}"
-    return done, name
+) -> tuple[subprocess.CompletedProcess[str], dict[str, str]]:
+    """Carry out the step that starts capsize, a program that prints its arguments; return its end and its outputs."""
+    context = {"inputs.run": run, "inputs.artifact": artifact, "github.job": "test", "strategy.job-index": str(index)}
+    programs, outputs = folder / "capsize" / "bin", folder / "outputs"
+    programs.mkdir(parents=True)
+    (programs / "python").symlink_to(Path(sys.executable).resolve())
+    (programs / "capsize").write_text(CAPSIZE)
+    (programs / "capsize").chmod(0o755)
+    outputs.touch()
+    path = f"{programs}{os.pathsep}{os.environ['PATH']}"
+    done = carry_out("capsize", folder, context, PATH=path, GITHUB_OUTPUT=str(outputs))
+    assert STEPS[-1]["with"]["name"] == "${{ steps.capsize.outputs.artifact }}"
+    assert STEPS[-1]["with"]["path"] == "${{ steps.capsize.outputs.store }}"
+    return done, dict(line.split("=", 1) for line in outputs.read_text().splitlines())
 
 
 @pytest.mark.parametrize(
@@ -71,7 +72,26 @@ def test_the_job_ends_with_the_verdicts_exit_code_and_a_quote_that_is_left_open_
 
 
 def test_jobs_of_a_matrix_and_steps_of_a_job_have_artifacts_of_their_own(tmp_path: Path) -> None:
-    names = [run_step(tmp_path / str(number), "run", index=number // 2)[1] for number in range(4)]
+    names = [run_step(tmp_path / str(number), "run", index=number // 2)[1]["artifact"] for number in range(4)]
     assert len(set(names)) == 4
     assert [name.rpartition("-")[0] for name in names] == ["capsize-test-0"] * 2 + ["capsize-test-1"] * 2
-    assert run_step(tmp_path / "named", "run", artifact="mine")[1] == "mine"
+    assert run_step(tmp_path / "named", "run", artifact="mine")[1]["artifact"] == "mine"
+
+
+@pytest.mark.parametrize(
+    ("run", "store"), [("run", "store"), ("run --store 'my runs'", "my runs"), ("hunt --store=a", "a")]
+)
+def test_the_artifact_is_the_store_that_the_command_names(tmp_path: Path, run: str, store: str) -> None:
+    assert run_step(tmp_path / "job", run)[1]["store"] == str(tmp_path / "job" / store)
+
+
+def test_the_job_gets_the_command_capsize_and_keeps_its_own_python(tmp_path: Path) -> None:
+    assert STEPS[0]["with"]["update-environment"] is False
+    python = tmp_path / "python"  # its environments have a `python` that prints its arguments
+    python.write_text('#!/bin/sh\nmkdir -p "$3/bin"\nln -s /bin/echo "$3/bin/python"\n')
+    python.chmod(0o755)
+    context = {"steps.python.outputs.python-path": str(python), "inputs.packages": "grpcio redis==5.*"}
+    done = carry_out("install", tmp_path, context, GITHUB_PATH=str(tmp_path / "path"), GITHUB_ACTION_PATH="/action")
+    assert done.stdout.endswith(" /action grpcio redis==5.*\n"), done.stderr
+    (added,) = (tmp_path / "path").read_text().splitlines()
+    assert [program.name for program in Path(added).iterdir()] == ["capsize"]

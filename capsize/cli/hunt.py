@@ -24,12 +24,14 @@ from capsize.campaign.simulated_core import simulated_core
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
+from capsize.cluster.backends.choose import backend_for, place_of
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
 from capsize.config import RunConfig, flag_of
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.report.plain import count
+from capsize.run.plan import prepare_system
 
 SIMULATOR = "simulator"
 """A backend that only hunts have."""
@@ -151,7 +153,9 @@ def _short_name(system: str) -> str:
 def _real(
     config: RunConfig, given: Mapping[str, Any], store: Path, say: Callable[[str], object]
 ) -> tuple[Testbed, str]:  # fmt: skip
-    make(config.system, config.options).prepare()  # which faults are possible may depend on the built server
+    system = make(config.system, config.options)
+    backend, _ = place_of(replace(config, backend=backend_for(system, config.backend)), "hunt")
+    prepare_system(system, backend)  # which faults are possible may depend on the built server
     testbed, why = real_nodes(config, given, store)
     for reason in testbed.left_out:
         say(f"left out  {reason}")
