@@ -24,6 +24,14 @@ def product(system: System) -> str:
     return f"{next(own, system.name)} {getattr(system, 'version', '')}".strip()
 
 
+def tested_program(system: System) -> dict[str, str | None] | None:
+    """Return the source, release and hash of the program that `prepare` has fetched; None if the adapter is silent."""
+    program = system.provenance
+    if program is None:
+        return None
+    return {"source": program.source, "release": program.release, "sha256": program.sha256()}
+
+
 def users_program(system: System) -> dict[str, str] | None:
     """Return the user's program that sends the operations, and the known system whose clients could do so, or ""."""
     client: dict[str, Any] = system.description["client"] if isinstance(system, DescribedSystem) else {}
