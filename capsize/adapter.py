@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.toml_file import load as from_toml
 from capsize.cluster.node import Command, Completed, Node
 from capsize.cluster.packages import (
@@ -31,6 +32,7 @@ __all__ = [
     "HttpStatusError",
     "Invocation",
     "JsonLinesClient",
+    "KnownBug",
     "Library",
     "Node",
     "NodeStatus",

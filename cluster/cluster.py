@@ -279,6 +279,27 @@ class Cluster:
         name, term = leading(self.statuses(timeout_s))
         return (self.node(name) if name is not None else None), term
 
+    def release(self) -> str | None:
+        """Return the release that the running servers report, without a leading "v".
+
+        Returns None if the system has no release(), no node answers, or the nodes run different releases.
+        """
+        if "release" not in self.system.capabilities():
+            return None
+        answers = self.at_once(self.system.release)
+        releases = {answer.strip().removeprefix("v") for answer in answers.values() if isinstance(answer, str)} - {""}
+        if len(releases) != 1:
+            log.warning("the servers do not report one release: %s", answers)
+            return None
+        return releases.pop()
+
+    def unchecked(self) -> dict[str, str]:
+        """Return the adapter's checks that did not run: check -> why. If it cannot tell, that is the result."""
+        try:
+            return dict(self.system.unchecked())
+        except Exception as error:  # the adapter may raise anything; the run is judged all the same
+            return {"what the adapter checks itself": in_words(error)}
+
     # -- one node --------------------------------------------------------------------------------------------
     def restart(self, node: Node) -> int:
         """Start the system on the node again, unless it is running; return its pid.

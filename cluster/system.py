@@ -6,12 +6,14 @@ has. `choice` and `number` read options.
 
 from __future__ import annotations
 
+import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.probes import LinkQuality
 from capsize.config import DEFAULT_FAULTS
@@ -137,6 +139,8 @@ class System(ABC):
 
     For instance {"checksum mismatch": "an entry of its log is damaged"}. A sound system never logs them.
     """
+    known_bugs: Sequence[KnownBug] = ()
+    """Bugs that its releases are known to have. An anomaly that matches one says so (docs/known-bugs.md)."""
     first_node: int = 1
     """The number of its first node: 1 gives n1, n2 …"""
     node_names: tuple[str, ...] = ()
@@ -208,6 +212,17 @@ class System(ABC):
     def status(self, node: Node) -> NodeStatus:
         """Request the current status of `node`; raise any exception if it does not answer."""
         raise NotImplementedError
+
+    def release(self, node: Node) -> str:
+        """Ask the running server of `node` for its release, such as "3.6.17"; raise anything if it does not answer."""
+        raise NotImplementedError
+
+    def unchecked(self) -> Mapping[str, str]:
+        """Return the adapter's own checks that did not run: what they check -> why not. Called at the end of a run.
+
+        For instance {"that leases last": "no node granted a lease"}. The verdict has a note for each.
+        """
+        return {}
 
     def traces(self, node: Node) -> tuple[str, ...]:
         """Return the names of event traces in the node's log directory (evidence level L3)."""
@@ -306,7 +321,8 @@ class System(ABC):
 
     def capabilities(self) -> frozenset[str]:
         """Return the optional hooks this adapter overrides, by name."""
-        return frozenset(name for name in OPTIONAL if getattr(type(self), name) is not getattr(System, name))
+        own = (name for name in OPTIONAL if getattr(type(self), name) is not getattr(System, name))
+        return frozenset(name for name in own if is_hook(self, name))
 
 
 OPTIONAL = (
@@ -323,9 +339,23 @@ OPTIONAL = (
     "replica",
     "dump_log",
     "library",
+    "release",
     "set_up_cluster",
 )
 """The optional hooks, in the order they are listed."""
+
+
+def is_hook(adapter: System | type[System], name: str) -> bool:
+    """Return whether `adapter` uses the name of a hook for that hook.
+
+    Adapters that are older than release() may have an attribute, or a method without a node, of that name.
+    """
+    if name != "release":
+        return True
+    cls = adapter if isinstance(adapter, type) else type(adapter)
+    if not all(inspect.isfunction(inspect.getattr_static(owner, name)) for owner in (adapter, cls)):
+        return False
+    return len(inspect.signature(cls.release).parameters) == len(inspect.signature(System.release).parameters)
 
 
 def why_without(system: System, hooks: Iterable[str]) -> str:

@@ -28,10 +28,12 @@ from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.errors import HistoryError, StoreError, in_words
 from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
 from capsize.history.store import RAFT_LOG, RUN
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 RAFT = "raft-invariants"
+ELECTIONS = "Raft's rules for elections"
 DISK_LOG = "disk.jsonl"
 """The log in which capsize's own file system records each fsync."""
 SET_NS = 100_000
@@ -93,6 +95,8 @@ class Evidence:
         verdicts += [*self._judge_dumped_logs(), *self._missing()]
         if disks:
             verdicts.append(guarded(judge_durability, history, disks, promised=self.run.get("durable") is True))
+        if unchecked := JsonObject.of(self.run.get("unchecked")):
+            verdicts.append(_unchecked("adapter", unchecked))
         system = self.system
         if system.synced_files and (unsynced := self._unsynced()):
             verdicts.append(guarded(judge_promises, history, unsynced, system.synced_files))
@@ -140,19 +144,22 @@ class Evidence:
             return [broken(RAFT, error)]
 
     def _judge_elections(self, history: History, disks: Mapping[str, Synced]) -> list[Verdict]:
-        """Return the verdicts on the elections that the nodes' own logs show, or nothing if they show none."""
+        """Return the verdicts on the elections that the nodes' own logs show, or nothing without such logs."""
         # Before run.json had the name of this log, only etcd had one.
         known = "node.log" if self.run.get("config", {}).get("system") == "etcd" else ""
         paths, faults = self._files(str(self.run.get("election_log", known))), Timeline.of(history).intended()
-        if not paths or any(fault.may("damages") for fault in faults):  # a damaged disk may forget a vote
+        if not paths:
             return []
+        if any(fault.may("damages") for fault in faults):
+            return [_unchecked("elections", {ELECTIONS: "a fault damaged a disk, which may then forget a vote"})]
         offset_ns, origin_ns = self._wall_offset_ns(faults), self.origin_ns
         try:
             logs = [read_log(node, _lines(path)) for node, path in paths.items()]
-            traces = election_traces(logs, offset_ns=offset_ns)
+            wiped = {node for fault in faults if fault.may("forgets") for node in fault.targets}
+            traces = election_traces(logs, offset_ns=offset_ns, wiped=wiped)
             verdict = RaftInvariants(traces, only=RULES).check()
             if not verdict.figures["judged"]:
-                return []
+                return [_unchecked("elections", {ELECTIONS: "the nodes' logs show no election of one cluster"})]
             if offset_ns is None or origin_ns is None:
                 return [_without_times(verdict)]
             promised = disks and self.run.get("durable") is True
@@ -203,6 +210,11 @@ class Evidence:
             for line in _json_lines(path) if "unsynced_ns" in line
         ]  # fmt: skip
 
+    def logs(self) -> Iterator[str]:
+        """Yield the lines that the system wrote on all nodes."""
+        for node in self.nodes:
+            yield from self._log(node)
+
     def _log(self, node: str) -> Iterator[str]:
         """Yield the lines that the system wrote on this node."""
         for path in sorted((self.folder / "nodes" / node).glob("*.log")):
@@ -237,6 +249,11 @@ class Evidence:
             return replace(anomaly, details={**anomaly.details, "at_s": round((max(seen) - origin_ns) / 1e9, 3)})
 
         return replace(verdict, anomalies=tuple(map(dated, verdict.anomalies)))
+
+
+def _unchecked(checker: str, reasons: Mapping[str, str]) -> Verdict:
+    """Return no verdict, but the checks that did not run: check -> why."""
+    return Verdict(checker, {}, figures={"unchecked": dict(reasons)})
 
 
 def _json_lines(path: Path) -> Iterator[dict[str, Any]]:

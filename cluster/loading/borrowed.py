@@ -64,6 +64,7 @@ def facts_of(client: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any
     """
     known = known_system(client["system"])
     facts: dict[str, Any] = {"durable": known.durable, "election_log": known.election_log}
+    facts["known_bugs"] = known.known_bugs if own["node_names"] else ()  # another server may speak its protocol
     facts["left_out"] = {**LEFT_OUT, **known.left_out}
     if has_program(client):
         return facts
@@ -130,6 +131,12 @@ class WithKnownClients(DescribedSystem):
         status = self.known.status(self._seen(node))
         names = {peer.name for peer in self.nodes}  # the servers may have other names
         return status if status.leader in names else replace(status, leader=None)
+
+    def release(self, node: Node) -> str:
+        return self.known.release(self._seen(node))
+
+    def unchecked(self) -> Mapping[str, str]:
+        return self.known.unchecked()
 
     def transfer_leadership(self, leader: Node, to: Node) -> None:
         self.known.transfer_leadership(self._seen(leader), self._seen(to))

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from capsize.cluster.system import OPTIONAL, RareState, System
+from capsize.cluster.system import OPTIONAL, RareState, System, is_hook
 
 HOOKS: Mapping[str, inspect.Signature] = {
     name: inspect.signature(member)
@@ -40,12 +40,13 @@ def validate(cls: object) -> list[str]:
     for name, signature in HOOKS.items():
         if name in cls.__abstractmethods__:
             problems.append(f"{name}{_shown(signature)} is missing")
-        elif getattr(cls, name) is not getattr(System, name):
+        elif getattr(cls, name) is not getattr(System, name) and is_hook(cls, name):
             problems += _hook_problems(cls, name, signature)
     for name, member in vars(cls).items():
         if name in HOOKS or not inspect.isfunction(member):
             continue
-        near = difflib.get_close_matches(name, HOOKS, n=1, cutoff=0.8)
+        # Adapters that are older than these two hooks may have methods such as `releases` and `checked`.
+        near = difflib.get_close_matches(name, HOOKS.keys() - {"release", "unchecked"}, n=1, cutoff=0.8)
         if near and near[0] not in vars(cls):
             problems.append(f"{name} is not a hook; did you mean {near[0]}?")
     return problems + _attribute_problems(cls)

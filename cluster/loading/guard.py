@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from capsize.cluster.client import Client, in_background
 from capsize.cluster.loading.check import HOOKS, brief
 from capsize.cluster.node import Command, Node
-from capsize.cluster.system import Library, NodeStatus, System
+from capsize.cluster.system import Library, NodeStatus, System, is_hook
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words, line_of
 from capsize.history.operation import Reply
 
@@ -21,7 +21,7 @@ WITHIN_S: Mapping[str, float] = {
     "prepare": 1500.0, "install": 600.0, "command": 10.0, "client": 10.0, "own_client": 10.0, "refuses": 10.0,
     "traces": 10.0, "failpoints": 10.0, "members": 10.0, "replica": 20.0, "arm": 10.0, "transfer_leadership": 30.0,
     "add_member": 30.0, "remove_member": 30.0, "snapshot": 30.0, "shape_messages": 10.0, "dump_log": 60.0,
-    "forgets": 10.0, "library": 1500.0, "set_up_cluster": 30.0,
+    "forgets": 10.0, "library": 1500.0, "release": 10.0, "unchecked": 10.0, "set_up_cluster": 30.0,
 }  # fmt: skip
 """How long a hook may take before it counts as hanging; callers of `status` have their own limit."""
 
@@ -63,6 +63,8 @@ RETURNS: Mapping[str, tuple[str, Callable[[object], bool]]] = {
     "replica": ("(how far it has applied, a digest)", _replica),
     "dump_log": ("entries, each with a whole index and term", _entries),
     "library": ("a Library", _is(Library)),
+    "release": ('a release, such as "3.6.17"', _is(str)),
+    "unchecked": ("a dict: check -> why it did not run", _lines),
 }
 """What a hook must return, in words and as a test."""
 
@@ -70,7 +72,7 @@ RETURNS: Mapping[str, tuple[str, Callable[[object], bool]]] = {
 def guard(system: S) -> S:
     """Wrap every hook of `system`: a hook that fails, hangs or returns a wrong type then raises AdapterError."""
     for name in HOOKS:
-        if not _guarded(getattr(system, name)):
+        if is_hook(system, name) and not _guarded(getattr(system, name)):
             setattr(system, name, _guard_hook(system, name, getattr(system, name)))
     return system
 

@@ -25,7 +25,8 @@ from capsize.cluster.platforms import this_machine
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json, post_json
 from capsize.cluster.simulated_libraries import etcd_raft
 from capsize.cluster.system import NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
-from capsize.cluster.systems import etcd_configured, releases
+from capsize.cluster.systems import etcd_configured, etcd_kept, releases
+from capsize.cluster.systems.etcd_bugs import KNOWN_BUGS
 from capsize.cluster.systems.etcd_client import EtcdClient
 from capsize.cluster.systems.etcd_kept import Kept, KeptLease, KeptWatch
 from capsize.cluster.systems.etcd_lock import EtcdLockClient
@@ -63,6 +64,7 @@ class Etcd(System):
         "raft": "for `capsize hunt` and `simulate`: the release or folder of the raft library that an own binary uses",
         "lease_s": "how long a lock outlives a lost client, default 2; 0: locks have no lease and never expire",
     }
+    known_bugs = KNOWN_BUGS
     left_out = dict.fromkeys(("failpoints", "arm"), "released etcd has no failpoints")
     states = {  # noqa: RUF012
         "no follower installed a snapshot": RareState("applied snapshot", {"snapshot_count": "20"}, ("remove-member",)),
@@ -213,10 +215,12 @@ class Etcd(System):
     def _broken_promise(self, node: Node) -> str:
         """Return what etcd did wrong with the lease and the watch that are kept open through this node."""
         if node.name not in self._kept:
-            repeats = is_before(self.version, 3, 5, 8)  # etcd-io/etcd#15271
-            watch = () if repeats else (KeptWatch(node),)
-            self._kept[node.name] = (*watch, *((KeptLease(node),) if self.lease_s else ()))
+            self._kept[node.name] = (KeptWatch(node), *((KeptLease(node),) if self.lease_s else ()))
         return next(filter(None, [kept.look() for kept in self._kept[node.name]]), "")
+
+    def unchecked(self) -> Mapping[str, str]:
+        reasons = etcd_kept.unchecked(kept for of_node in self._kept.values() for kept in of_node)
+        return reasons if self.lease_s else {**reasons, KeptLease.check: "--opt lease_s=0 switches leases off"}
 
     def transfer_leadership(self, leader: Node, to: Node) -> None:
         target = self.status(to)

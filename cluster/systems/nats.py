@@ -24,6 +24,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, get_json
 from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
+from capsize.cluster.systems.nats_bugs import KNOWN_BUGS
 from capsize.cluster.systems.nats_client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient
 from capsize.cluster.systems.nats_repeats import KEPT, Repeats
 from capsize.cluster.systems.nats_streams import LastId, QueueClient, SetClient, StreamClient
@@ -80,6 +81,7 @@ class Nats(System):
     }
     revisions = True
     synced_files = {"data/*/tav.idx": "its term and vote"}  # noqa: RUF012
+    known_bugs = KNOWN_BUGS
     left_out = dict.fromkeys(("members", "add_member", "remove_member"), MEMBERS)
 
     def __init__(self, **options: Any) -> None:
@@ -179,6 +181,11 @@ class Nats(System):
         if self.publish != "repeated" or (self.durable and "publish" not in self.chosen):
             return False
         return stream == SetClient.stream or (stream == STREAM and self.history >= KEPT)
+
+    def unchecked(self) -> Mapping[str, str]:
+        if self.chosen.get("publish") == "repeated" and not self._repeats.keys() & self._groups.keys():
+            return {"that repeated messages are ignored": f"that needs a set, or a bucket with history={KEPT} or more"}
+        return {}
 
     def ensure_stream(self, client: JetStreamClient) -> None:
         """Create the client's stream, but only once for each cluster: a stream that gets lost must stay lost."""

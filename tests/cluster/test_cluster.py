@@ -53,6 +53,24 @@ class RefusingEverywhere(Appender):
         raise AdapterError(f"{node.name}: curl is not there" if node.name != "n3" else "no disk on n3")
 
 
+@pytest.mark.parametrize(
+    ("answers", "release"),
+    [(("v1.2.3", "1.2.3", None), "1.2.3"), (("1.2.3", "1.2.4", "1.2.3"), None), ((None, None, None), None)],
+)
+def test_the_release_is_the_one_that_all_answering_servers_report(
+    backend: LocalBackend, answers: tuple[str | None, ...], release: str | None
+) -> None:
+    class Reporting(Appender):
+        def release(self, node: Node) -> str:
+            answer = answers[backend.nodes.index(node)]
+            if answer is None:
+                raise ConnectionRefusedError
+            return answer
+
+    assert Cluster(Reporting(), backend, backend.nodes).release() == release
+    assert Cluster(Appender(), backend, backend.nodes).release() is None
+
+
 class Leaderless(Appender):
     def status(self, node: Node) -> NodeStatus:
         return NodeStatus(node.name, "candidate", 7)

@@ -20,7 +20,7 @@ RUN: dict[str, Any] = {
     "nodes": ["n1", "n2"], "origin_ns": 5 * MS, "wall_offsets_ns": [MIDNIGHT, MIDNIGHT + 50], "durable": True,
     "election_log": "node.log", "config": {"system": "mine:Etcd"}, "backend": {"name": "local"},
 }  # fmt: skip
-LOGS = {
+LOGS: dict[str, tuple[tuple[int, str], ...]] = {
     "n1": (
         (10, "a1 switched to configuration voters=(161 162)"), (20, "a1 became candidate at term 2"),
         (21, "a1 received MsgVoteResp from a1 at term 2"), (40, "a1 received MsgVoteResp from a2 at term 2"),
@@ -41,10 +41,28 @@ def judged(folder: Path, *fsyncs: tuple[int, int], fault: str = "", **run: Any) 
         (folder / "nodes" / node / "node.log").write_text(log)
         synced = [{"at_ns": done * MS, "last_ns": written * MS} for done, written in fsyncs]
         (folder / "nodes" / node / "disk.jsonl").write_text("".join(json.dumps(line) + "\n" for line in synced))
-    value = {"id": 0, "phase": "inject", "targets": ["n1"], "does": ["damages"] if fault == "bit-flip" else []}
+    does = {"bit-flip": ["damages"], "wipe-rejoin": ["restarts", "ends", "forgets"]}.get(fault, [])
+    value = {"id": 0, "phase": "inject", "targets": ["n2"], "does": does}
     events = [{"time_ns": 1, "process": "nemesis", "type": "info", "f": fault, "value": value}] if fault else []
     verdicts = Evidence(folder, {**RUN, **run}).verdicts(History.from_events(events), Budget())
     return {verdict.checker: verdict for verdict in verdicts}
+
+
+@pytest.mark.parametrize(("fault", "found"), [("wipe-rejoin", []), ("kill", ["forgot-a-promise"])])
+def test_only_a_node_that_capsize_removed_may_start_with_an_empty_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str, found: list[str]
+) -> None:
+    start = "newRaft a2 [peers: [], term: 0, commit: 0, applied: 0, lastindex: 0, lastterm: 0]"
+    monkeypatch.setitem(LOGS, "n2", ((1, start), *LOGS["n2"], (90, start)))
+    anomalies = judged(tmp_path, fault=fault)["raft-invariants"].anomalies
+    assert [anomaly.name for anomaly in anomalies] == found
+
+
+def test_logs_that_show_no_election_say_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for node in LOGS:
+        monkeypatch.setitem(LOGS, node, ((1, "only warnings are logged"),))
+    verdict = judged(tmp_path)["elections"]
+    assert (dict(verdict.axes), list(verdict.figures["unchecked"])) == ({}, ["Raft's rules for elections"])
 
 
 def test_a_vote_that_its_candidate_gets_before_an_fsync_is_found(tmp_path: Path) -> None:
