@@ -24,18 +24,20 @@ test: $(VENV)/.dev           ## the tests before each commit: all but those mark
 test-all: $(VENV)/.dev       ## every test; those that this machine cannot run are skipped and listed (CAPSIZE_REQUIRE_ALL=1: they fail)
 	$(BIN)/python -m pytest --numprocesses auto --dist loadfile $(ARGS)
 
-lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode, import contracts
+lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode for Linux and macOS, import contracts
 	$(BIN)/ruff check .
-	$(BIN)/mypy
+	$(BIN)/mypy --platform linux
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	$(BIN)/mypy examples/rediscoveries/*.py examples/cores/student/*.py examples/servers/*/*.py
-	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
+	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings --pythonplatform Linux
+	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings --pythonplatform Darwin
 	$(BIN)/lint-imports --no-cache
 
 docs: $(VENV)/.docs          ## the pages as a site, searchable, in build/docs; a link that leads nowhere is an error
 	$(BIN)/sphinx-build -q -W --keep-going -c docs . build/docs
 	cp build/docs/README.html build/docs/index.html
 
-measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transactions, simulator, runs or report)
+measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transactions, simulator, runs, relay or report)
 	$(BIN)/python bench/measure.py $(ARGS)
 
 siege: $(VENV)/.dev          ## disturb capsize itself for five minutes (ARGS='--minutes 60'), and list what went wrong
