@@ -1,0 +1,30 @@
+# The main job and the tests of what differs between Linux and macOS. `.ci/run` has all tests, and needs Debian.
+name: test
+on:
+  push: {branches: [main]}
+  pull_request:
+permissions: {contents: read}
+env: {CAPSIZE_MIRROR: "off"}
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {os: ubuntu-latest, python: "3.11", backend: docker, relay: auto}
+          - {os: ubuntu-latest, python: "3.14", backend: docker, relay: always}
+          - {os: macos-latest, python: "3.13", backend: local, relay: auto}  # these runners have no container engine
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "${{ matrix.python }}"}
+      - run: make campaign ARGS='--backend ${{ matrix.backend }}'
+        env: {CAPSIZE_RELAY: "${{ matrix.relay }}"}
+      - run: >-
+          make test ARGS='tests/checker tests/history tests/raft tests/cluster/protocols
+          tests/cluster/network/test_callers.py tests/cluster/backends/test_docker_relay.py'
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with: {name: "store-${{ matrix.os }}-${{ matrix.python }}", path: store}
