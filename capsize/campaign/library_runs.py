@@ -108,8 +108,9 @@ def _end_with(parent: int) -> None:
     """Let this process end when its parent does, even if that one is killed."""
 
     def end(number: int, frame: object) -> NoReturn:
-        with suppress(OSError, AttributeError):  # on a busy machine, it would not get the time to end
-            os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
+        if sys.platform == "linux":
+            with suppress(OSError):  # on a busy machine, it would not get the time to end
+                os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
         sys.exit(128 + number)
 
     signal.signal(signal.SIGTERM, end)
