@@ -7,6 +7,7 @@ The node's agent carries out each request. Faults call its parts directly: `node
 from __future__ import annotations
 
 import secrets
+import signal
 import socket
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
 
 SIGKILL = 9
 SIGTERM = 15
+"""POSIX gives these two the same number everywhere."""
+SIGNAL_NAMES = {number.value: number.name for number in signal.Signals}
 IP_AND_UDP = 28
 CLIENT_PORTS = "7001:7999"
 """The ports on which systems listen on docker and ssh."""
@@ -38,7 +41,7 @@ CONNECT_S = 0.3
 LIBRARIES = "/usr/lib/*/faketime"
 SERVICE = """
 trap 'stopped=1' TERM
-up() { cut -d. -f1 /proc/uptime; }
+up() { cut -d. -f1 /proc/uptime 2>/dev/null || date +%s; }
 for start in 1 2 3 4 5; do
     since=$(up)
     "$@"; code=$?
@@ -138,6 +141,8 @@ class Node:
         """Return the (host, port) at which node `frm`, or the controller, reaches `port` of this node.
 
         On the local backend it is the proxy's address. It is the same for all nodes, including this one.
+        If the controller has no route to the node, it gets a loopback port of the relay, except while the system's
+        `install` or `command` runs: their addresses are for the nodes.
         """
         return self.address, self._number(port)
 
@@ -173,8 +178,11 @@ class Node:
         return self.agent.start(list(command.argv), dict(command.env), command.cwd, command.log)
 
     def signal(self, number: int) -> None:
-        """Send a signal to the system's processes, if it is running."""
-        self.agent.process.signal(number)
+        """Send a signal, such as `signal.SIGSTOP`, to the system's processes, if it is running.
+
+        It travels by name: the node's operating system may have other numbers than this one.
+        """
+        self.agent.process.signal(SIGNAL_NAMES.get(number, number))
 
     def process(self) -> ProcessState:
         """Return the state of the system's main process."""
