@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 import time
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from capsize.campaign.shrink import shrink as search
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cli.run import carried_out
+from capsize.cluster.versions import is_release
 from capsize.config import RunConfig
 from capsize.errors import UsageError
 from capsize.history import store as kept
@@ -51,7 +53,7 @@ def replay(
         raise UsageError("--accept: works only with --shrink")
     k, n = _accepted(accept or ACCEPT)
     folder = kept.run_folder(folder)
-    config = RunConfig.from_json(kept.read_json(folder / kept.RUN).get("config", {}))
+    config = config_of(kept.read_json(folder / kept.RUN))
     path = folder / kept.SCHEDULE
     schedule = parse(kept.read_given(path, "replay"), where=str(path))
     if concrete:
@@ -72,6 +74,15 @@ def replay(
             )
             return 0
         return carried_out(config, store, progress, as_json=as_json, command="replay")
+
+
+def config_of(run: Mapping[str, Any]) -> RunConfig:
+    """Return the settings of a stored run. If it tested a default release, name that: the default may have changed."""
+    config = RunConfig.from_json(run.get("config", {}))
+    product, _, release = str(run.get("tested", "")).partition(" ")
+    if product != config.system or not is_release(release) or "version" in config.options:
+        return config
+    return replace(config, options={**config.options, "version": release})
 
 
 def _shrunk_as_data(shrunk: Shrunk, took_s: float) -> dict[str, Any]:

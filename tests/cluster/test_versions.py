@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from capsize.cli.replay import config_of
 from capsize.cluster import debian
 from capsize.cluster.loading.find import make
 from capsize.cluster.systems import dqlite, ovsdb
@@ -71,3 +72,19 @@ def test_a_release_may_be_spelled_as_its_tag(name: str) -> None:
 def test_a_series_of_etcd_is_no_release() -> None:
     with pytest.raises(UsageError, match=r"version=3\.6: this is a series of releases; name one"):
         Etcd(version="3.6").prepare()
+
+
+@pytest.mark.parametrize(
+    ("system", "tested", "options", "replayed"),
+    [
+        ("etcd", "etcd 3.5.1", {}, {"version": "3.5.1"}),
+        ("etcd", "etcd 3.5.1", {"version": "v3.5.1"}, {"version": "v3.5.1"}),
+        ("mine:Etcd", "etcd 3.5.1", {}, {}),
+        ("ovsdb", "ovsdb", {}, {}),
+    ],
+)
+def test_a_replay_tests_the_release_that_was_the_default_then(
+    system: str, tested: str, options: dict[str, str], replayed: dict[str, str]
+) -> None:
+    run = {"tested": tested, "config": {"seed": 1, "system": system, "options": options}}
+    assert config_of(run).options == replayed
