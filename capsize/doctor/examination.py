@@ -21,6 +21,7 @@ from capsize.errors import CapsizeError, in_words
 from capsize.report.plain import count
 from capsize.run.ending import kept_logs, take_away
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
+from capsize.run.requirements import refused_while_running
 
 Check = Callable[[ExaminedCluster], Iterator[CheckResult]]
 
@@ -129,7 +130,7 @@ def _examine(
             report(bad(START, f"{why}{kept_logs(cluster, logs) if logs else ''}"))
             return examination
         report(good(START, f"{nodes} nodes on {backend.name} accepted a write"))
-        refused = cluster.system.refuses(backend.name)
+        refused = refused_while_running(cluster)
         examination.coverage = coverage(cluster.system, backend, refused)
         statuses = filter(None, cluster.statuses().values())
         examination.gains = gains(cluster.system, backend.capabilities() - refused.keys(), statuses)

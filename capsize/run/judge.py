@@ -68,7 +68,7 @@ def judge(
     from capsize.config import RunConfig
     from capsize.run import library
     from capsize.run.evidence import Evidence
-    from capsize.run.untested import most_lost_power, untested
+    from capsize.run.untested import most_lost_power, untested, unverified_snapshots
     from capsize.workloads import loading
 
     run = read_json(folder / RUN)
@@ -93,10 +93,14 @@ def judge(
     last = evidence.verdicts(history, limit)
     landed = [kind for kind, by in first[0].figures["faults"].items() if by["landed"]]
     replaced = not reads & history.asked or was_asked(history, reads)
-    powerless = most_lost_power(Timeline.of(history).landed(), len(evidence.nodes))
+    timeline = Timeline.of(history)
+    powerless = most_lost_power(timeline.landed(), len(evidence.nodes))
+    unverified = unverified_snapshots(timeline.faults.values())
     last.append(library.judged(folder))
     simulated = library.tested(last[-1].figures)
-    last.append(untested(run, landed, replaced=replaced, powerless=powerless, simulated=simulated))
+    last.append(
+        untested(run, landed, replaced=replaced, powerless=powerless, simulated=simulated, unverified=unverified)
+    )
     if workload is None:
         last.insert(0, _not_judged(folder, config.workload))
 

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 
 from capsize.cluster.backends.backend import Backend
+from capsize.cluster.cluster import Cluster
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern
-from capsize.errors import Refused, UsageError, no_such
+from capsize.errors import BackendError, Refused, UsageError, no_such
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Schedule
 from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import Failpoint
+from capsize.run.missing_hooks import is_users_own
 from capsize.workloads import Workload
 
 OWN_CLIENTS_ONLY = frozenset({"add", "broadcast", "echo", "generate", "send", "watch"})
@@ -66,9 +69,10 @@ def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
         missing = [hook for hook in OPTIONAL if hook in needed and hook not in hooks]
         if missing:
             why = why_without(system, missing)
+            page = "systems" if why and not is_users_own(config.system) else "hooks"
             raise Refused(
                 f"{flag}: {step.kind} needs {', '.join(missing)}, which the adapter of {config.system} does not have"
-                f"{f': {why}' if why else ''} (docs/{'systems' if why else 'hooks'}.md)"
+                f"{f': {why}' if why else ''} (docs/{page}.md)"
             )
         if isinstance(when, Failpoint) and when.place not in system.failpoints():
             raise no_such(f"failpoint of {config.system}", when.place, system.failpoints(), flag=flag)
@@ -98,3 +102,16 @@ def check_place(config: RunConfig, system: System, schedule: Schedule, backend: 
                 f"--faults: {step.kind} needs {need}, which {config.system} does not have on {backend.name}: "
                 f"{refused[need]}"
             )
+
+
+def refused_while_running(cluster: Cluster) -> dict[str, str]:
+    """Return the capabilities that do not work with the running servers: capability -> why.
+
+    Only the running processes show whether a script or the PATH leads to a program whose clock cannot be shifted.
+    """
+    refused = dict(cluster.system.refuses(cluster.backend.name))
+    if "clock" in cluster.backend.capabilities() and "clock" not in refused:
+        with contextlib.suppress(BackendError):  # a clock fault has a probe of its own
+            if why := cluster.nodes[0].agent.why_no_clock_shift():
+                refused["clock"] = why
+    return refused

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
-from dataclasses import replace
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -34,6 +34,7 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
+from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.ending import (
     compare_replicas,
@@ -50,11 +51,13 @@ from capsize.run.interrupts import Interruption
 from capsize.run.judge import import_checkers, judge, write_verdict
 from capsize.run.library import LibraryBeside
 from capsize.run.load import Load
+from capsize.run.missing_hooks import is_users_own, missing_hooks, needs_changed_code
 from capsize.run.observe import StatusPoller
 from capsize.run.plan import OpenPlace, RunPlan, as_it_runs, fit, open_real
 from capsize.run.progress import ProgressListener, RunProgress
 from capsize.run.provenance import origin, product, users_program
 from capsize.run.rare_states import possible_states, unreached
+from capsize.run.requirements import refused_while_running
 from capsize.run.service import ServiceWatch
 from capsize.run.untested import possible, simulation
 from capsize.run.worker import Worker, close_clients
@@ -169,6 +172,7 @@ class ClusterSession:
             ready_s = cluster.wait_ready(max(READY_S, self.config.recovery_timeout_s))
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{kept_logs(cluster, self.folder / 'nodes')}") from error
+        self._note_what_cannot_be_tested()
         known = len(self.plan.left_out)
         self.plan = as_it_runs(self.plan)
         for reason in self.plan.left_out[known:]:
@@ -210,6 +214,14 @@ class ClusterSession:
             self.service.start()
         self.recorder.phase("load")
         in_background("imports", _prepare_judgement)
+
+    def _note_what_cannot_be_tested(self) -> None:
+        """Correct the facts behind the note "not tested" by what the running servers show."""
+        refused = refused_while_running(self.cluster).keys()
+        self.facts["possible"] = [word for word in self.facts["possible"] if refused.isdisjoint(FAULTS[word].needs)]
+        if is_users_own(self.config.system):
+            groups = missing_hooks(self.plan.system, self.cluster.backend.capabilities() - refused)
+            self.facts["missing_hooks"] = [asdict(group) for group in groups if not needs_changed_code(group)]
 
     # -- load and faults --------------------------------------------------------------------------------------------
     def new_load(self, rate: float | None = None) -> Load:
@@ -402,7 +414,7 @@ class ClusterSession:
 
     def _look_for_retries(self) -> None:
         """Add a note if the client of a user's own adapter repeats writes."""
-        own = ":" in self.config.system or self.config.system.lower().endswith(".toml")
+        own = is_users_own(self.config.system)
         if own and "write" not in self.plan.system.lacks and retries_writes(self.cluster):
             self.facts["notes"] = [*self.facts.get("notes", ()), NOTE]
             self.say(f"warning   {NOTE}")

@@ -18,6 +18,7 @@ from capsize.nemesis.faults import FAULTS
 
 if TYPE_CHECKING:
     from capsize.checker.active_faults import ActiveFault
+    from capsize.checker.timeline import RecordedFault
     from capsize.cluster.backends.backend import Backend
     from capsize.run.plan import RunPlan
 
@@ -59,13 +60,14 @@ def simulation(plan: RunPlan) -> str:
 
 def untested(
     run: Mapping[str, Any], landed: Iterable[str], *, replaced: bool = True, powerless: bool = True,
-    simulated: bool = False,
+    simulated: bool = False, unverified: bool = False,
 ) -> Verdict:  # fmt: skip
     """Return no verdict, but figures: those `possible` faults in run.json that nothing that `landed` replaces.
 
     `replaced`: whether clients read from a leader that was cut off, after others had changed what they read.
     `powerless`: whether a majority lost its power at once; otherwise the others still have what was not synced.
     `simulated`: whether the system's Raft library was simulated beside the run.
+    `unverified`: whether snapshots were requested, but no status showed where a log begins.
     """
     traits = frozenset[str]().union(*(traits_of(word) for word in landed))
     if not powerless:
@@ -75,10 +77,31 @@ def untested(
     left = [word for word in map(str, run.get("possible") or ()) if word in TROUBLE and TROUBLE[word][0] not in traits]
     states: Mapping[str, Any] = run.get("unreached") or {}
     library = "" if simulated else str(run.get("library") or "")
-    if not left and not states and not library:
+    hooks: Sequence[Mapping[str, Any]] = run.get("missing_hooks") or ()
+    unverified = unverified and "missing_hooks" in run  # only a user can add the field
+    if not (left or states or library or hooks or unverified):
         return Verdict(NAME, {})
-    sentence = note(left, RunConfig.from_json(run.get("config", {})), states, library)
-    return Verdict(NAME, {}, figures={"faults": left, "states": dict(states), "library": library, "note": sentence})
+    figures: dict[str, Any] = {"faults": left, "states": dict(states), "library": library}
+    figures |= {"missing_hooks": list(hooks), "unverified_snapshots": unverified}
+    figures["note"] = note(left, RunConfig.from_json(run.get("config", {})), states, library, _gaps(hooks, unverified))
+    return Verdict(NAME, {}, figures=figures)
+
+
+def _gaps(hooks: Sequence[Mapping[str, Any]], unverified: bool) -> list[str]:
+    """Return what no command can test until the adapter says more."""
+    gaps = ["whether a snapshot was taken (add base_index to the status)"] if unverified else []
+    for group in hooks:
+        number = len(group["faults"])
+        faults = group["faults"][0] if number == 1 else f"{number} faults"
+        gaps.append(f"{faults} (add {', '.join(group['hooks'])})")
+    return gaps
+
+
+def unverified_snapshots(faults: Iterable[RecordedFault]) -> bool:
+    """Return whether snapshots count as landed only because a node accepted the request."""
+    bases = [fault.detail("probe").get("base_after") for fault in faults if fault.landed]
+    probed = [by_node for by_node in bases if isinstance(by_node, Mapping)]
+    return bool(probed) and all(base is None for by_node in probed for base in by_node.values())
 
 
 def most_lost_power(faults: Iterable[ActiveFault], nodes: int) -> bool:
@@ -98,16 +121,24 @@ def untested_by_all(verdicts: Sequence[Verdict], config: RunConfig) -> str:
     states = {name: how for name, how in left[0].get("states", {}).items()
               if all(name in each.get("states", ()) for each in left)}  # fmt: skip
     library = "" if any(not each.get("library") for each in left) else left[0]["library"]
-    return note(faults, config, states, library) if faults or states or library else ""
+    groups = [each.get("missing_hooks", ()) for each in left]
+    hooks = [group for group in groups[0] if all(group in each for each in groups)]
+    gaps = _gaps(hooks, any(each.get("unverified_snapshots") for each in left))
+    return note(faults, config, states, library, gaps) if faults or states or library or gaps else ""
 
 
 def note(
-    faults: Sequence[str], config: RunConfig, states: Mapping[str, Any] | None = None, library: str = ""
-) -> str:  # fmt: skip
+    faults: Sequence[str],
+    config: RunConfig,
+    states: Mapping[str, Any] | None = None,
+    library: str = "",
+    gaps: Sequence[str] = (),
+) -> str:
     """Return what was not tested, at most `MOST` things, and the command that tests them.
 
     `states` are those that were not reached (`rare_states.unreached`). They come first, but leave room for a fault.
     With many faults, the command injects one at a time. `library` is the command that simulates the system's library.
+    `gaps` are what the adapter does not allow yet; they stand first, and do not count.
 
     >>> note(["clock-jump", "loss"], RunConfig(seed=7))
     'not tested: clock jumps, lost messages · capsize run --system raft --workload register --faults clock-jump,loss'
@@ -118,7 +149,7 @@ def note(
     """
     alone = f"its Raft library alone · {library}" if library else ""
     if not faults and not states:
-        return f"not tested: {alone}"
+        return f"not tested: {'; '.join(filter(None, [*gaps, alone]))}"
     most, named = MOST - bool(library), list[str]()
     words: list[str] = []
     for name, how in (states or {}).items():
@@ -135,7 +166,7 @@ def note(
         pattern = replace(config.pattern, mix="turns")
         config = replace(config, pattern=pattern, time_limit_s=max(config.time_limit_s, TURN_S * len(words)))
     command = config.command().rpartition(" --seed ")[0]
-    missing = "; ".join([*named, *([", ".join(TROUBLE[word][1] for word in chosen)] if chosen else [])])
+    missing = "; ".join([*gaps, *named, *([", ".join(TROUBLE[word][1] for word in chosen)] if chosen else [])])
     return f"not tested: {missing} · {command}{alone and f'; {alone}'}"
 
 

@@ -1,26 +1,22 @@
 """capsize's client for one member of a replica set: client.py HOST:PORT W READ_CONCERN, or HOST:PORT initiate"""
 
+import contextlib
 import json
 import os
 import sys
+import time
 
 import pymongo
-from pymongo.errors import NotPrimaryError, ServerSelectionTimeoutError
+from pymongo.errors import NotPrimaryError, PyMongoError, ServerSelectionTimeoutError
 
 TIMEOUT_MS = int(1000 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "10")))
-HOSTS = {name: addresses["peer"]["db"] for name, addresses in json.loads(os.environ["CAPSIZE_NODES"]).items()}
+NODES = json.loads(os.environ["CAPSIZE_NODES"])
+HOSTS = {name: addresses["peer"]["db"] for name, addresses in NODES.items()}
 REFUSALS = (10107, 13435, 13436)  # NotWritablePrimary, NotPrimaryNoSecondaryOk, NotPrimaryOrSecondary
+SETTINGS = {"directConnection": True, "retryWrites": False, "retryReads": False, "serverMonitoringMode": "poll"}
+SETTINGS |= {"serverSelectionTimeoutMS": min(1000, TIMEOUT_MS // 2), "socketTimeoutMS": TIMEOUT_MS}
 
-mongo = pymongo.MongoClient(
-    sys.argv[1],
-    directConnection=True,
-    retryWrites=False,
-    retryReads=False,
-    serverMonitoringMode="poll",
-    serverSelectionTimeoutMS=min(1000, TIMEOUT_MS // 2),
-    connectTimeoutMS=TIMEOUT_MS,
-    socketTimeoutMS=TIMEOUT_MS,
-)
+mongo = pymongo.MongoClient(sys.argv[1], **SETTINGS)
 
 
 class RefusedError(Exception):
@@ -54,18 +50,30 @@ def change(key, value, w):
     return (reply["value"] or {}).get("v")
 
 
+def primary_other_than(name):
+    """Return a connection to the primary. A primary cannot remove itself, so `name` steps down if it is one."""
+    for _ in range(40):
+        host = mongo.admin.command("hello").get("primary")
+        for other in (other for other in NODES if HOSTS[other] == host):
+            primary = pymongo.MongoClient(NODES[other]["reach"]["db"], **SETTINGS)
+            if other != name:
+                return primary
+            with primary, contextlib.suppress(PyMongoError):
+                primary.admin.command("replSetStepDown", 10, secondaryCatchUpPeriodSecs=5)
+        time.sleep(0.2)
+    raise RefusedError("no other node is primary")
+
+
 def reconfigure(name, *, member):
     """Add or remove a member. The primary answers when a majority has the new configuration."""
-    config = mongo.admin.command("replSetGetConfig")["config"]
-    members = [each for each in config["members"] if member or each["host"] != HOSTS[name]]
-    if member and all(each["host"] != HOSTS[name] for each in members):
-        members.append({"_id": max(each["_id"] for each in members) + 1, "host": HOSTS[name]})
-    if not member and mongo.admin.command("hello").get("primary") == HOSTS[name]:
-        mongo.admin.command("replSetStepDown", 10, secondaryCatchUpPeriodSecs=5)
-        raise RefusedError("a primary cannot remove itself, so it has stepped down")  # capsize asks the next one
-    config.update(members=members, version=config["version"] + 1)
-    config.pop("term", None)
-    mongo.admin.command("replSetReconfig", config, maxTimeMS=TIMEOUT_MS // 2)
+    with primary_other_than(None if member else name) as primary:
+        config = primary.admin.command("replSetGetConfig")["config"]
+        members = [each for each in config["members"] if member or each["host"] != HOSTS[name]]
+        if member and all(each["host"] != HOSTS[name] for each in members):
+            members.append({"_id": max(each["_id"] for each in members) + 1, "host": HOSTS[name]})
+        config.update(members=members, version=config["version"] + 1)
+        config.pop("term", None)
+        primary.admin.command("replSetReconfig", config, maxTimeMS=TIMEOUT_MS // 2)
 
 
 def carry_out(f, key, value, w, reads):

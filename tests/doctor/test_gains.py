@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -74,3 +75,18 @@ def test_the_logs_are_kept_if_a_signal_ends_a_check(tmp_path: Path, monkeypatch:
     with pytest.raises(EndedEarly, match="the nodes' logs are in"):
         examine(lambda: guard(ReferenceRaft()), plain, nodes=1, only=("wipe",), logs=tmp_path / "logs")
     assert (tmp_path / "logs" / "n1" / "node.log").is_file()
+
+
+@pytest.mark.slow
+@pytest.mark.program("go")
+def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Path) -> None:
+    (tmp_path / "sleeps.go").write_text('package main\nimport "time"\nfunc main() { time.Sleep(time.Minute) }\n')
+    subprocess.run(["go", "build", "-o", "sleeps", "sleeps.go"], cwd=tmp_path, check=True, timeout=120)
+
+    class Wrapped(ReferenceRaft):
+        def command(self, node: Node) -> Command:
+            command = super().command(node)
+            return Command(("sh", "-c", f'{tmp_path}/sleeps & exec "$@"', "sh", *command.argv), command.env)
+
+    coverage = examine(lambda: guard(Wrapped()), plain, nodes=1, only=("start",)).coverage
+    assert any(line.startswith("refused") and "clock-jump" in line for line in coverage)

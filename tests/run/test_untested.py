@@ -10,6 +10,7 @@ from fake_cluster import World, cluster_of
 
 from capsize.campaign import matrix
 from capsize.checker.active_faults import ActiveFault
+from capsize.checker.timeline import Timeline
 from capsize.cli.run import as_data, as_text
 from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig
@@ -22,7 +23,7 @@ from capsize.report.text import not_tested
 from capsize.run.plan import Place, RunPlan, as_it_runs, fit, plan_run
 from capsize.run.rare_states import unreached
 from capsize.run.runner import Finished, run
-from capsize.run.untested import most_lost_power, untested, untested_by_all
+from capsize.run.untested import most_lost_power, untested, untested_by_all, unverified_snapshots
 
 SYSTEM = "fake_cluster:FakeSystem"
 
@@ -171,3 +172,21 @@ def test_a_campaign_names_only_states_that_none_of_its_runs_reached(tmp_path: Pa
     assert untested_by_all(both, RunConfig(seed=7)).startswith("not tested: no log was compacted · ")
     assert untested_by_all([*both, verdict()], RunConfig(seed=7)) == ""
     assert untested_by_all([*both, verdict(*STATES, valid=False)], RunConfig(seed=7)) == ""
+
+
+def test_hooks_that_a_users_adapter_could_add_are_named_with_their_faults() -> None:
+    hooks = [{"hooks": ["snapshot"], "faults": ["snapshot", "kill-after-snapshot"]}]
+    verdict = untested({"config": RunConfig(seed=7).to_json(), "missing_hooks": hooks}, [])
+    assert verdict.figures["note"] == "not tested: 2 faults (add snapshot)"
+
+
+@pytest.mark.parametrize(("bases", "unverified"), [([None, None], True), ([None, 40], False), ([], False)])
+def test_a_snapshot_without_a_base_index_is_not_verified(bases: list[int | None], unverified: bool) -> None:
+    probe = {"phase": "probe", "landed": True, "targets": ["n1"], "kind": "snapshot"}
+    timeline = Timeline(
+        {"process": "nemesis", "f": "snapshot", "time_ns": 1, "value": {**probe, "id": number, "detail": detail}}
+        for number, detail in enumerate({"base_after": {"n1": base}} for base in bases)
+    )
+    assert unverified_snapshots(timeline.faults.values()) is unverified
+    figures = untested({"config": RunConfig(seed=7).to_json(), "missing_hooks": []}, [], unverified=unverified).figures
+    assert ("whether a snapshot was taken (add base_index" in figures.get("note", "")) is unverified
