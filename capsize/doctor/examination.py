@@ -48,6 +48,10 @@ CHECKS: Mapping[str, Check] = {
 START, FRESH = "start", "fresh"
 """The first check, which always runs, and the last one, on a second cluster."""
 NAMES = (START, *CHECKS, FRESH)
+RELAYED = (
+    "clients connect through a relay, which carries only TCP; only Stream and HttpClient can follow an address that a "
+    "server advertises, such as in a redirect"
+)
 LONG_S = 5.0
 """A check that takes longer says what it does."""
 GIVES_UP = frozenset({"kill"})
@@ -142,6 +146,10 @@ def _examine(
                     report(skipped(name, "compares values, which your client does not return (see answers)"))
             wanted = [name for name in wanted if name not in compare]
         fit = _run_checks(cluster, [name for name in wanted if name != FRESH], report)
+        if problem := backend.address_problem():
+            report(bad("addresses", problem))
+        elif backend.relayed:
+            report(note("addresses", RELAYED))
         if fit and FRESH in wanted and "left-over" not in wanted:
             cluster.write(FIXED_KEY, cluster.number())
         if logs and not examination.healthy and (kept := kept_logs(cluster, logs)):

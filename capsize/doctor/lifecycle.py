@@ -147,7 +147,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         empty: list[str] = []
         sizes: list[int] = []
         for node in cluster.nodes:
-            log = Path(folder) / node.name / cluster.system.command(node).log
+            log = Path(folder) / node.name / cluster.command(node).log
             size = log.stat().st_size if log.is_file() else 0
             sizes.append(size)
             if not size:

@@ -23,6 +23,7 @@ from capsize.cluster.loading.declarations import REQUESTS
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
+from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.cluster.system import OPTIONAL, System
 from capsize.errors import AdapterError
 
@@ -49,6 +50,10 @@ class DescribedSystem(System):
     def hook_requests(self) -> HookRequests:
         """Sends the hooks that the client answers."""
         return HookRequests(self, self._connection)
+
+    @cached_property
+    def _programs(self) -> ProgramPool:
+        return ProgramPool()
 
     def prepare(self) -> None:
         if build := self.description.get("build"):
@@ -159,11 +164,12 @@ class DescribedSystem(System):
     def client(self, node: Node, process: int) -> Client:
         return self._connection(node)
 
-    def _connection(self, node: Node, **more_env: str) -> LineClient:
+    def _connection(self, node: Node, **more_env: str) -> LineClient | PooledClient:
         if port := self.description["client"].get("port"):
             return JsonLinesClient(self._client_address(node, port))
         argv = self._on_controller(self.description["client"]["command"], node)
-        return ProgramClient(argv, cwd=self.folder, env={"CAPSIZE_NODES": self._addresses(), **more_env})
+        program = ProgramClient(argv, cwd=self.folder, env={"CAPSIZE_NODES": self._addresses(), **more_env})
+        return PooledClient(self._programs, program) if self.description["client"].get("reconnects") else program
 
     def _on_controller(self, words: list[str], node: Node) -> list[str]:
         """Return a command for this machine that talks to `node`, with its placeholders filled."""

@@ -67,6 +67,7 @@ CLIENT_KEYS: Mapping[str, Any] = {
     "port": str,
     "system": str,
     "workloads": list[str],
+    "reconnects": bool,
     **dict.fromkeys(HOOK_KEYS, bool),
 }
 TABLES: Mapping[str, Mapping[str, Any]] = {"": TOP_KEYS, "node.": NODE_KEYS, "client.": CLIENT_KEYS}

@@ -169,7 +169,25 @@ class ProgramClient(LineClient):
         self._buffer = b""
         self._deadline = 0.0
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the program was started, and has not ended."""
+        return self._process is not None and self._process.poll() is None
+
     def open(self) -> None:
+        if not self.is_running:
+            self.close()
+            self._start()
+        self._ask(Invocation("open"))
+        self._deadline += self.start_s
+        try:
+            while parse_answer(self._line(), self.number) is None:
+                continue
+        except TimeoutError:
+            limit_s = self.timeout_s + self.start_s
+            raise TimeoutError(f"the client program did not answer `open` within {limit_s:g} s") from None
+
+    def _start(self) -> None:
         self._buffer = b""
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (lives as long as the program)
         environment = {**os.environ, **self.env, "CAPSIZE_TIMEOUT_S": f"{self.timeout_s:g}", "PYTHONUNBUFFERED": "1"}
@@ -179,10 +197,8 @@ class ProgramClient(LineClient):
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr,
             )  # fmt: skip
         except OSError as error:
+            self._stderr.close()
             raise AdapterError(f"the client program {self.argv[0]} could not be started: {error.strerror}") from error
-        self._ask(Invocation("open"))
-        self._deadline += self.start_s
-        parse_answer(self._line(), self.number)
 
     def close(self) -> None:
         process, self._process = self._process, None

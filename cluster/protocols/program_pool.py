@@ -1,0 +1,112 @@
+"""Keeps client programs running from one client to the next, for programs that reconnect by themselves.
+
+Each outcome but `ok` ends a client. If every next one had to start a JVM, or import a large library, a fault would
+leave the processors to starting clients, and few requests would reach the servers.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import threading
+from collections.abc import Generator, Hashable
+from typing import Any
+
+from capsize.cluster.client import Client
+from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.errors import DefiniteError
+from capsize.history.operation import Invocation, Reply
+
+IDLE_S = 30.0
+"""A program that no client has used for so long is ended. All of them also end with capsize, when stdin closes."""
+
+
+class ProgramPool:
+    """Running programs without a client. Safe from any thread."""
+
+    def __init__(self) -> None:
+        self._idle: dict[ProgramClient, tuple[Hashable, threading.Timer]] = {}
+        self._lock = threading.Lock()
+
+    def take(self, key: Hashable) -> ProgramClient | None:
+        """Return the running program with this key that has waited longest, if there is one."""
+        while True:
+            with self._lock:
+                program = next((each for each, (its_key, _) in self._idle.items() if its_key == key), None)
+                if program is None:
+                    return None
+                _, timer = self._idle.pop(program)
+            timer.cancel()
+            if program.is_running:
+                return program
+            program.close()
+
+    def put(self, key: Hashable, program: ProgramClient) -> None:
+        """Keep `program` for the next client with this key."""
+        timer = threading.Timer(IDLE_S, self._expire, (program,))
+        timer.daemon = True
+        with self._lock:
+            self._idle[program] = key, timer
+        timer.start()
+
+    def _expire(self, program: ProgramClient) -> None:
+        with self._lock:
+            idle = self._idle.pop(program, None)
+        if idle is not None:
+            program.close()
+
+
+class PooledClient(Client):
+    """Uses a program of `pool` that was started like the unopened `model`, or starts one.
+
+    Each client begins with the request `open`. A program answers in order, so by then it has finished its last request.
+    """
+
+    start_s = ProgramClient.start_s
+
+    def __init__(self, pool: ProgramPool, model: ProgramClient) -> None:
+        self._pool = pool
+        self._model = model
+        self._program: ProgramClient | None = None
+        self._key: Hashable = None
+        self._in_use = False
+
+    def open(self) -> None:
+        self._key = self._model.argv, tuple(self._model.env.items()), self.timeout_s
+        self._program = self._pool.take(self._key) or copy.copy(self._model)
+        with self._using() as program:
+            try:
+                program.open()
+            except TimeoutError:  # it hangs, so the next client needs another one
+                program.close()
+                raise
+
+    def invoke(self, op: Invocation) -> Reply:
+        with self._using() as program:
+            return program.invoke(op)
+
+    def request(self, f: str, value: Any = None) -> Any:
+        """Like `LineClient.request`."""
+        with self._using() as program:
+            return program.request(f, value)
+
+    def close(self) -> None:
+        program, self._program = self._program, None
+        if program is None:
+            return
+        if self._in_use or not program.is_running:  # in use: another thread gave up on this client
+            program.close()
+        else:
+            self._pool.put(self._key, program)
+
+    @contextlib.contextmanager
+    def _using(self) -> Generator[ProgramClient, None, None]:
+        self._in_use = True
+        try:
+            program = self._program
+            if program is None:
+                raise DefiniteError("not connected")
+            program.timeout_s = self.timeout_s
+            yield program
+        finally:
+            self._in_use = False

@@ -1,0 +1,77 @@
+"""A program that reconnects by itself serves one client after the other, and never gives one the answer of another."""
+
+from __future__ import annotations
+
+import sys
+
+import psutil
+import pytest
+
+from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.protocols import program_pool
+from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
+from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
+
+PROGRAM = """
+import json, os, sys
+late = ""
+for line in sys.stdin:
+    request = json.loads(line)
+    answer = {"id": request["id"], "type": "info" if request["f"] == "unknown" else "ok", "result": os.getpid()}
+    if request["f"] == "exit":
+        break
+    if request["f"] == "late":
+        late = json.dumps({**answer, "result": "late"}) + "\\n"
+    else:
+        print(late + json.dumps(answer), flush=True)
+        late = ""
+"""
+
+
+@pytest.fixture(autouse=True)
+def short_lives(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(program_pool, "IDLE_S", 5.0)
+
+
+def opened(pool: ProgramPool, timeout_s: float = 1.0) -> PooledClient:
+    client = PooledClient(pool, ProgramClient([sys.executable, "-IS", "-c", PROGRAM]))
+    client.timeout_s = timeout_s
+    client.open()
+    return client
+
+
+@pytest.mark.parametrize(("request_sent", "error"), [("unknown", NotKnown), ("late", TimeoutError)])
+def test_the_next_client_gets_the_program_after_an_unknown_outcome(request_sent: str, error: type[Exception]) -> None:
+    pool = ProgramPool()
+    first = opened(pool)
+    pid = first.request("pid")
+    with pytest.raises(error):
+        first.request(request_sent)
+    first.close()
+    second = opened(pool)
+    assert second.request("pid") == pid
+    second.close()
+
+
+def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout() -> None:
+    pool = ProgramPool()
+    first, second = opened(pool), opened(pool)
+    pids = {first.request("pid"), second.request("pid")}
+    first.close()
+    second.close()
+    patient = opened(pool, 9.0)
+    assert len({*pids, patient.request("pid")}) == 3
+    patient.close()
+
+
+def test_a_program_that_has_ended_is_replaced_and_an_idle_one_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
+    pool = ProgramPool()
+    first = opened(pool)
+    with pytest.raises(ConnectionResetError):
+        first.request("exit")
+    first.close()
+    second = opened(pool)
+    pid = second.request("pid")
+    monkeypatch.setattr(program_pool, "IDLE_S", 0.0)
+    second.close()
+    assert wait_until(lambda: not psutil.pid_exists(pid), 20.0, 0.02)
