@@ -27,8 +27,9 @@ def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield skipped("members", why_missing(cluster.system, ["members"]))
         return
     names = {node.name for node in cluster.nodes}
+    # In some systems, a node that has just started does not vote at once.
+    _eventually(lambda: all(set(cluster.system.members(node)) == names for node in cluster.nodes))
     for node in cluster.nodes:
-        _eventually(lambda node=node: set(cluster.system.members(node)) == names)  # a new member may not vote at once
         members = set(cluster.system.members(node))
         if members != names:
             expected = ", ".join(sorted(names))

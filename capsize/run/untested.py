@@ -138,7 +138,7 @@ def note(
 
     `states` are those that were not reached (`rare_states.unreached`). They come first, but leave room for a fault.
     With many faults, the command injects one at a time. `library` is the command that simulates the system's library.
-    `gaps` are what the adapter does not allow yet; they stand first, and do not count.
+    `gaps` are what the adapter does not allow yet; they stand last, and do not count.
 
     >>> note(["clock-jump", "loss"], RunConfig(seed=7))
     'not tested: clock jumps, lost messages · capsize run --system raft --workload register --faults clock-jump,loss'
@@ -166,7 +166,7 @@ def note(
         pattern = replace(config.pattern, mix="turns")
         config = replace(config, pattern=pattern, time_limit_s=max(config.time_limit_s, TURN_S * len(words)))
     command = config.command().rpartition(" --seed ")[0]
-    missing = "; ".join([*gaps, *named, *([", ".join(TROUBLE[word][1] for word in chosen)] if chosen else [])])
+    missing = "; ".join([*named, *([", ".join(TROUBLE[word][1] for word in chosen)] if chosen else []), *gaps])
     return f"not tested: {missing} · {command}{alone and f'; {alone}'}"
 
 

@@ -142,7 +142,7 @@ class ContainedSystem(DescribedSystem):
             if bare := [each.name for each in self.containers if not (each.volumes or each.shared or self._data(each))]:
                 why = f"{bare[0]} has no volume, so its data is not on a disk that capsize controls: declare one"
                 refused |= dict.fromkeys(("disks", "power", "fuse"), why)
-        return refused | self.description.get("refuses", {})
+        return {**refused, **self.description.get("refuses", {})}
 
     def _data(self, container: Container) -> str:
         """Return the folder with the server's data if it is known, and in no volume; else ""."""

@@ -73,12 +73,14 @@ class PooledClient(Client):
 
     def open(self) -> None:
         self._key = self._model.argv, tuple(self._model.env.items()), self.timeout_s
-        self._program = self._pool.take(self._key) or copy.copy(self._model)
+        used = self._pool.take(self._key)
+        self._program = used or copy.copy(self._model)
         with self._using() as program:
             try:
                 program.open()
-            except TimeoutError:  # it hangs, so the next client needs another one
-                program.close()
+            except TimeoutError:
+                if used is not None:  # it hangs; a new one may still be starting, and gets a second chance
+                    program.close()
                 raise
 
     def invoke(self, op: Invocation) -> Reply:

@@ -323,12 +323,17 @@ class FakeBackend:
 
     name = "fake"
     label = "fake"
+    relayed = False
+    failure = None
 
     def __init__(self, world: World, able: Sequence[str] = ("processes", "network", "disks", "power")) -> None:
         self.world, self.able = world, frozenset(able)
 
     def capabilities(self) -> frozenset[str]:
         return self.able
+
+    def address_problem(self) -> str:
+        return ""
 
     def why_not(self, capability: str) -> str:
         return f"no {capability} in a fake"

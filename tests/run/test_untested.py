@@ -42,7 +42,10 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     finished = carry_out(tmp_path, World(), "kill", able=("processes", "network", "power"))
     command = f"capsize run --system {SYSTEM} --workload register --faults partition,power-loss,pause-process"
     more = "--time-limit 18 --timeout 0.5 --mix turns"
-    note = f"not tested: cut links, power loss of most nodes, paused processes · {command} {more}"
+    note = not_tested(finished.verdict)
+    assert note.startswith("not tested: cut links, power loss of most nodes, paused processes; ")
+    assert "3 faults (add members, add_member, remove_member)" in note
+    assert note.endswith(f" · {command} {more}")
     assert f"\n  note    {note}\n" in as_text(finished)
     assert note in render(finished.folder)
     assert note in json.dumps(as_data(finished), ensure_ascii=False)
@@ -63,7 +66,7 @@ def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> N
     able = ("processes", "network")
     runs = [carry_out(tmp_path, World(), fault, able=able) for fault in ("kill", "partition")]
     verdicts = [finished.verdict for finished in runs]
-    assert "not tested: paused processes · " in untested_by_all(verdicts, runs[0].config)
+    assert "not tested: paused processes; 3 faults (add members" in untested_by_all(verdicts, runs[0].config)
 
 
 def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
