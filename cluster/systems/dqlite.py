@@ -226,7 +226,7 @@ class BusyError(DefiniteError):
 
 
 def _address(node: Node) -> str:
-    host, port = node.reach("db")
+    host, port = node.listen("db")
     return f"{host}:{port}"
 
 

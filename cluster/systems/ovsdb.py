@@ -173,5 +173,5 @@ def _address(node: Node) -> str:
     """
     if isinstance(node, LocalNode):
         return f"unix:{node.name}"
-    host, port = node.reach("raft")
+    host, port = node.listen("raft")
     return f"tcp:{host}:{port}"
