@@ -1,20 +1,23 @@
 """How this process connects to nodes to which it has no route: through loopback ports of a relay.
 
-`Stream` and `HttpClient` ask `routed` for every address, so they can follow one that a server has advertised. Any other
-socket of this process that tries such an address gets an error that says what to do. Without that, its packets would
-leave by the default route, and the client would only see a timeout.
+Servers advertise their own addresses, in redirects and lists of members, and client libraries follow them. So while
+there is such a route, `connect` of every Python socket takes it. Other programs, and libraries with sockets in C, can
+only use what `Node.reach` returns.
 """
 
 from __future__ import annotations
 
 import errno
-import sys
+import socket
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from functools import cache
-from typing import Any
+from functools import cache, wraps
+from typing import Any, TypeVar
 
+from capsize.errors import BackendError
+
+T = TypeVar("T")
 Address = tuple[str, int]
 
 _routes: dict[str, Callable[[Address], Address]] = {}
@@ -23,7 +26,7 @@ _configuring = ContextVar("configuring", default=False)
 
 def add_route(host: str, translate: Callable[[Address], Address]) -> None:
     """Let connections to `host` go to the address that `translate` returns."""
-    _guard_sockets()
+    _route_sockets()
     _routes[host] = translate
 
 
@@ -52,18 +55,23 @@ def is_configuring_nodes() -> bool:
 
 
 @cache
-def _guard_sockets() -> None:
-    """Install the audit hook, once: Python cannot remove it."""
+def _route_sockets() -> None:
+    """Wrap the two methods of sockets that connect, once. They treat all other addresses as before."""
 
-    def refuse_unrouted(event: str, arguments: tuple[Any, ...]) -> None:
-        if event not in ("socket.connect", "socket.sendto"):
-            return
-        address = arguments[1]
-        if isinstance(address, tuple) and address[0] in _routes:
-            raise OSError(
-                errno.EHOSTUNREACH,
-                f"this machine has no route to the container at {address[0]}:{address[1]}, only a relay for TCP; "
-                "use Stream or HttpClient, or what node.reach(port) returns outside install() and command()",
-            )
+    def routing(connect: Callable[[socket.socket, Any], T]) -> Callable[[socket.socket, Any], T]:
+        @wraps(connect)
+        def by_route(end: socket.socket, address: Any) -> T:
+            if not (isinstance(address, tuple) and address and address[0] in _routes):
+                return connect(end, address)
+            if end.type != socket.SOCK_STREAM:
+                raise OSError(errno.EHOSTUNREACH, f"no route to {address[0]}: the relay to containers carries only TCP")
+            try:
+                local = routed((address[0], address[1]))
+            except BackendError as error:  # the relay has ended; nothing was sent
+                raise ConnectionRefusedError(errno.ECONNREFUSED, str(error)) from None
+            return connect(end, local)
 
-    sys.addaudithook(refuse_unrouted)
+        return by_route
+
+    for name in ("connect", "connect_ex"):
+        setattr(socket.socket, name, routing(getattr(socket.socket, name)))

@@ -13,7 +13,6 @@ import socket
 import time
 from typing import Any
 
-from capsize.cluster.protocols.routes import routed
 from capsize.errors import AdapterError, DefiniteError
 
 ANSWER_MAX = 1 << 26
@@ -28,7 +27,7 @@ class Stream:
         self._deadline = time.monotonic() + timeout_s
         self._rest = b""
         try:
-            self._socket = socket.create_connection(routed(address), timeout=timeout_s)
+            self._socket = socket.create_connection(address, timeout=timeout_s)
         except OSError as error:
             raise DefiniteError(f"cannot connect to {address[0]}:{address[1]}: {error}") from error
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -94,7 +93,7 @@ def wait_for_port(address: tuple[str, int], *, within_s: float = 10.0) -> None:
     while True:
         left = deadline - time.monotonic()
         try:
-            socket.create_connection(routed(address), timeout=max(0.05, min(1.0, left))).close()
+            socket.create_connection(address, timeout=max(0.05, min(1.0, left))).close()
             return
         except OSError as error:
             if time.monotonic() + POLL_S >= deadline:

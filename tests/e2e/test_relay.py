@@ -18,7 +18,7 @@ from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.docker_engine import connect
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Command, Node
-from capsize.cluster.protocols.stream import Stream, wait_for_port
+from capsize.cluster.protocols.stream import wait_for_port
 
 pytestmark = [pytest.mark.docker, pytest.mark.slow]
 RUN = [sys.executable, "-m", "capsize", "run", "--backend", "docker", "--nodes", "3", "--seed", "7"]
@@ -60,14 +60,8 @@ def test_an_adapter_may_give_the_clients_address_to_nodes_in_commands_and_files(
     assert "gave n2.reach('peer') to a node" in cluster.backend.address_problem()
 
 
-def test_an_advertised_address_works_in_a_stream_and_is_explained_elsewhere(cluster: Cluster) -> None:
-    advertised = cluster.nodes[1].listen("peer")
-    stream = Stream(advertised, 10.0)
-    stream.send(b"status\n")
-    assert stream.line() == b"follower 1"
-    stream.close()
-    with pytest.raises(OSError, match="use Stream or HttpClient"):
-        ask(advertised, "status")
+def test_a_client_with_sockets_of_its_own_can_follow_an_advertised_address(cluster: Cluster) -> None:
+    assert ask(cluster.nodes[1].listen("peer"), "status") == "follower 1"
 
 
 def test_the_first_client_after_a_kill_is_refused(cluster: Cluster) -> None:

@@ -269,7 +269,7 @@ def test_its_ports_are_replaced_in_text_for_nodes_and_noted_where_that_is_imposs
     assert relay.leaked == {one, two}
 
 
-def test_streams_follow_a_route_and_other_sockets_get_an_explanation(relay: Relay, serve: Serve) -> None:
+def test_every_tcp_socket_of_this_process_follows_a_route(relay: Relay, serve: Serve) -> None:
     server, advertised = serve(echo), ("127.0.0.99", 7001)
     add_route(advertised[0], lambda _: relay.local_address(server.address))
     try:
@@ -280,7 +280,10 @@ def test_streams_follow_a_route_and_other_sockets_get_an_explanation(relay: Rela
         with contextlib.closing(Stream(advertised, WAIT_S)) as stream:
             stream.send(b"ping\n")
             assert stream.line() == b"ping"
-        with pytest.raises(OSError, match=r"no route to the container at 127\.0\.0\.99:7001.*node\.reach\(port\)"):
-            socket.create_connection(advertised, WAIT_S)
+        assert ask(advertised) == b"ping"
+        with socket.socket() as other:
+            assert other.connect_ex(advertised) == 0
+        with socket.socket(type=socket.SOCK_DGRAM) as udp, pytest.raises(OSError, match="carries only TCP"):
+            udp.connect(advertised)
     finally:
         remove_route(advertised[0])
