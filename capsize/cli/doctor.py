@@ -21,6 +21,7 @@ from capsize.doctor.examination import NAMES, examine
 from capsize.errors import UsageError, no_such
 from capsize.report.plain import count as counted_as
 from capsize.run.missing_hooks import is_users_own
+from capsize.run.plan import prepare_system
 
 MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}
 NEEDS_WORK = 1
@@ -62,8 +63,8 @@ def doctor(
     with Progress(quiet=quiet or as_json) as progress:
         first = make(system, chosen)
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
-        first.prepare()
         backend = backend_for(first, backend)
+        prepare_system(first, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
         places: list[str] = []
 
         def place(label: str) -> Backend:

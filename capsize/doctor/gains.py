@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from capsize.cluster.loading.described import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
 from capsize.report.plain import count
 from capsize.run.missing_hooks import can_add, missing_hooks, quoted
@@ -37,6 +38,9 @@ def gains(system: System, able: Collection[str], statuses: Iterable[NodeStatus])
         lines.append("`durable`, if the system promises it: the check that an acknowledged write is on disk")
     if "status" in system.capabilities() and not declares_election_time(system):
         lines.append("`election_s`: a majority that stalls for three elections makes a run invalid")
+    client = system.description["client"] if isinstance(system, DescribedSystem) else {}
+    if "command" in client and "reconnects" not in client:
+        lines.append("`reconnects`, if the client does: no new program after each refusal or timeout")
     if not system.states and not system.moments:
         lines.append("`states` or `moments`: faults that strike when the log shows a snapshot or an election")
     return lines

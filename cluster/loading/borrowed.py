@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import contextlib
 import copy
-from collections.abc import Mapping
+import functools
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import cached_property
 from typing import Any, Protocol, runtime_checkable
 
 from capsize.cluster.client import Client
+from capsize.cluster.loading.declarations import REQUESTS, Hook
 from capsize.cluster.loading.described import LEFT_OUT, DescribedSystem
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, System
@@ -31,6 +32,8 @@ OF_OWN_CLIENTS: Mapping[str, frozenset[str]] = {
     "zookeeper": frozenset({"replica"}),
 }
 """System -> its hooks that only understand the data of capsize's own clients."""
+OF_OWN_SERVERS = frozenset({"forgets", "set_up_cluster"})
+"""Hooks that depend on how the known system's adapter configures its servers. All others are borrowed."""
 
 
 @runtime_checkable
@@ -80,7 +83,7 @@ def has_program(client: Mapping[str, Any]) -> bool:
 class WithKnownClients(DescribedSystem):
     """Base class of described systems with `client.system`."""
 
-    @cached_property
+    @functools.cached_property
     def known(self) -> System:
         """The adapter whose clients are used, with the options that are not in the description."""
         cls = known_system(self.description["client"]["system"])
@@ -91,7 +94,7 @@ class WithKnownClients(DescribedSystem):
     def _has_program(self) -> bool:
         return has_program(self.description["client"])
 
-    def _seen(self, node: Node) -> Node:
+    def seen(self, node: Node) -> Node:
         """Return `node` as the clients see it: they ask for its ports by other names."""
         self.known.nodes = tuple(map(self._renamed, self.nodes))
         return self._renamed(node)
@@ -114,12 +117,12 @@ class WithKnownClients(DescribedSystem):
     def client(self, node: Node, process: int) -> Client:
         if self._has_program:
             return super().client(node, process)
-        return self.known.client(self._seen(node), process)
+        return self.known.client(self.seen(node), process)
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
         if self._has_program:
             return None
-        return self.known.own_client(workload, self._seen(node), process)
+        return self.known.own_client(workload, self.seen(node), process)
 
     def started(self, node: Node, command: Command) -> Command:
         return self.known.joined(node, command) if isinstance(self.known, Configured) else command
@@ -128,36 +131,9 @@ class WithKnownClients(DescribedSystem):
         return self.known.data_folder(command) if isinstance(self.known, Configured) else ""
 
     def status(self, node: Node) -> NodeStatus:
-        status = self.known.status(self._seen(node))
+        status = self.known.status(self.seen(node))
         names = {peer.name for peer in self.nodes}  # the servers may have other names
         return status if status.leader in names else replace(status, leader=None)
-
-    def release(self, node: Node) -> str:
-        return self.known.release(self._seen(node))
-
-    def unchecked(self) -> Mapping[str, str]:
-        return self.known.unchecked()
-
-    def transfer_leadership(self, leader: Node, to: Node) -> None:
-        self.known.transfer_leadership(self._seen(leader), self._seen(to))
-
-    def members(self, node: Node) -> tuple[str, ...]:
-        return self.known.members(self._seen(node))
-
-    def add_member(self, through: Node, node: Node) -> None:
-        self.known.add_member(self._seen(through), self._seen(node))
-
-    def remove_member(self, through: Node, node: Node) -> None:
-        self.known.remove_member(self._seen(through), self._seen(node))
-
-    def snapshot(self, node: Node) -> None:
-        self.known.snapshot(self._seen(node))
-
-    def replica(self, node: Node, at: int | None) -> tuple[int, str]:
-        return self.known.replica(self._seen(node), at)
-
-    def dump_log(self, node: Node) -> tuple[Mapping[str, Any], ...]:
-        return self.known.dump_log(self._seen(node))
 
     def capabilities(self) -> frozenset[str]:
         """Return the hooks that both this class and the known system have, and that work with the user's servers."""
@@ -166,7 +142,7 @@ class WithKnownClients(DescribedSystem):
             hooks -= OF_OWN_CLIENTS.get(self.known.name, frozenset())
         return hooks | (self.own_hooks & super().capabilities())
 
-    @cached_property
+    @functools.cached_property
     def _impossible(self) -> Mapping[str, str]:
         """The hooks that do not work with the user's servers, with the reasons; they also become part of `left_out`."""
         found: dict[str, str] = {}
@@ -178,3 +154,19 @@ class WithKnownClients(DescribedSystem):
                 found["replica"] = 'the port for other members must have the name "peer" in `ports`'
         self.left_out = {**self.left_out, **found}
         return found
+
+
+def _of_known_system(hook: Hook) -> Callable[..., Any]:
+    """Return a method that calls the same hook of the known system."""
+
+    @functools.wraps(getattr(System, hook.name))
+    def method(system: WithKnownClients, *arguments: Any) -> Any:
+        kinds = [hook.types[name] for name in list(hook.signature.parameters)[1:]]
+        seen = [system.seen(value) if kind is Node else value for value, kind in zip(arguments, kinds, strict=False)]
+        return getattr(system.known, hook.name)(*seen)
+
+    return method
+
+
+for _name in REQUESTS.keys() - vars(WithKnownClients).keys() - OF_OWN_SERVERS:
+    setattr(WithKnownClients, _name, _of_known_system(REQUESTS[_name]))

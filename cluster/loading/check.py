@@ -45,8 +45,9 @@ def validate(cls: object) -> list[str]:
     for name, member in vars(cls).items():
         if name in HOOKS or not inspect.isfunction(member):
             continue
-        # Adapters that are older than these two hooks may have methods such as `releases` and `checked`.
-        near = difflib.get_close_matches(name, HOOKS.keys() - {"release", "unchecked"}, n=1, cutoff=0.8)
+        # Adapters that are older than these hooks may have methods such as `releases` and `checked`.
+        older = HOOKS.keys() - {"release", "unchecked", "set_up_cluster"}
+        near = difflib.get_close_matches(name, older, n=1, cutoff=0.8)
         if near and near[0] not in vars(cls):
             problems.append(f"{name} is not a hook; did you mean {near[0]}?")
     return problems + _attribute_problems(cls)

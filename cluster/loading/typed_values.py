@@ -110,4 +110,8 @@ def _dataclass(table: Mapping[str, Any], kind: Any, where: str) -> Any:
     for name, field in fields.items():
         if name not in table and field.default is field.default_factory is dataclasses.MISSING:
             raise WrongValueError(f"{where}.{name} is missing")
-    return kind(**{name: convert(value, hints[name], f"{where}.{name}") for name, value in table.items()})
+    values = {name: convert(value, hints[name], f"{where}.{name}") for name, value in table.items()}
+    try:
+        return kind(**values)
+    except ValueError as error:
+        raise WrongValueError(f"{where}: {error}") from None

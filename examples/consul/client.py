@@ -88,6 +88,7 @@ REQUESTS = {
     "delete": lambda key, value: change("DELETE", key),
     "cas": lambda key, value: cas(key, *value),
     "status": lambda key, value: status(),
+    "release": lambda key, value: ask("GET", "agent/self")["Config"]["Version"],
     "members": lambda key, value: members(),
     "add_member": lambda key, value: None,  # an agent joins when it starts, and autopilot lets it vote
     "remove_member": lambda key, value: remove_member(value),

@@ -90,6 +90,8 @@ def carry_out(f, key, value, w, reads):
         case "status":
             reply = mongo.admin.command("replSetGetStatus")
             return {"role": "leader" if reply["myState"] == 1 else "follower", "term": max(0, reply["term"])}
+        case "release":
+            return mongo.server_info()["version"]
         case "members":
             voters = {each["host"] for each in mongo.admin.command("replSetGetConfig")["config"]["members"]}
             return [name for name, host in HOSTS.items() if host in voters]
