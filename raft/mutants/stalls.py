@@ -25,7 +25,7 @@ class StallWaitsForSlowest(Core):
     "stall.leader_without_disk",
     "a leader whose disk hangs keeps sending heartbeats, so no other server replaces it",
     "liveness",
-    bites_with="--faults pause-disk --fault-duration 15",
+    bites_with="--faults pause-disk",
 )
 class StallLeaderWithoutDisk(Core):
     def disk_stalled(self) -> bool:
