@@ -10,7 +10,8 @@ memory ran out, or from a person); its host lacked a resource; or it exited with
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 import numpy as np
 
@@ -21,6 +22,7 @@ from capsize.checker.explain.effects import READS
 from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Line, Timeline
 from capsize.history.columns import INFO, History
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 NAME = "crashes"
@@ -32,6 +34,7 @@ HOST = re.compile(
 RECENT_NS = 5_000_000_000
 """Requests this long before the end was noticed may have caused it."""
 MOST_ASKED = 4
+MAX_FILES = 4
 VARIABLE = re.compile(r"0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+", re.I)
 """Parts that differ between two crashes with the same cause: numbers, addresses, hashes."""
 
@@ -110,9 +113,11 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         fault.name: fault for fault in faults
         if node in fault.targets and fault.start_ns <= when and fault.does is not None and "restarts" in fault.does
     }  # fmt: skip
+    cut_files = _cut_files(node, when, Timeline.of(history))
     if restarted:
         because.append(f"Faults that had restarted {node} before: {'; '.join(map(str, restarted.values()))}.")
         if any(name.startswith("power-loss") for name in restarted):
+            because += _files_in_words(node, cut_files)
             because.append("A power loss takes away what a server had not synced, and nothing else (docs/disks.md).")
     around = [fault for fault in faults_between(faults, when, when) if fault not in restarted.values()]
     if around:
@@ -120,11 +125,45 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         because.append(f"Active faults, none of which ends a process: {active}.")
     shown = [{"node": name, "ev": f"ended by itself at {time}"} for name, time in ends]
     lines = str(crash.get("last_lines") or last)
-    details = {
+    details: dict[str, Any] = {
         "signature": words, "deed": f"crashed: {last}" if last else "ended by itself", "at_s": round(when / 1e9, 3),
         "nodes": sorted({name for name, _ in ends}), "last_lines": lines,
     }  # fmt: skip
+    if cut_files:
+        details["cut_files"] = cut_files
     return Anomaly("crashed", tuple(because), events=tuple(shown), details=details)
+
+
+def _cut_files(node: str, when: int, timeline: Timeline) -> dict[str, list[int]]:
+    """Return the files that lost data in the node's last power loss before `when`, with their old and new sizes."""
+    losses = [
+        fault
+        for fault in timeline.faults.values()
+        if node in fault.targets and fault.start_ns <= when and fault.name.startswith("power-loss")
+    ]
+    if not losses:
+        return {}
+    last = max(losses, key=lambda fault: fault.start_ns)
+    files = JsonObject.of(last.detail("probe")).child("lost").child(node).child("files")
+    sizes = {name: files.child(name).array("size") for name in files}
+    return {name: size for name, size in sizes.items() if len(size) == 2 and all(type(n) is int for n in size)}
+
+
+def _files_in_words(node: str, sizes: Mapping[str, Sequence[int]]) -> list[str]:
+    """Return a sentence with the files that a power loss cut; those that lost the largest part first."""
+    files = [
+        f"{name} (from {before:,} to {after:,} bytes)" if after < before else f"{name} (unsynced writes)"
+        for name, (before, after) in sorted(sizes.items(), key=lambda item: item[1][1] / max(1, item[1][0]))
+    ]
+    more = [f"{len(files) - MAX_FILES} more"] if len(files) > MAX_FILES else []
+    return [f"The last power loss of {node} cut {joined([*files[:MAX_FILES], *more])}."] if files else []
+
+
+def crashed_nodes(timeline: Timeline) -> dict[str, int]:
+    """Return the nodes whose server crashed by its own bug, each with the time of its last crash."""
+    faults = timeline.intended()
+    crashes = (line for line in timeline.lines("crash") if _doubt(line, faults) is None)
+    return {str(line.value.get("node")): line.time_ns for line in crashes}
 
 
 def _unanswered(node: str, when: int, history: History) -> list[str]:

@@ -17,6 +17,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.budget import Budget
+from capsize.checker.crashed import crashed_nodes
 from capsize.checker.evidence import lack_of_evidence
 from capsize.checker.failures import why_failed
 from capsize.checker.models.model import Model, typed
@@ -24,6 +25,7 @@ from capsize.checker.probed import fact, in_a_sentence
 from capsize.checker.readmission import refusals
 from capsize.checker.timeline import Line, RecordedFault, Timeline
 from capsize.history.columns import OK, History
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict
 
 TRIES_THAT_SHOULD_DO = 20
@@ -132,11 +134,12 @@ def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Findin
 
 def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding:
     refused = refusals(timeline)  # a member that the system refuses is no mistake of the tool
+    crashed = crashed_nodes(timeline)
     because = [
         f"fault {fault.name} on {', '.join(fault.targets)}: {_error(line)}" if fault.targets else _error(line)
         for fault in timeline.faults.values()
         for line in fault.errors
-        if refused.keys().isdisjoint(fault.targets)
+        if refused.keys().isdisjoint(fault.targets) and not _is_a_crash(fault, line, crashed)
     ]
     because += map(_error, timeline.errors)
     if because:
@@ -155,6 +158,16 @@ def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding
         share = f"a process on {starved.get('node')}'s machine got only {starved.get('cpus')} of a processor"
         return Finding("unknown", (f"{share}: too little to blame the system for missing answers",))
     return Finding(True)
+
+
+def _is_a_crash(fault: RecordedFault, error: Line, crashed: Mapping[str, int]) -> bool:
+    """Return whether an error says only that servers did not run after the heal, and these had crashed."""
+    if fault.healed is not False or error.time_ns < (fault.time_ns("heal-probe") or 0):
+        return False
+    seen = JsonObject.of(error.detail)
+    processes = seen.child("processes") or seen
+    dead = [node for node in fault.targets if processes.child(node).get("alive") is False]
+    return bool(dead) and all(crashed.get(node, -1) >= fault.start_ns for node in dead)
 
 
 @dataclass(frozen=True, slots=True)

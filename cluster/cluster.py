@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeout
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import islice, pairwise
 from pathlib import Path
 from typing import TypeVar
 
@@ -44,6 +44,18 @@ LAST_WORDS = re.compile(
     r"|.*[Aa]ssertion.* failed|[\w.]*(Error|Exception|BUG)\b.*:"
 )
 """How a fatal error begins in Go, Rust, Java, JavaScript, C++, C and Python."""
+ERROR_LEVEL = re.compile(
+    r"\b(ERROR|ERR|FATAL|FTL|CRITICAL|SEVERE)\b|(?i:\[(error|fatal)\]|level\W+(error|fatal|panic))"
+    r'|^[EF]\d{4} |"s":"[EF]"'
+)
+CALM_LEVEL = re.compile(
+    r'\b(INFO|INF|DEBUG|WARN|WARNING|WRN)\b|(?i:\[info\]|level\W+(info|warn))|^[IW]\d{4} |"s":"[IW]"'
+)
+"""The levels of lines in the usual formats of logs."""
+LEVEL_WITHIN = 80
+"""A line has its level within so many characters."""
+SHUTDOWN_LINES = 30
+"""How many calm lines a server may log between its last error and its end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -402,16 +414,22 @@ def leading(statuses: Mapping[str, NodeStatus | None]) -> tuple[str | None, int 
 def last_error(log: str) -> str:
     """Return the last error in a log, without its stack trace, or the last line if there is no error.
 
-    For a program that rejects a flag, return the line before its usage text.
+    For a program that rejects a flag, return the line before its usage text. A line at the level ERROR counts if
+    only calmer ones follow it.
 
     >>> last_error("ready\\npanic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()\\n\\t/srv/main.go:12\\n")
     'panic: log is empty'
     >>> last_error("flag provided but not defined: -raft\\nUsage of server:\\n  -addr string\\n    \\tthe address\\n")
     'flag provided but not defined: -raft'
+    >>> last_error("[ERROR] agent: Error starting agent: the node ID is empty\\n[INFO] agent: Exit code: code=1\\n")
+    '[ERROR] agent: Error starting agent: the node ID is empty'
     """
     lines = [line.rstrip()[:LINE_MAX] for line in log.splitlines() if line.strip()]
     errors = [line for line in lines if LAST_WORDS.match(line)]
     errors = errors or [line for line, below in pairwise(lines) if below.lower().startswith("usage")]
+    if not errors:
+        last = (line for line in reversed(lines[-SHUTDOWN_LINES:]) if not CALM_LEVEL.search(line[:LEVEL_WITHIN]))
+        errors = [line for line in islice(last, 1) if ERROR_LEVEL.search(line)]
     return (errors or lines or [""])[-1].strip()
 
 

@@ -218,6 +218,10 @@ def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
     client = JsonObject.of(run.get("client"))
     if verdict.valid is not False or not client or not any(anomaly.operations for anomaly in verdict.anomalies):
         return ""
+    from capsize.checker.explain.story.consequences import blames_servers
+
+    if any(blames_servers(anomaly.name) for anomaly in verdict.anomalies):
+        return ""
     who = f"your program `{client.text('command')}` sent the operations, so the mistake may be in it"
     if not client.get("known"):
         return f"{who}, not in the servers"

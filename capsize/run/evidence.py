@@ -14,6 +14,8 @@ from capsize.checker.alarms import judge_alarms
 from capsize.checker.budget import Budget
 from capsize.checker.checker import broken, guarded
 from capsize.checker.durability import Synced, judge_durability, judge_votes
+from capsize.checker.explain.common import INSTALLED, NodeEvent
+from capsize.checker.explain.snapshot_lines import installations_ns
 from capsize.checker.invariants import RaftInvariants, dumped
 from capsize.checker.invariants.clock_offsets import ClockOffset, on_one_clock, one_way_delays
 from capsize.checker.invariants.election_log import RULES, election_traces, read_log
@@ -118,6 +120,20 @@ class Evidence:
             return traces
         shifts = one_way_delays(chain(*traces)).offsets()
         return [TraceFile(trace.path, shifts) for trace in traces]
+
+    def installed_snapshots(self, history: History) -> Iterator[NodeEvent]:
+        """Yield when nodes installed a snapshot, by their traces, or else by their logs."""
+        origin_ns, traces = self.origin_ns, self.traces()
+        if origin_ns is None:
+            return
+        for event in chain(*traces):
+            if event.ev == "snapshot_installed":
+                yield NodeEvent(event.node, INSTALLED, event.mono - origin_ns)
+        offset_ns = self._wall_offset_ns(Timeline.of(history).intended())
+        if not traces and offset_ns is not None:
+            for node in self.nodes:
+                times = installations_ns(self._log(node), origin_ns + offset_ns, history.last_ns)
+                yield from (NodeEvent(node, INSTALLED, time_ns) for time_ns in times)
 
     def _files(self, name: str) -> dict[str, Path]:
         """Return the file of this name of each node that has one."""

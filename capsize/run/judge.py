@@ -181,6 +181,10 @@ def _explained(
         traces = [] if evidence is None else evidence.traces_on_one_clock()
         origin_ns = None if evidence is None else evidence.origin_ns
         with_reasons = whole([explained(each, history, model, traces=traces, origin=origin_ns) for each in judged])
+        if evidence is not None:
+            from capsize.checker.explain.common import with_what_is_common
+
+            with_reasons = with_what_is_common(with_reasons, history, evidence.installed_snapshots(history))
     except Exception:  # the verdict stands without an explanation
         import logging
 

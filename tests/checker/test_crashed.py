@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
+from capsize.checker.budget import Budget
 from capsize.checker.crashed import judge_crashes
+from capsize.checker.explain.story import tell
+from capsize.checker.health import Health
 from capsize.history.columns import History
-from capsize.history.verdict import Axis, Verdict
+from capsize.history.operation import Operation
+from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.nemesis.faults import FAULTS
 
 S = 10**9
@@ -94,3 +99,38 @@ def test_under_a_fault_that_does_not_tell_what_it_does_nobody_is_accused() -> No
     verdict = judged(*fault("halves", "n1", 1, 5, does=None), ended("n1", 2))
     assert verdict.valid == "unknown"
     assert "not recorded whether that fault may end a process" in verdict.axes[Axis.SAFETY].because[0]
+
+
+def crash_at_restart(code: int) -> History:
+    """Consul 1.7.3 does not sync its node ID, and cannot start after a power loss has emptied that file."""
+    head = {"id": 1, "kind": "power-loss", "targets": ["n1"], "does": ["restarts"]}
+    files = {"data/raft.db": {"size": [900, 800]}, "data/node-id": {"size": [36, 0]}}
+    dead = {"n1": {"alive": False}}
+    phases: list[dict[str, Any]] = [
+        {"phase": "intend"},
+        {"phase": "probe", "landed": True, "detail": {"lost": {"n1": {"files": files}}}},
+        {"phase": "heal"},
+        {"phase": "heal-probe", "landed": False, "detail": dead},
+        {"phase": "error", "detail": {"error": "not healed", **dead}},
+    ]
+    lines = [line("power-loss", at_s, head | phase) for at_s, phase in enumerate(phases)]
+    return History.from_events([*lines, ended("n1", 5, code), line("phase", 6, {"phase": "done"})])
+
+
+def test_a_crash_after_a_power_loss_names_the_files_that_were_cut() -> None:
+    (anomaly,) = judge_crashes(crash_at_restart(1)).anomalies
+    files = "data/node-id (from 36 to 0 bytes) and data/raft.db (from 900 to 800 bytes)"
+    assert f"The last power loss of n1 cut {files}." in anomaly.because
+
+
+@pytest.mark.parametrize(("code", "harness"), [(1, True), (-9, False)])
+def test_a_server_that_crashes_at_its_restart_is_no_problem_of_the_harness(code: int, harness: bool) -> None:
+    assert Health().check(crash_at_restart(code), Budget()).axes[Axis.HARNESS].valid is harness
+
+
+@pytest.mark.parametrize(("read_s", "first"), [(2, "stale-read"), (9, "crashed")])
+def test_a_crash_does_not_come_before_an_earlier_anomaly(read_s: int, first: str) -> None:
+    verdict = judged(ended("n1", 5))
+    read = Operation(1, "read", 1, None, read_s * S, read_s * S + 1, "ok", 1, node="n1")
+    both = replace(verdict, anomalies=(*verdict.anomalies, Anomaly("stale-read", ("An old value.",), (read,))))
+    assert tell(both).order[0].name == first

@@ -282,3 +282,16 @@ def test_what_a_node_refuses_is_compared_with_the_very_same_key() -> None:
     assert "1 of 2 keys were not read on n2" in coverage(load, LANDED, lone, DONE)
     both = [*FINAL, *op(3, "read", 6.2, "ok", key=True, result=6, final=True), *refused]
     assert judged(load, LANDED, both, DONE).valid is True
+
+
+def test_one_refusal_is_enough_where_only_the_leader_served() -> None:
+    load = [*LOAD, *op(1, "write", 2.5, "ok", key=2, value=6)]
+    refused = op(4, "read", 6.3, "fail", node="n2", final=True)
+    refused[1]["meta"] = {"refused": True}
+    reads = [*op(3, "read", 6.1, "ok", result=5, final=True), *op(3, "read", 6.2, "ok", key=2, result=6, final=True)]
+
+    def ending(*, one_refusal: bool) -> list[Event]:
+        return [phase("recover", 5), phase("final", 6, one_refusal=one_refusal), *reads, *refused]
+
+    assert judged(load, LANDED, ending(one_refusal=True), DONE).valid is True
+    assert "1 of 2 keys were not read on n2" in coverage(load, LANDED, ending(one_refusal=False), DONE)

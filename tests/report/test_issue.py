@@ -7,8 +7,9 @@ import shlex
 from pathlib import Path
 
 from capsize.cli import invoke
+from capsize.history.operation import Operation
 from capsize.history.store import read_json, write_json
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.report.issue import write_issue
 from capsize.report.page.html import render
 from capsize.report.text import suspect_client
@@ -92,3 +93,11 @@ def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Pat
     assert "capsize's own client for etcd finds nothing" in suspect_client(verdict, run | own)
     assert "not in the servers" in suspect_client(verdict, {"client": {"command": "client", "known": ""}})
     assert suspect_client(verdict, run) == ""
+
+
+def test_the_client_is_not_suspected_when_the_disks_prove_the_bug() -> None:
+    write = Operation(1, "write", 1, 5, 0, 1, "ok", None, node="n1")
+    lost, early = (Anomaly(name, ("It was lost.",), (write,)) for name in ("lost-write", "acknowledged-before-durable"))
+    run, axes = {"client": {"command": "client", "known": ""}}, {Axis.SAFETY: Finding(False)}
+    assert suspect_client(Verdict("run", axes, (lost,)), run)
+    assert not suspect_client(Verdict("run", axes, (early, lost)), run)

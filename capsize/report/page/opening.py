@@ -9,6 +9,7 @@ from capsize.checker.explain.story import Chapter, Story, first_sentence
 from capsize.checker.explain.story.consequences import can_cause
 from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.accounts import accounts, banking_text
 from capsize.report.page.applications import OF_DATA, what_was_applied
@@ -71,6 +72,8 @@ def lines_under_the_headline(
     first = story.chapters[0]
     lines = [] if story.effect is None else [(_relation(first.lead, story.effect, traces), _in_full(first))]
     lines += [*added, *_effect(story, run.verdict)]
+    common = JsonObject.of((story.effect or first.seen or first.lead).details.get("in_common"))
+    lines.append(("In common", common.text("sentence")))
     others = [chapter for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
     lines += [_also(chapter, story.chapters[0]) for chapter in others[:MOST_OTHERS]]
     if run.word != "invalid":

@@ -17,7 +17,7 @@ from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.story.answers import what_clients_saw
-from capsize.checker.explain.story.consequences import DISKS, READS, can_cause
+from capsize.checker.explain.story.consequences import DISKS, ENDS, READS, STOPPED, can_cause
 from capsize.checker.explain.story.parts import in_plain_words, with_short_keys
 from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
@@ -96,7 +96,34 @@ def tell(verdict: Verdict) -> Story:
     chapters.sort(key=lambda chapter: not chapter.follow)  # stable: otherwise the earlier comes first
     seen = [anomalies[place] for place in sorted(left)]
     chapters += [Chapter(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
+    chapters = _crashes_in_time(chapters)
     return Story(tuple(chapters), chapters[0].sentence if chapters else _without_anomalies(verdict))
+
+
+def _crashes_in_time(chapters: Sequence[Chapter]) -> list[Chapter]:
+    """Move each crash behind the chapters that began before it: servers often end because their data is wrong."""
+    ordered = list(chapters)
+    for crash in chapters:
+        if crash.lead.name in ENDS and (crashed_s := _began_s(crash)) is not None:
+            earlier = [
+                place
+                for place, other in enumerate(ordered)
+                if other.lead.name not in (*ENDS, *STOPPED) and (_began_s(other) or crashed_s) < crashed_s
+            ]
+            if earlier and earlier[0] > ordered.index(crash):
+                ordered.remove(crash)
+                ordered.insert(earlier[0], crash)
+    return ordered
+
+
+def _began_s(chapter: Chapter) -> float | None:
+    """Return when the first anomaly of a chapter was complete; None if that is not known."""
+    times: list[float] = []
+    for anomaly in chapter.shown_by:
+        ends = [op.return_ns / 1e9 for op in anomaly.operations if op.return_ns is not None]
+        at_s = JsonObject(anomaly.details).number("at_s")
+        times += [at_s] if at_s is not None else sorted(ends)[-1:]
+    return min(times, default=None)
 
 
 def _readable(anomaly: Anomaly) -> Anomaly:

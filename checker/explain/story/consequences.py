@@ -33,10 +33,16 @@ DISKS = frozenset({"acknowledged-before-durable"})
 STOPS = frozenset({"refused-an-electable-candidate", "refused-what-fits"})
 """Refusals that can keep a cluster from electing a leader or from replicating; they harm no data."""
 STOPPED = STOPS | {"did-not-recover", "unavailable", "majority-stalled", "node-stalled"}
+ENDS = ("crashed", "node-stopped-itself")
 LOSSES = frozenset({"lost-write", "lost-element", "lost-increment", "lost-update", "lost-event"})
 """What clients see if a change is gone for good; an outdated read alone does not show that."""
 BACKWARDS = frozenset({("applied-before-committed", "promised-before-durable")})
 """Effects of an earlier stage: a node that applies early also answers its clients early."""
+
+
+def blames_servers(name: str) -> bool:
+    """Return whether the servers' own disks, logs or traces show this anomaly, and it explains wrong answers."""
+    return name in READS or (name in STAGE_OF and name not in (*ENDS, "request-applied-twice"))
 
 
 def can_cause(cause: str, effect: str, *, by_clients: bool) -> bool:
@@ -50,7 +56,7 @@ def can_cause(cause: str, effect: str, *, by_clients: bool) -> bool:
     if cause in READS:
         return effect in READS or (by_clients and effect not in LOSSES)
     if cause in STOPS or effect in STOPPED:
-        return effect in STOPPED and (cause in STOPS or STAGE_OF.get(cause, 9) < 2 or cause in STAGES[3][-2:])
+        return effect in STOPPED and (cause in STOPS or STAGE_OF.get(cause, 9) < 2 or cause in ENDS)
     if cause not in STAGE_OF:
         return False
     if by_clients:
