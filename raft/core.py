@@ -118,10 +118,16 @@ class Core(Election):
         self.expire_reads()
         if self.role == LEADER:
             self.expire_transfer()
-            if self.now_ns >= self.heartbeat_deadline_ns:
+            if self.now_ns >= self.heartbeat_deadline_ns or self._missed_disk_stall():
                 self.heartbeat_due()
         elif self.now_ns >= self.election_deadline_ns:
             self.election_timed_out()
+
+    def _missed_disk_stall(self) -> bool:
+        """Return whether a stall is two heartbeats old: reads send heartbeats, too, and so postpone the check."""
+        oldest = self.oldest_write_ns()
+        limit_ms = self.settings.disk_stall_ms + 2 * self.settings.heartbeat_ms
+        return oldest is not None and self.now_ns - oldest >= limit_ms * MS and self.disk_stalled()
 
     # -- status ----------------------------------------------------------------------------------------------
     def status(self) -> dict[str, Any]:

@@ -276,3 +276,17 @@ def test_a_leader_obeys_another_one_of_a_newer_term(bench):
     b.deliver(AppendEntries("m", "n2", "n1", leader.term + 3, 0, 0, (), 0, 0))
     assert not leader.is_leader()
     assert leader.leader == "n2"
+
+
+def test_reads_do_not_keep_a_leader_whose_disk_stalls_in_office(bench):
+    """Each round of reads sends heartbeats, so their timer never expires."""
+    b = bench("n1", "n2", "n3", settings=replace(bench.plain, disk_stall_ms=500))
+    leader = b.elect("n1")
+    b.settle()
+    b.auto_persist = False
+    b.ask("n1", "put", "x", 1)
+    for _ in range(100):
+        b.now_ns += 10 * MS
+        b.ask("n1", "get", "x")
+        b.settle("n1", "n2", "n3")
+    assert not leader.is_leader()
