@@ -7,6 +7,7 @@
     python bench/measure.py core --core ./driver    runs of a Raft library a minute and core, in virtual time
     python bench/measure.py runs           what tracing, and capsize's own disk, cost a cluster
     python bench/measure.py relay          the latency of clients that connect directly, and through the relay
+    python bench/measure.py harness        capsize's own CPU time for an operation; --against PYTHON: beside another one
     python bench/measure.py report         the page of 100,000 operations: writing, opening, zooming
 
 Two sides are measured in turns, and their ratio is printed: one figure alone tells more of the machine's other work.
@@ -299,6 +300,22 @@ def relay(folder: Path, *, rounds: int = 4) -> int:
     return 0
 
 
+def harness(folder: Path, other_python: str | None, *, rounds: int = 3) -> int:
+    """Measure what capsize costs at full speed against three etcd nodes; in turns with the capsize of another Python."""
+    cost_ms = import_module("harness").cost_ms
+    sides = {"this": CAPSIZE} | ({"other": (other_python, "-m", "capsize")} if other_python else {})
+    costs = [{name: cost_ms(capsize, folder / "store") for name, capsize in sides.items()} for _ in range(rounds)]
+    head("", "operations/s", "controller, ms each", "proxy and disks", "together")
+    totals = {}
+    for name in sides:
+        rate, controller, helpers = map(statistics.median, zip(*(cost[name] for cost in costs), strict=True))
+        totals[name] = controller + helpers
+        row(name, f"{rate:.0f}", f"{controller:.2f}", f"{helpers:.2f}", f"{totals[name]:.2f}")
+    if other_python:
+        row("this over other", "", "", "", f"{totals['this'] / totals['other']:.2f}")
+    return 0
+
+
 # -- report --------------------------------------------------------------------------------------------------------
 ZOOM = """() => {
   const { zoom, setWindow, paint, view } = window.capsize;
@@ -343,15 +360,18 @@ PARTS = {"transactions": transactions, "simulator": simulator, "runs": runs, "re
 def main() -> int:
     """Measure one part; return 1 if it showed a wrong verdict."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", choices=["check", "core", *PARTS])
+    parser.add_argument("part", choices=["check", "core", "harness", *PARTS])
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
     parser.add_argument("--core", default="raft", help="core: the program around a Raft library (docs/simulate.md)")
+    parser.add_argument("--against", metavar="PYTHON", help="harness: the interpreter of another capsize")
     asked = parser.parse_args()
     if asked.part == "core":
         return core(asked.core)
     with tempfile.TemporaryDirectory(prefix="capsize-measure-") as folder:
         if asked.part == "check":
             return check(Path(folder), everything=asked.all)
+        if asked.part == "harness":
+            return harness(Path(folder), asked.against)
         return PARTS[asked.part](Path(folder))
 
 

@@ -7,14 +7,15 @@ any other error means that the outcome is unknown.
 from __future__ import annotations
 
 import contextlib
-import http.client
 import json
 import time
 from base64 import b64encode
 from collections.abc import Mapping
+from http.client import HTTPException
 from typing import Any
 from urllib.parse import urljoin, urlsplit
 
+from capsize.cluster.protocols.http_connection import HttpConnection
 from capsize.cluster.protocols.routes import routed
 from capsize.errors import DefiniteError
 
@@ -53,18 +54,17 @@ class HttpClient:
         self._headers = dict(headers or {})
         if login is not None:
             self._headers["Authorization"] = f"Basic {b64encode(':'.join(login).encode()).decode()}"
-        self._connection: http.client.HTTPConnection | None = None
+        self._connection: HttpConnection | None = None
 
     def open(self) -> None:
         """Connect; raises DefiniteError if that fails or times out."""
         host, port = self.address
-        connection = http.client.HTTPConnection(*routed(self.address), timeout=self.timeout_s)
+        name = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        address = routed(self.address)
         try:
-            connection.connect()
+            self._connection = HttpConnection(address, name, self.timeout_s)
         except OSError as error:
             raise DefiniteError(f"cannot connect to {host}:{port}: {error}") from error
-        connection.auto_open = 0  # no hidden reconnects
-        self._connection = connection
 
     def post(self, path: str, body: object) -> Any:
         """Send a JSON body and return the JSON answer; raises HttpStatusError, or OSError if the outcome is unknown."""
@@ -77,22 +77,18 @@ class HttpClient:
     def exchange(self, method: str, path: str, body: bytes | None) -> Any:
         """Send a request and return the answer; connect first if necessary."""
         began = time.monotonic()
-        if self._connection is None or self._connection.sock is None:  # closed after the last answer
-            self.close()
+        if self._connection is None:
             self.open()
-        connection = self._connection
-        assert connection is not None
-        assert connection.sock is not None
+        assert self._connection is not None
+        headers = self._headers | ({"Content-Type": "application/json"} if body is not None else {})
         try:
-            connection.sock.settimeout(max(0.001, self.timeout_s - (time.monotonic() - began)))
-            headers = self._headers | ({"Content-Type": "application/json"} if body is not None else {})
-            connection.request(method, path, body, headers)
-            answer = connection.getresponse()
-            text = answer.read()
-        except (OSError, http.client.HTTPException):
+            answer = self._connection.request(method, path, headers, body, began + self.timeout_s)
+        except (OSError, HTTPException):
             self.close()
             raise
-        location = answer.getheader("Location")
+        if not answer.keeps_alive:
+            self.close()
+        text, location = answer.body, answer.headers.get(b"location", b"").decode("latin-1")
         if answer.status in REDIRECTS and location and self.redirects > 0:
             place = urlsplit(urljoin("http://{}:{}{}".format(*self.address, path), location))
             left_s = max(0.001, self.timeout_s - (time.monotonic() - began))
