@@ -136,11 +136,11 @@ class SchedulePattern:
     """When faults strike; docs/schedules.md describes the mixes."""
 
     mix: str = option(
-        "overlap", "How faults follow each other: overlap, turns, storm, bursts or swarm (docs/schedules.md).",
-        words=("overlap", "turns", "storm", "bursts", "swarm"),
+        "overlap", "How faults follow each other: overlap, turns, brisk, storm, bursts or swarm (docs/schedules.md).",
+        words=("overlap", "turns", "brisk", "storm", "bursts", "swarm"),
     )  # fmt: skip
     fault_interval: float = option(
-        0.0, "Seconds between two faults of one kind; with turns: of any kind; with bursts: between two bursts.",
+        0.0, "Seconds between two faults of one kind; with turns and brisk: of any kind; with bursts: between two bursts.",
         metavar="SECONDS", left_out="the mix's own", between=(0, 3600),
     )  # fmt: skip
     fault_duration: str = option("2-4", "Seconds that each fault lasts, from-to.")
@@ -182,6 +182,10 @@ class DefaultRun:
     """One fault at a time: the cluster then serves in most of the time, and more writes meet each change."""
     load: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """Only in campaigns: the fields of the config that differ. Of several workloads, the first possible one."""
+    brisk: SchedulePattern | None = None
+    """Replaces `pattern` if elections are quick, and the run is long enough to give each fault the time it needs."""
+    brisk_faults: Sequence[tuple[str, ...]] = ()
+    """Further groups for the mix `brisk`, which has time for more."""
 
 
 CALM_PATTERN = SchedulePattern(fault_interval=14.0)
@@ -189,9 +193,13 @@ CALM_PATTERN = SchedulePattern(fault_interval=14.0)
 SLOW_PATTERN = SchedulePattern(mix="turns", fault_interval=7.0, fault_duration="1-2.5")
 """The pattern that belongs to `SLOW_FAULTS`. These faults wait for each other, and until all nodes have caught up."""
 DEFAULT_RUNS: Mapping[str, DefaultRun] = {
-    DEFAULT: DefaultRun(DEFAULT_FAULTS),
+    DEFAULT: DefaultRun(
+        DEFAULT_FAULTS, brisk=SchedulePattern(mix="brisk"),
+        brisk_faults=(("kill-leader",), ("pause-process",), ("lose-replies",), ("transfer-leader",)),
+    ),
     "default-2": DefaultRun(
-        (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)), load={"concurrency": 2}
+        (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)), load={"concurrency": 2},
+        brisk=SchedulePattern(mix="brisk"), brisk_faults=(("kill",), ("transfer-leader",)),
     ),
     "default-3": DefaultRun(
         (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")), SchedulePattern(),
@@ -205,8 +213,12 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",)), SchedulePattern(),
         {"workload": ("watch", "large"), "concurrency": 2},
     ),
+    "default-6": DefaultRun(
+        (("kill",), ("partition",), ("pause-process",), ("pause-disk",), ("one-way",)), load={"workload": ("kv",)},
+        brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"),
+    ),
 }  # fmt: skip
-"""The runs of a campaign without --faults; the sixth begins anew. Their names are accepted by --faults."""
+"""The runs of a campaign without --faults; the seventh begins anew. Their names are accepted by --faults."""
 
 
 def check_place(backend: str, ssh: Ssh) -> None:

@@ -17,14 +17,19 @@ class Progress:
 
 def catching_up(active: ActiveFaults) -> Skip | None:
     """Return why a fault that needs all nodes has to wait; None if each has reached the goal of the last look."""
-    notes, statuses = active.notes(Progress), active.admin.statuses()
+    notes = active.notes(Progress)
+    indexes = {name: status.applied_index or status.commit_index for name, status in active.admin.statuses().items()}
     goal = notes.goal
-    notes.goal = max((status.applied_index or 0 for status in statuses.values()), default=0)
-    behind = [
-        name for name in active.names
-        if name not in statuses or (statuses[name].applied_index or notes.goal) < (goal or notes.goal + 1)
-    ]  # fmt: skip
-    if behind:
+    notes.goal = max((index or 0 for index in indexes.values()), default=0)
+
+    def is_behind(name: str) -> bool:
+        if name not in indexes:
+            return True
+        if not notes.goal:  # the system reports no indexes
+            return False
+        return not goal or (indexes[name] or notes.goal) < goal
+
+    if behind := [name for name in active.names if is_behind(name)]:
         return Skip(f"{', '.join(behind)} is still catching up", passing=True)
     notes.goal = 0  # the next fault may come much later
     return None

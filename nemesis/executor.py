@@ -1,14 +1,16 @@
 """The nemesis: carries out a schedule.
 
 Each step starts at its time in its own thread, so faults can overlap, and a slow fault delays no other. A step with a
-trigger starts to wait for the trigger at that time.
+trigger starts to wait for the trigger at that time. The steps of a queue share one thread.
 """
 
 from __future__ import annotations
 
 import itertools
 import logging
+import math
 import threading
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from capsize.history.clock import Clock
@@ -24,36 +26,55 @@ log = logging.getLogger(__name__)
 class Nemesis:
     """Runs one schedule. Call `start`, then `stop`, which heals everything and may be called twice.
 
-    `begin` injects one more fault at any time.
+    `begin` injects one more fault at any time. `owed` is that of `StepsDone`.
     """
 
     def __init__(
-        self, schedule: Schedule, active: ActiveFaults, *, record: Record, leader: LeaderOf, clock: Clock
-    ) -> None:
+        self, schedule: Schedule, active: ActiveFaults, *, record: Record, leader: LeaderOf, clock: Clock,
+        owed: Callable[[], bool] = bool,
+    ) -> None:  # fmt: skip
         self.schedule = schedule
         self.under_way: dict[int, str] = {}
         self._active = active
         self._clock = clock
         self._ending = threading.Event()
         self._shared = Shared(
-            schedule.seed, active, record, leader, clock, self._ending, StepsDone(active, self._ending),
+            schedule.seed, active, record, leader, clock, self._ending, StepsDone(active, self._ending, owed),
             threading.Lock(), self.under_way,
         )  # fmt: skip
         self._threads: dict[threading.Thread, Step] = {}
         self._by_hand: list[threading.Event] = []
-        self._numbers = itertools.count(1)
+        self._numbers = itertools.count(len(schedule.steps) + 1)
+        """For faults by hand. The number of a step is its position in the schedule."""
+        self._began_ns = 0
         self._timeline = threading.Thread(target=self._follow, name="nemesis", daemon=True)
         self._started = False
 
-    def start(self) -> None:
-        """Start the schedule. Its times count from now."""
+    def start(self, *, optional_until_s: float = math.inf) -> None:
+        """Start the schedule. Its times count from now. Queues leave out optional steps after `optional_until_s`."""
         self._started = True
+        self._began_ns = self._clock.now_ns()
+        queues: dict[str, list[tuple[int, Step]]] = {}
+        for number, step in enumerate(self.schedule.steps, start=1):
+            if step.queue:
+                queues.setdefault(step.queue, []).append((number, step))
+                if not step.optional:
+                    self._shared.late.add(number)
+        for name, steps in queues.items():
+            thread = threading.Thread(target=self._follow_queue, args=(steps, optional_until_s), name=name, daemon=True)
+            self._threads[thread] = steps[0][1]
+            thread.start()
         self._timeline.start()
 
     @property
     def late(self) -> bool:
-        """Whether the first fault of a kind still waits for a target, or struck late and is not over yet."""
+        """Whether the first fault of a kind still waits for its turn or a target, or is late and not over yet."""
         return bool(self._shared.late)
+
+    @property
+    def without_turn(self) -> set[str]:
+        """The kinds of queued faults that have not had their turn."""
+        return {step.kind for step in self.schedule.steps if step.queue} - self._shared.had_turn
 
     def stop(self, *, timeout_s: float = 30.0) -> None:
         """Start no further fault, wait until the active ones have healed, and undo what is left."""
@@ -62,8 +83,9 @@ class Nemesis:
         deadline_ns = self._clock.now_ns() + int(timeout_s * 1e9)
         if self._started:
             self._timeline.join(timeout_s)
-        for thread, step in list(self._threads.items()):
+        for thread in list(self._threads):
             thread.join(max(0.0, (deadline_ns - self._clock.now_ns()) / 1e9))
+            step = self._threads[thread]
             if thread.is_alive() and not (step.fault.claims == "members" and self._active.has_no_leader()):
                 self.report(f"the fault {thread.name} was not healed within {timeout_s:.0f} s")
         errors = self._active.heal_all()
@@ -78,12 +100,25 @@ class Nemesis:
             log.debug("a nemesis line was not recorded: %s", problem)
 
     def _follow(self) -> None:
-        began_ns = self._clock.now_ns()
-        for step in self.schedule.steps:
-            wait_s = step.at_s - (self._clock.now_ns() - began_ns) / 1e9
-            if self._ending.wait(max(0.0, wait_s)):
+        for number, step in enumerate(self.schedule.steps, start=1):
+            if step.queue:
+                continue
+            if self._ending.wait(max(0.0, step.at_s - self._elapsed_s())):
                 return
-            self._begin(step, self._shared)
+            self._begin(number, step, self._shared)
+
+    def _follow_queue(self, steps: Sequence[tuple[int, Step]], optional_until_s: float) -> None:
+        thread = threading.current_thread()
+        for number, step in steps:
+            injection = Injection(number, step, self._shared)
+            if self._ending.wait(max(0.0, step.at_s - self._elapsed_s())):
+                injection.skip("the load ended before its turn")
+            elif not step.optional or self._elapsed_s() < optional_until_s:
+                thread.name, self._threads[thread] = f"{number} ({step.kind})", step
+                injection.run()
+
+    def _elapsed_s(self) -> float:
+        return (self._clock.now_ns() - self._began_ns) / 1e9
 
     def begin(self, step: Step, ending: threading.Event, record: Record) -> threading.Thread:
         """Inject one fault now, and return its thread. The fault lasts until `ending` is set, or its time is over.
@@ -92,10 +127,9 @@ class Nemesis:
         """
         self._by_hand.append(ending)
         shared = replace(self._shared, ending=ending, steps=StepsDone(self._active, ending), record=record)
-        return self._begin(step, shared)
+        return self._begin(next(self._numbers), step, shared)
 
-    def _begin(self, step: Step, shared: Shared) -> threading.Thread:
-        number = next(self._numbers)
+    def _begin(self, number: int, step: Step, shared: Shared) -> threading.Thread:
         injection = Injection(number, step, shared)
         thread = threading.Thread(target=injection.run, name=f"{number} ({step.kind})", daemon=True)
         self._threads[thread] = step

@@ -11,11 +11,11 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from signal import SIGCONT
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import SIGKILL
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.faults.process import SIGCONT
 from capsize.nemesis.trigger import Failpoint, LogTail
 
 POLL_S = 0.005

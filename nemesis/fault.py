@@ -131,6 +131,10 @@ class Fault(ABC):
     """The event that the fault waits for."""
     stretch: ClassVar[float] = 1.0
     """How much longer than other faults it lasts: more than 1 for a fault that strikes repeatedly."""
+    beside_s: ClassVar[float] = 0.0
+    """For requests that cost the cluster little: the mix `brisk` sends one this often, beside the other faults."""
+    picks_leader: ClassVar[bool] = False
+    """Whether it decides which node leads next, so that no transfer may run beside it."""
     last: ClassVar[int] = 0
     """When kinds take turns, the highest number strikes last: other faults would repair what it reveals."""
     phase: ClassVar[float] = 0.0
@@ -179,6 +183,10 @@ class Fault(ABC):
     def least_nodes(self) -> int:
         """The size of the smallest cluster in which this fault makes sense."""
         return {"follower": 2, "follower-minority": 3}.get(str(self.target), 1)
+
+    def shortened(self) -> Fault:
+        """Return the variant for the mix `brisk`, if the fault has stages of a fixed length."""
+        return self
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         """Choose the nodes to hit now, or return why the fault is skipped."""

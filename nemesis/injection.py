@@ -52,7 +52,7 @@ class Injection(Targeting):
         if when is not None:
             seen = self.shared.steps.wait(when)
             if seen is None:
-                self._skip(f"its trigger did not occur: {when}")
+                self.skip(f"its trigger did not occur: {when}")
                 return
             detail["trigger"] = dict(seen)
             if self.fault.target == "same":
@@ -66,7 +66,7 @@ class Injection(Targeting):
             if not declined or tries == ASKED:
                 return
             if self.shared.ending.wait(TARGET_POLL_S):
-                self._skip(declined)
+                self.skip(declined)
                 return
             before = {"declined": declined}
 
@@ -106,7 +106,7 @@ class Injection(Targeting):
         except Declined as no:
             declined = str(no)
             if last:
-                self._skip(declined)
+                self.skip(declined)
         except Exception as error:
             self._record("error", landed=False, detail={"error": in_words(error)})
             log.debug("fault %s", self.step.kind, exc_info=True)
@@ -187,7 +187,7 @@ class Injection(Targeting):
         )
         caught = self._caught_at(trigger, armed)
         if isinstance(caught, str):
-            self._skip(caught)
+            self.skip(caught)
             return
         if there:
             self.fault = replace(whole, target=(caught.node,))

@@ -14,65 +14,27 @@ from typing import Any, TypeVar
 from capsize.config import SchedulePattern
 from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.store import VERSION, check_version
+from capsize.nemesis import brisk
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import fault_from_json
 from capsize.nemesis.faults.partition import ONE_WAY, Partition
+from capsize.nemesis.step import Step as Step
+from capsize.nemesis.step import step_of as step_of
 from capsize.nemesis.target import check_target
-from capsize.nemesis.trigger import ANY, After, Failpoint, LogMatches, Trigger, trigger_from_json
+from capsize.nemesis.trigger import ANY, After, Failpoint, LogMatches, trigger_from_json
 from capsize.seed import stream
 
 T = TypeVar("T")
 Kinds = Sequence[type[Fault]]
 USUAL = SchedulePattern()
-INTERVAL_S = {"overlap": 8.0, "turns": 5.0, "storm": 8.0, "bursts": 12.0, "swarm": 2.0}
-"""Average time between two faults of one kind (turns and swarm: of any kind), or between two bursts."""
+INTERVAL_S = {"overlap": 8.0, "turns": 5.0, "storm": 8.0, "bursts": 12.0, "swarm": 2.0, "brisk": 0.7}
+"""Average time between two faults of one kind (turns, swarm and brisk: of any kind), or between two bursts."""
 BURST_S = 1.0
 QUIET_END_S = 1.0
 DAY_S = 86_400
 """The longest possible run."""
 FULL_LENGTH_S = 15.0
 """In a shorter run, all times are compressed."""
-
-
-@dataclass(frozen=True, slots=True)
-class Step:
-    """One fault and its time. `nth` counts the faults of a kind, and selects the random numbers for targets like "one".
-
-    `when`: from `at_s` on, wait for this trigger. `until`: heal at this trigger, or after `duration_s`. `name`: for the
-    triggers of other steps. `quorum`: "keep", "lose" or "" (see `Situation.quorum`). `optional`: if the fault cannot
-    strike, the history does not mention it.
-    """
-
-    at_s: float
-    duration_s: float
-    kind: str
-    nth: int
-    fault: Fault
-    when: Trigger | None = None
-    name: str = ""
-    quorum: str = ""
-    until: Trigger | None = None
-    optional: bool = False
-
-    @property
-    def triggers(self) -> tuple[Trigger, ...]:
-        """Its triggers: `when` and `until`, as far as they are set."""
-        return tuple(trigger for trigger in (self.when, self.until) if trigger is not None)
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the step as one JSON object."""
-        more = {
-            "name": self.name, "when": self.when and self.when.to_json(), "quorum": self.quorum,
-            "until": self.until and self.until.to_json(), "optional": self.optional,
-        }  # fmt: skip
-        return {
-            "at_s": self.at_s,
-            "duration_s": self.duration_s,
-            "kind": self.kind,
-            "nth": self.nth,
-            "fault": self.fault.to_json(),
-            **{key: value for key, value in more.items() if value},
-        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,14 +72,19 @@ def draw(seed: int, kinds: Kinds, time_limit_s: float, *, pattern: SchedulePatte
     """
     interval_s = pattern.fault_interval or INTERVAL_S[pattern.mix]
     rounds = _Rounds(interval_s, pattern.quiet_period, time_limit_s)
-    timelines = {"overlap": _overlap, "turns": _turns, "storm": _storm, "bursts": _bursts, "swarm": _swarm}[pattern.mix]
-    steps = timelines(seed, kinds, rounds.active_s, interval_s, pattern)
+    mixes = {"overlap": _overlap, "turns": _turns, "storm": _storm, "bursts": _bursts, "swarm": _swarm, "brisk": _brisk}
+    steps = mixes[pattern.mix](seed, kinds, rounds.active_s, interval_s, pattern)
     if pattern.quiet_period:
         steps = [rounds.placed(step) for step in steps]
     if pattern.quorum != "any":
         steps = [replace(step, quorum=pattern.quorum) for step in steps]
     steps = [_severed(step, seed) for step in steps]
-    return Schedule(tuple(sorted(steps, key=lambda step: (step.at_s, step.kind))), seed)
+    return Schedule(by_time(steps), seed)
+
+
+def by_time(steps: Sequence[Step]) -> tuple[Step, ...]:
+    """Return the steps in the order of a schedule. Steps of a queue with the same time keep their order."""
+    return tuple(sorted(steps, key=lambda step: (step.at_s, step.queue or step.kind)))
 
 
 def _severed(step: Step, seed: int) -> Step:
@@ -163,14 +130,6 @@ def _bounds(time_limit_s: float, pattern: SchedulePattern) -> tuple[float, float
 def _length_s(kind: type[Fault], rng: random.Random, scale: float, pattern: SchedulePattern) -> float:
     least, most = pattern.durations()
     return kind.stretch * (scale if pattern.fault_duration == USUAL.fault_duration else 1.0) * rng.uniform(least, most)
-
-
-def step_of(kind: type[Fault], rng: random.Random, nth: int, at_s: float, duration_s: float, fault: Fault) -> Step:
-    """Return a step for a drawn fault. At a failpoint, it hits the node that reaches it."""
-    when = kind.when(rng, nth)
-    if isinstance(when, Failpoint):
-        fault = replace(fault, target=when.node)
-    return Step(round(at_s, 3), round(duration_s, 3), kind.word, nth, fault, when)
 
 
 def _overlap(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
@@ -229,6 +188,13 @@ def _turns(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
     return steps
 
 
+def _brisk(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
+    """Put the faults into queues; see `brisk`."""
+    _, start_s, end_s = _bounds(time_limit_s, pattern)
+    durations_s = brisk.DURATIONS_S if pattern.fault_duration == USUAL.fault_duration else pattern.durations()
+    return brisk.draw_queues(seed, kinds, (start_s, end_s), interval_s, durations_s)
+
+
 def _bursts(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
     """Start all kinds within one second, then wait for the next interval."""
     steps: list[Step] = []
@@ -274,7 +240,8 @@ def _swarm(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
 def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
     """Return the schedule in a JSON text. `where` names the text in errors.
 
-    `nth` and `kind` are optional, and with `when` also `at_s`. If `nodes` are given, all targets must be among them.
+    `nth` and `kind` are optional, and with `when` or `queue` also `at_s`. If `nodes` are given, all targets must be
+    among them.
     """
     try:
         data = json.loads(text)
@@ -290,7 +257,7 @@ def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
     seed = data.get("seed", 0)
     if isinstance(seed, bool) or not isinstance(seed, int):
         raise UsageError(f"{where}: seed is {seed!r}; expected a whole number")
-    return Schedule(tuple(sorted(_linked(steps, where), key=lambda step: (step.at_s, step.kind))), seed)
+    return Schedule(by_time(_linked(steps, where)), seed)
 
 
 def _without_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -316,7 +283,7 @@ def _without_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
     return {key: value for key, value in item.items() if key != "kind"} | {"fault": given | delays}
 
 
-KEYS = ("at_s", "duration_s", "kind", "nth", "fault", "when", "until", "name", "quorum", "optional")
+KEYS = ("at_s", "duration_s", "kind", "nth", "fault", "when", "until", "name", "quorum", "optional", "queue")
 QUORUM_WORDS = ("keep", "lose", "any")
 
 
@@ -332,7 +299,7 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         until = trigger_from_json(item["until"]) if "until" in item else None
         if isinstance(until, Failpoint):
             raise UsageError("until is a failpoint, which only `when` accepts: the node would wait at it")
-        at_s = _seconds(item, "at_s", 0.0 if when is not None else None)
+        at_s = _seconds(item, "at_s", 0.0 if when is not None or "queue" in item else None)
         duration_s = _seconds(item, "duration_s", None)
         data = item.get("fault")
         if isinstance(data, Mapping) and isinstance(when, Failpoint) and "target" not in data:
@@ -351,8 +318,10 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         if nth is not None and (isinstance(nth, bool) or not isinstance(nth, int)):
             raise UsageError(f"nth is {nth!r}; expected a whole number")
         name, quorum, optional = item.get("name", ""), item.get("quorum", ""), item.get("optional", False)
-        if not isinstance(name, str):
-            raise UsageError(f"name is {name!r}; expected a text")
+        queue = item.get("queue", "")
+        for key, text in (("name", name), ("queue", queue)):
+            if not isinstance(text, str):
+                raise UsageError(f"{key} is {text!r}; expected a text")
         if not isinstance(optional, bool):
             raise UsageError(f"optional is {optional!r}; expected true or false")
         if quorum and quorum not in QUORUM_WORDS:
@@ -362,7 +331,8 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
     counted = counts.get(kind, 0)
     counts[kind] = counted + 1
     quorum = "" if quorum == "any" else quorum
-    return Step(at_s, duration_s, kind, counted if nth is None else nth, fault, when, name, quorum, until, optional)
+    nth = counted if nth is None else nth
+    return Step(at_s, duration_s, kind, nth, fault, when, name, quorum, until, optional, queue)
 
 
 def _seconds(item: Mapping[Any, Any], key: str, otherwise: float | None) -> float:

@@ -15,7 +15,7 @@ from capsize.nemesis.connectivity import drops
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.target import LOGS, OF_LEADER, QUORUMS
-from capsize.nemesis.trigger import ANSWER_S, StepsDone
+from capsize.nemesis.trigger import ANSWER_S, LogMatches, StepsDone
 from capsize.seed import stream
 
 log = logging.getLogger(__name__)
@@ -32,6 +32,8 @@ PATIENCE_S = 2.0
 
 The first fault of a kind waits until the load ends, because a kind that never landed makes the verdict unknown.
 """
+QUEUED_WAIT_S = 10.0
+"""How long a required step of a queue waits for a target."""
 
 
 @dataclass(slots=True)
@@ -51,7 +53,11 @@ class Shared:
     planning: threading.Lock
     under_way: dict[int, str]
     late: set[int] = field(default_factory=set[int])
-    """The numbers of first faults of a kind that had to wait for a target, until they are over."""
+    """The numbers of first faults of a kind that wait for their turn or a target, until they are over."""
+    had_turn: set[str] = field(default_factory=set[str])
+    """The kinds of faults that have looked for a target."""
+    aimed_at: dict[int, tuple[str, ...]] = field(default_factory=dict[int, tuple[str, ...]])
+    """The targets of the active faults, by their numbers; without requests that run beside other faults."""
 
 
 class Targeting:
@@ -70,22 +76,25 @@ class Targeting:
         if step.until is not None:
             self._line["until"] = step.until.to_json()
         self._intent: dict[str, Any] = {}
+        self._intended = False
 
     @contextmanager
     def _planned(self, until_ns: int) -> Generator[Plan | None, None, None]:
         """Choose the targets, and reserve them until the end; None if the fault was skipped."""
+        self.shared.had_turn.add(self.step.kind)
         plan = self._plan(until_ns)
         try:
             yield plan
         finally:
             self.shared.active.quorum.unreserve(self.number)
             self.shared.active.unclaim(self.number)
+            self.shared.aimed_at.pop(self.number, None)
 
     def _plan(self, until_ns: int) -> Plan | None:
         fault, shared = self.fault, self.shared
         while fault.claims and not shared.active.claim(self.number, fault.claims):
             if shared.ending.wait(LEADER_POLL_S):
-                self._skip(f"another fault was changing the {fault.claims} until the end of the load")
+                self.skip(f"another fault was changing the {fault.claims} until the end of the load")
                 return None
         plan = self._resolve(until_ns)
         while isinstance(plan, Skip) and plan.passing and self._waits(until_ns):
@@ -93,7 +102,7 @@ class Targeting:
                 break
             plan = self._resolve(until_ns)
         if isinstance(plan, Skip):
-            self._skip(plan.reason)
+            self.skip(plan.reason)
             return None
         return plan
 
@@ -105,9 +114,13 @@ class Targeting:
         cost: dict[str, Any] = {}
         with shared.planning:
             plan = fault.plan(situation, rng, shared.active)
-            if isinstance(plan, Plan) and "restarts" in (fault.does or ()) and shared.active.asks:
+            # A removed member comes back as a new one, so it may forget everything.
+            restarts = "restarts" in (fault.does or ()) and "remove_member" not in fault.hooks
+            if isinstance(plan, Plan) and restarts and shared.active.asks:
                 forgets = shared.active.admin.forgets(plan.targets)
                 plan = Skip(forgets) if forgets else plan
+            if isinstance(plan, Plan) and self._disturbs(plan):
+                plan = Skip(f"another fault is aimed at {' or '.join(plan.targets)}", passing=True)
             if isinstance(plan, Plan):
                 gone = plan.targets if fault.impairs and not plan.cuts else ()
                 left = shared.active.quorum.remaining(plan.cuts, gone, voters=self._voters())
@@ -116,11 +129,19 @@ class Targeting:
                     plan = Skip(f"the quorum would be lost without {', '.join(plan.targets)}", passing=True)
                 else:
                     shared.active.quorum.reserve(self.number, gone, plan.cuts)
+                    if not fault.beside_s:
+                        shared.aimed_at[self.number] = situation.nodes if fault.picks_leader else plan.targets
         if isinstance(plan, Skip):
             return plan
         self._line["targets"] = list(plan.targets)
         self._intent = {"leader": situation.leader, "term": situation.term, **cost}
         return plan
+
+    def _disturbs(self, plan: Plan) -> bool:
+        """Return whether a queued transfer would undo another fault, by moving leadership from or to its targets."""
+        if not self.step.queue or not self.fault.beside_s or "transfer_leadership" not in self.fault.hooks:
+            return False
+        return any(name in targets for targets in list(self.shared.aimed_at.values()) for name in plan.targets)
 
     def _situation(self, until_ns: int) -> Situation:
         """Return the state of the cluster. If the fault needs a leader, wait for one."""
@@ -150,12 +171,18 @@ class Targeting:
         """Return the leader and its term. After a trigger every moment counts, so do not wait long for an answer."""
         if self.step.when is None:
             return self.shared.leader()
-        if self.step.optional and not isinstance(self.fault.target, str):  # a rare state may last for milliseconds
+        at_rare_state = isinstance(self.step.when, LogMatches) and self.step.optional
+        if at_rare_state and not isinstance(self.fault.target, str):  # it may last for milliseconds
             return None, None
         return self.shared.active.admin.leader(ANSWER_S)
 
     def _waits(self, until_ns: int) -> bool:
         """Return whether the fault, which would have ended at `until_ns`, goes on waiting for a target."""
+        if self.step.queue and self.step.optional and self.fault.beside_s:  # the next one comes soon
+            return False
+        if self.step.queue and not self.fault.beside_s:  # the next one must not wait for long
+            waited_s = self.step.duration_s + (self.shared.clock.now_ns() - until_ns) / 1e9
+            return waited_s < (PATIENCE_S if self.step.optional else QUEUED_WAIT_S)
         if self.step.nth == 0:
             self.shared.late.add(self.number)
             return True
@@ -171,10 +198,12 @@ class Targeting:
 
     # -- recording ---------------------------------------------------------------------------------------------
     def _intend(self, detail: Mapping[str, Any]) -> None:
+        self._intended = True
         self._record("intend", detail=self._intent | dict(detail))
 
-    def _skip(self, reason: str) -> None:
-        if self.step.optional:
+    def skip(self, reason: str) -> None:
+        """Record that the fault does not strike; for an optional one only if its intention was recorded."""
+        if self.step.optional and not self._intended:
             log.debug("%s: %s", self.step.kind, reason)
             return
         self._record("skip", landed=False, detail={"reason": reason})

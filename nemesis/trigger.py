@@ -6,6 +6,7 @@ In JSON, a trigger is the key `when` of a step. `delay_ms` adds a delay, `within
     {"term": 5}                                       a node reaches this term
     {"log": "snapshot taken", "node": "n2"}           a new line in the node's log matches; "any": in any node's log
     {"injected": "split"}  {"healed": "split"}        the step with this name or number was injected · healed
+    {"serving": 0.5}                                  the working majority takes writes, and still does 0.5 s later
     {"failpoint": "after_append", "node": "leader"}   the node reaches this place in its code, and dies or waits there
 
 Triggers are polled, and notice an event about 20 ms later. A failpoint is exact, because the node itself stops there
@@ -204,6 +205,40 @@ class AfterHeal(After):
 
 
 @dataclass(frozen=True)
+class Serving(Trigger):
+    """The nodes that faults have left as a majority take writes, and do so again `for_s` later.
+
+    Without such a majority there is nothing to wait for. After `at_most_s` the trigger occurs anyway; 0: never.
+    """
+
+    for_s: float = 0.0
+    at_most_s: float = 0.0
+
+    word = "serving"
+    subject = "for_s"
+
+    def extras(self) -> dict[str, Any]:
+        return {"at_most_s": self.at_most_s} if self.at_most_s else {}
+
+    def __str__(self) -> str:
+        return "the cluster takes writes"
+
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+        began = time.monotonic()
+        first_served: float | None = None
+
+        def look() -> Seen | None:
+            nonlocal first_served
+            now = time.monotonic()
+            if steps.owed():
+                return {"serving": False} if 0 < self.at_most_s <= now - began else None
+            first_served = now if first_served is None else first_served
+            return {"serving": True} if now - first_served >= self.for_s else None
+
+        return look
+
+
+@dataclass(frozen=True)
 class Failpoint(Trigger):
     """A node reaches a failpoint, that is, a named place in its code, for the `nth` time, and dies or waits there."""
 
@@ -271,9 +306,13 @@ def _node_or_any(node: str, nodes: Sequence[str]) -> None:
 
 
 class StepsDone:
-    """Which steps of a schedule were injected and healed. Other steps may wait for that."""
+    """Which steps of a schedule were injected and healed. Other steps may wait for that.
 
-    def __init__(self, active: ActiveFaults, ending: threading.Event) -> None:
+    `owed` returns whether a working majority has yet to show that it takes writes.
+    """
+
+    def __init__(self, active: ActiveFaults, ending: threading.Event, owed: Callable[[], bool] = bool) -> None:
+        self.owed = owed
         self._active = active
         self._ending = ending
         self.happened: dict[str, set[str]] = {After.word: set(), AfterHeal.word: set()}

@@ -1,4 +1,7 @@
-"""A key-value map. Of each four keys, one holds a growing text, one a counter, and two hold single values."""
+"""A key-value map. Of each four keys, one holds a growing text, one a counter, and two hold single values.
+
+Where the system lacks one of the operations, the workload sends a `put` instead.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ class Maps(Workload):
     name = "kv"
     reads = ("get",)
     model = KeyValue
-    needs = frozenset({"get", "put", "delete", "cas", "append", "incr"})
+    needs = frozenset({"get", "put"})
 
     def requests(self, thread: int) -> Iterator[Invocation]:
         yield from self.reader_requests(thread)
@@ -31,16 +34,16 @@ class Maps(Workload):
         for rng, key, number in self.draws(thread):
             if rng.random() < share:
                 yield Draft(Invocation("get", key))
-            elif key % LIVE_KEYS == 2:
+            elif key % LIVE_KEYS == 2 and "append" not in self.lacks:
                 yield Draft(Invocation("append", key, f"{number};"))
-            elif key % LIVE_KEYS == 3:
+            elif key % LIVE_KEYS == 3 and "incr" not in self.lacks:
                 yield Draft(Invocation("incr", key, rng.randint(1, 9)))
-            elif written is not None and rng.random() < 0.4:
+            elif written is not None and "cas" not in self.lacks and rng.random() < 0.4:
                 own, old = written
                 foreign = rng.random() < 0.5
                 yield Draft(Invocation("cas", own, (old, number)), key if foreign else None)
                 written = None if foreign else (own, number)
-            elif rng.random() < 0.1:
+            elif "delete" not in self.lacks and rng.random() < 0.1:
                 written = None
                 yield Draft(Invocation("delete", key))
             else:

@@ -6,6 +6,9 @@ an earlier answer. If the system has no cas, the workload writes instead.
 
 If the clients of the system can create a key, some of the cas expect that there is no value, and often a client's first
 write to a key does, too. Several clients then try to create the same key; later attempts must be refused.
+
+One key of four is hot (`Workload.hammers`). Another one is also deleted, if the system can do that. The other keys
+never return to an earlier value, so that a lost write cannot pass for a deleted one.
 """
 
 from __future__ import annotations
@@ -17,19 +20,22 @@ from capsize.cluster.system import System, clients_have
 from capsize.history.operation import Invocation, Value
 from capsize.seed import stream
 from capsize.workloads.comparing import Draft, compare_with_others
-from capsize.workloads.workload import Workload
+from capsize.workloads.workload import LIVE_KEYS, Workload
 
 READ, CAS_AFTER_WRITE = 0.5, 0.35
 CREATE, CREATE_FIRST = 0.15, 0.5
 """The shares of cas, and of first writes to a key, that must create the key."""
+DELETE = 0.3
+"""The share of deletes among the writes to the last of the live keys."""
 
 
 class Registers(Workload):
-    """read, write and cas on many registers; linearizability"""
+    """read, write, cas and delete on many registers; linearizability"""
 
     name = "register"
     model = CasRegister
     needs = frozenset({"read", "write"})
+    optional = frozenset({"delete"})
     creates = False
     """Whether the clients can create a key, which fails if it exists; set by `fit`."""
 
@@ -41,7 +47,7 @@ class Registers(Workload):
         yield from self.reader_requests(thread)
         rng, written = stream(self.seed, "workload", "create", thread), set[Value]()
         for op in compare_with_others(self, thread, self._drafts):
-            if self.creates and op.f != "read":
+            if self.creates and op.f in ("write", "cas"):
                 if rng.random() < (CREATE_FIRST if op.key not in written else CREATE if op.f == "cas" else 0):
                     op = Invocation("cas", op.key, (None, op.value[1] if isinstance(op.value, tuple) else op.value))
                 written.add(op.key)
@@ -53,7 +59,9 @@ class Registers(Workload):
         """Yield what a thread draws for each of its requests, without end."""
         share = self.share_of_reads(READ)
         written: tuple[int, int] | None = None
-        for rng, key, number in self.draws(thread):
+        hammers, deletes = self.hammers(thread), "delete" in self.confirmed
+        for rng, drawn, number in self.draws(thread):
+            key = drawn - drawn % LIVE_KEYS if hammers else drawn
             if written is not None and rng.random() < CAS_AFTER_WRITE:
                 own, old = written
                 foreign = rng.random() < 0.5
@@ -61,6 +69,8 @@ class Registers(Workload):
                 written = None if foreign else (own, number)
             elif rng.random() < share:
                 yield Draft(Invocation("read", key))
+            elif deletes and key % LIVE_KEYS == LIVE_KEYS - 1 and rng.random() < DELETE:
+                yield Draft(Invocation("delete", key))
             else:
                 written = (key, number)
                 yield Draft(Invocation("write", key, number))

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from capsize.cluster.system import System
 
 LIVE_KEYS = 4
+ROLES_FROM = 3
+"""Clients per node from which one of them is patient, and one hammers a key."""
 READ_BESIDE_READER = 0.25
 """The share of reads if another client of the node only reads."""
 BEHIND = 3
@@ -55,7 +57,11 @@ class Workload(ABC):
     """The isolation level that the system claims for its transactions; set by `fit`."""
     ops_per_key: int = 150
     clients_per_node: int = 1
-    """With two or more, the last client of each node may only read: see `only_reads`."""
+    """With two or more, the clients of a node have roles: see `only_reads`, `is_patient` and `hammers`."""
+    optional: ClassVar[frozenset[str]] = frozenset()
+    """Operations that it sends only if the running cluster has shown that it has them; only "delete" is tried."""
+    confirmed: frozenset[str] = frozenset()
+    """Those of them that the cluster has; set before the first request."""
 
     def __init__(self, seed: int, threads: int) -> None:
         self.seed = seed
@@ -90,6 +96,20 @@ class Workload(ABC):
         would spend the whole cut waiting.
         """
         return self.clients_per_node > 1 and thread >= self.threads - self.threads // self.clients_per_node
+
+    def is_patient(self, thread: int) -> bool:
+        """Return whether a thread is the first of three or more on its node, which waits longer than an election.
+
+        It sees what a replaced leader answers in the end, and what a node does with a request whose reply was lost.
+        """
+        return self.clients_per_node >= ROLES_FROM and thread < self.threads // self.clients_per_node
+
+    def hammers(self, thread: int) -> bool:
+        """Return whether a thread is the second of three or more on its node, which may use one key only.
+
+        Requests for the same key then overlap, and a write that takes effect twice undoes another one.
+        """
+        return self.clients_per_node >= ROLES_FROM and thread // (self.threads // self.clients_per_node) == 1
 
     def other_writers(self, thread: int) -> list[int]:
         """Return all other threads that do not only read, the next one first: those that follow are on other nodes."""

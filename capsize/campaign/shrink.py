@@ -18,13 +18,13 @@ from typing import Any
 
 from capsize.campaign.trial import Trial
 from capsize.checker.explain.smallest import fewest
-from capsize.checker.timeline import Timeline
+from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.history.verdict import Axis
-from capsize.nemesis.schedule import Schedule, Step
-from capsize.nemesis.trigger import Failpoint
+from capsize.nemesis.schedule import Schedule, Step, by_time
+from capsize.nemesis.trigger import Failpoint, Serving
 from capsize.report.plain import count
 from capsize.run.interrupts import EndedEarly
 from capsize.run.progress import ProgressListener
@@ -294,7 +294,14 @@ def shrink(
 
 
 def _end_s(candidate: Candidate) -> float:
-    return max((step.at_s + step.duration_s for step in candidate.schedule.steps), default=0.0)
+    return max((step.at_s + _usual_duration_s(step) for step in candidate.schedule.steps), default=0.0)
+
+
+def _usual_duration_s(step: Step) -> float:
+    """Return how long a step lasts. One that ends when the cluster serves takes its whole duration only in a stall."""
+    if isinstance(step.until, Serving):
+        return min(step.duration_s, step.until.for_s + TAIL_S)
+    return step.duration_s
 
 
 def _packed(candidate: Candidate) -> Candidate:
@@ -313,16 +320,42 @@ def _halved_tail(candidate: Candidate) -> Candidate:
     return replace(candidate, time_limit_s=max(SHORTEST_S, round(_end_s(candidate) + TAIL_S / 3, 1)))
 
 
+def as_struck(schedule: Schedule, history: Path) -> Schedule:
+    """Return `schedule` with the times at which its queued steps struck, and without those that did not.
+
+    A queue is longer than a run, and its times are only the earliest ones: the rest would move up if steps went.
+    """
+    if not any(step.queue for step in schedule.steps):
+        return schedule
+    struck = _struck(history)
+    steps = [
+        _at_its_time(step, struck[str(number)]) if step.queue else step
+        for number, step in enumerate(schedule.steps, start=1)
+        if not step.queue or str(number) in struck
+    ]
+    return schedule.only(by_time(steps))
+
+
+def _struck(history: Path) -> dict[str, RecordedFault]:
+    """Return the faults of a run that began and were not skipped, by the positions of their steps."""
+    with store.explained(history, "read the history"), history.open("rb") as lines:
+        faults = Timeline(json.loads(line) for line in lines if b'"nemesis"' in line).faults
+    return {id: fault for id, fault in faults.items() if "intend" in fault.last and not fault.skipped}
+
+
+def _at_its_time(step: Step, fault: RecordedFault) -> Step:
+    return replace(step, at_s=round(fault.start_ns / 1e9, 3)) if step.queue else step
+
+
 def resolved(schedule: Schedule, history: Path) -> Schedule:
     """Return `schedule` with the nodes that each fault hit according to `history`, instead of words such as "leader".
 
     Faults that were skipped or never began are left out.
     """
-    with store.explained(history, "read the history"), history.open("rb") as lines:
-        faults = Timeline(json.loads(line) for line in lines if b'"nemesis"' in line).faults
-    hit = {id: fault.targets for id, fault in faults.items() if "intend" in fault.last and not fault.skipped}
+    struck = _struck(history)
     steps = {str(number): step for number, step in enumerate(schedule.steps, start=1)}
-    return schedule.only([_aimed(step, hit[id]) for id, step in steps.items() if id in hit])
+    aimed = [_aimed(_at_its_time(step, struck[id]), struck[id].targets) for id, step in steps.items() if id in struck]
+    return schedule.only(by_time(aimed))
 
 
 def _aimed(step: Step, nodes: tuple[str, ...]) -> Step:

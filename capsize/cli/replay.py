@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from capsize.campaign.shrink import Shrunk, resolved
+from capsize.campaign.shrink import Shrunk, as_struck, resolved
 from capsize.campaign.shrink import shrink as search
 from capsize.cli import options
 from capsize.cli.progress import Progress
@@ -60,6 +60,8 @@ def replay(
         schedule = resolved(schedule, folder / kept.HISTORY)
         path = folder / "schedule-resolved.json"
         kept.write_text(path, schedule.to_text())
+    elif shrink:
+        schedule = as_struck(schedule, folder / kept.HISTORY)
     config = replace(config, schedule=str(path), name=f"{config.folder_name}-replay", backend=backend or config.backend)
     with Progress(quiet=quiet) as progress:
         if shrink:

@@ -6,6 +6,7 @@ A client that exceeds every timeout is abandoned together with its thread, and a
 from __future__ import annotations
 
 import contextlib
+import itertools
 import logging
 import threading
 from collections import deque
@@ -26,17 +27,21 @@ RETRY_S = 0.1
 REFUSED_ENOUGH = 30
 """Refusals in a row, `RETRY_S` apart, after which a node is taken not to serve reads: no election takes longer."""
 LOOK_S = 0.2
+FAILING_FROM = 2
+"""A client counts as without service after this many requests in a row that did not succeed."""
 
 
 class Load:
     """All client threads of a workload. Call `start`, `stop`, `read_finally`, `close`, in this order.
 
     `requests` are each thread's iterators of an earlier load, to continue them: no value is written twice.
+    `election_s`: how much longer than `timeout_s` the workload's patient clients wait for an answer.
     """
 
     def __init__(
         self, workload: Workload, nodes: Sequence[str], *, make: MakeClient, recorder: Recorder, clock: Clock,
         rate: float, timeout_s: float, processes: Iterator[int], requests: Sequence[Iterator[Invocation]] = (),
+        election_s: float = 0.0,
     ) -> None:  # fmt: skip
         self.workload = workload
         self.nodes = tuple(nodes)
@@ -46,7 +51,8 @@ class Load:
         self._workers = [
             Worker(
                 self.nodes[thread % len(self.nodes)], processes=processes, make=make, recorder=recorder,
-                reads=workload.reads, timeout_s=timeout_s, clock=clock,
+                reads=workload.reads, clock=clock,
+                timeout_s=timeout_s + election_s if workload.is_patient(thread) else timeout_s,
             )
             for thread in range(workload.threads)
         ]  # fmt: skip
@@ -54,6 +60,8 @@ class Load:
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())
         self._running: dict[int, threading.Thread] = {}
         self._timeout_s = timeout_s
+        self.first_write = threading.Event()
+        """Set when a write has been acknowledged."""
         self.failure: CapsizeError | None = None
         """Set if the workload itself broke, which ends its thread."""
 
@@ -84,9 +92,16 @@ class Load:
         """Start no more operations, and wait until each is completed or abandoned."""
         self.end()
         deadline_ns = self._clock.now_ns() + int(self._join_s * 1e9)
-        for thread in self._running.values():
+        usual_ns = self._clock.now_ns() + int(self._timeout_s * 1e9)
+        for number, thread in list(self._running.items()):
+            worker = self._workers[number]
+            if worker.timeout_s > self._timeout_s:  # no fault is left that delays answers
+                thread.join(max(0.0, (usual_ns - self._clock.now_ns()) / 1e9))
+                if worker.abandon():
+                    continue
             thread.join(max(0.0, (deadline_ns - self._clock.now_ns()) / 1e9))
         for worker in self._workers:
+            worker.timeout_s = self._timeout_s
             worker.abandon_if_stuck()
 
     def read_finally(
@@ -158,14 +173,15 @@ class Load:
 
     def _ask(self, number: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
-        epoch = worker.epoch
+        epoch, failures = worker.epoch, 0
         while worker.epoch == epoch:
+            missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
-            wait_s = (self._pace.next_ns(number, now_ns) - now_ns) / 1e9
-            if self._ending.wait(max(0.0, wait_s)):
+            next_ns = self._pace.retry_ns if failures >= FAILING_FROM else self._pace.next_ns
+            if self._ending.wait(max(0.0, (next_ns(number, now_ns) - now_ns) / 1e9)):
                 return
             try:
-                request = next(requests)
+                request = next(itertools.islice(requests, missed, None))
             except StopIteration:
                 return
             except Exception as error:  # the user's workload may raise anything; the runner then ends the run
@@ -173,7 +189,11 @@ class Load:
                 self.failure = CapsizeError(f"the workload {self.workload.name} broke: {in_words(error)}")
                 return
             try:
-                if worker.perform(request) is None:
-                    return
+                outcome = worker.perform(request)
             except StoreError:  # the recorder keeps it, and the runner ends the run
                 return
+            if outcome is None:
+                return
+            failures = 0 if outcome == "ok" else failures + 1
+            if outcome == "ok" and not self.first_write.is_set() and request.f not in worker.reads:
+                self.first_write.set()

@@ -1,9 +1,12 @@
 """When each client of a load sends its next request.
 
 All clients stay in step: the n-th request of each is due at about the same time. A workload draws from the seed what
-other clients are due to have written, and this is then mostly true when it compares with it. A client that waited in a
-node that was cut off catches up with the others, but not in a burst. If all were delayed, they do not make up for it:
-a slow system gets fewer requests.
+other clients are due to have written, and this is then mostly true when it compares with it. A client that was slow
+catches up with the others, but not in a burst. If all were delayed, they do not make up for it: a slow system gets
+fewer requests.
+
+The clients that get answers share the whole rate. One whose requests fail tries again now and then, and leaves out the
+requests that the others have passed meanwhile.
 """
 
 from __future__ import annotations
@@ -14,18 +17,27 @@ from capsize.seed import stream
 
 CATCH_UP = 3
 """How many times as fast as usual a client may be that is behind the others."""
+MAX_SPEED_UP = 5
+"""How many times as fast as usual the clients may be that send for those without service."""
+RETRY_NS = 100_000_000
+"""The average pause of a client whose requests fail."""
+WAITING_NS = 300_000_000
+"""A client that has waited so long for an answer leaves its share of the rate to the others."""
+RECOUNT_NS = 50_000_000
 
 
 class Pace:
     """The times of all requests of `threads` clients, which together send `rate` requests per second."""
 
     def __init__(self, seed: int, threads: int, rate: float, now_ns: int) -> None:
-        self._mean_ns = threads / rate * 1e9
+        self._usual_ns = self._mean_ns = threads / rate * 1e9
         self._rngs = [stream(seed, "pace", thread) for thread in range(threads)]
         self._begin_ns = float(now_ns)
-        """When the first requests were due, or would have been if no request had ever been late."""
+        """When the first requests were due, or would have been at today's speed if no request had ever been late."""
         self._counts = [0] * threads
         self._due_ns = [float(now_ns)] * threads
+        self._failing: set[int] = set()
+        self._counted_ns = now_ns
         self._most = 0
         """The number of requests of the client that has sent most."""
         self._lock = threading.Lock()
@@ -34,6 +46,9 @@ class Pace:
         """Return when the next request of `thread` is due; `now_ns` if it is late. Call it once for each request."""
         rng, count = self._rngs[thread], self._counts[thread]
         with self._lock:
+            self._failing.discard(thread)
+            if now_ns >= self._counted_ns + RECOUNT_NS:
+                self._share_rate(thread, now_ns)
             in_step_ns = self._begin_ns + (count + rng.random()) * self._mean_ns
             soonest_ns = self._due_ns[thread] + rng.uniform(0, 2 * self._mean_ns) / CATCH_UP if count else 0.0
             due_ns = max(in_step_ns, soonest_ns)
@@ -43,3 +58,30 @@ class Pace:
             self._counts[thread] = count + 1
             self._due_ns[thread] = max(due_ns, now_ns)
             return int(self._due_ns[thread])
+
+    def retry_ns(self, thread: int, now_ns: int) -> int:
+        """Return when a client whose requests fail tries again. Call it in place of `next_ns`."""
+        with self._lock:
+            self._failing.add(thread)
+            pause_ns = self._rngs[thread].uniform(0.5, 1.5) * max(RETRY_NS, self._usual_ns)
+            self._counts[thread] += 1
+            self._due_ns[thread] = now_ns + pause_ns
+            return int(self._due_ns[thread])
+
+    def skip(self, thread: int) -> int:
+        """Put `thread` in step with the others, and return how many of its requests it has to leave out for that."""
+        with self._lock:
+            missed = max(0, self._most - self._counts[thread])
+            self._counts[thread] += missed
+            return missed
+
+    def _share_rate(self, thread: int, now_ns: int) -> None:
+        """Divide the rate among the clients that get answers, of which `thread` is one."""
+        served = sum(
+            other == thread or (other not in self._failing and now_ns < due_ns + WAITING_NS)
+            for other, due_ns in enumerate(self._due_ns)
+        )
+        position = (now_ns - self._begin_ns) / self._mean_ns
+        self._mean_ns = self._usual_ns * max(served / len(self._due_ns), 1 / MAX_SPEED_UP)
+        self._begin_ns = now_ns - position * self._mean_ns
+        self._counted_ns = now_ns

@@ -14,9 +14,10 @@ from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
 from capsize.cluster.platforms import fetch_for
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
+from capsize.config import DEFAULT, DEFAULT_FAULTS, DEFAULT_RUNS, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.store import read_given
+from capsize.nemesis.brisk import paced
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose
 from capsize.nemesis.faults.partition import Partition
@@ -83,7 +84,10 @@ def fit(plan: RunPlan, backend: Backend) -> RunPlan:
         requirements.check_place(plan.config, plan.system, plan.schedule, backend)
         return plan
     word, usual = plan.config.faults[0], plan.system.default_faults
-    chosen, left_out = _possible(usual if word == DEFAULT else DEFAULT_RUNS[word].faults, plan, backend)
+    groups = usual if word == DEFAULT else DEFAULT_RUNS[word].faults
+    if plan.config.pattern.mix == "brisk" and usual == DEFAULT_FAULTS:
+        groups = (*groups, *DEFAULT_RUNS[word].brisk_faults)
+    chosen, left_out = _possible(groups, plan, backend)
     if not chosen and word != DEFAULT:
         chosen, left_out = _possible(usual, plan, backend)
     if not chosen:
@@ -101,7 +105,7 @@ def _possible(
         reasons = [why_left_out(word, plan, backend) for word in words]
         chosen += [word for word, reason in zip(words, reasons, strict=True) if not reason][:1]
         left_out += [reasons[0]] if reasons[0] else []
-    return tuple(chosen), tuple(left_out)
+    return tuple(dict.fromkeys(chosen)), tuple(left_out)
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,8 +215,12 @@ def _with_faults(plan: RunPlan, words: tuple[str, ...]) -> RunPlan:
     config = replace(plan.config, faults=words)
     faults = choose(words or ("none",))
     requirements.check_pattern(config, faults)
-    schedule = aimed(draw(config.seed, faults, config.time_limit_s, pattern=config.pattern), faults, plan.system)
-    if config.pattern.mix != "turns" and not config.pattern.quiet_period:  # their times without faults are promised
+    schedule = draw(config.seed, faults, config.time_limit_s, pattern=config.pattern)
+    if config.pattern.mix == "brisk":
+        schedule = replace(schedule, steps=tuple(paced(step, plan.system, config.timeout_s) for step in schedule.steps))
+    schedule = aimed(schedule, faults, plan.system)
+    # Strikes would fall into the times without faults that these patterns promise.
+    if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
         schedule = with_strikes(schedule, plan.system)
     return _checked(replace(plan, config=config, faults=faults, schedule=schedule))
 

@@ -10,11 +10,17 @@ from capsize.config import RunConfig
 from capsize.history.verdict import Verdict
 from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
+from capsize.run.load import Load
+from capsize.run.operations import can_delete
 from capsize.run.plan import OpenPlace, open_real, plan_run
 from capsize.run.progress import ProgressListener
 from capsize.run.session import ClusterSession
 
 LOOK_S = 0.1
+FIRST_WRITE_S = 10.0
+"""How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
+LAST_START_S = 1.5
+"""In the last seconds of the load, queues start no optional fault."""
 LATE_S = 15.0
 """Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
 
@@ -61,6 +67,8 @@ def run(
                 session.simulate_library()
             with session.judgeable():
                 _follow_schedule(session)
+                if usual:
+                    _excuse_faults_without_turn(session)
             verdict = session.finish(remove=True)
             finished = Finished(session.config, session.folder, verdict, session.report, interruption.by)
             if on_finished is not None:
@@ -70,20 +78,42 @@ def run(
         return replace(finished, interrupted=interruption.by)
 
 
+def _excuse_faults_without_turn(session: ClusterSession) -> None:
+    """Require only those default faults for which a slow cluster left time. The verdict lists the others as skipped."""
+    left_out = session.nemesis.without_turn
+    had_turn = [kind for kind in session.facts["kinds"] if kind not in left_out]
+    if left_out and len(had_turn) >= len(left_out):
+        session.facts["kinds"] = had_turn
+        session.write_facts()
+
+
+def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float) -> None:
+    deadline_ns = session.clock.now_ns() + int(timeout_s * 1e9)
+    while not load.first_write.wait(LOOK_S) and session.clock.now_ns() < deadline_ns:
+        if session.interruption.is_set() or session.failure is not None:
+            return
+        session.show("load", "the first write")
+
+
 def _follow_schedule(session: ClusterSession) -> None:
     """Run load and faults until the time is over, a signal comes, or the run cannot continue."""
     limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.clock
     early_stop = None
     if session.config.stop_at_anomaly:
         early_stop = EarlyStop(session.recorder.path, session.plan.workload.judges())
+    workload = session.plan.workload
+    if "delete" in workload.optional and can_delete(session.cluster):
+        workload.confirmed = frozenset({"delete"})
+    load = session.new_load()
+    load.start()
+    _wait_for_first_write(session, load, min(FIRST_WRITE_S, limit_s))
     began_ns = clock.now_ns()
 
     def time_left() -> float:
         left_s = limit_s - (clock.now_ns() - began_ns) / 1e9
         return max(0.0, left_s if left_s > 0 or not nemesis.late else left_s + min(limit_s, LATE_S))
 
-    session.new_load().start()
-    nemesis.start()
+    nemesis.start(optional_until_s=limit_s - LAST_START_S)
     if early_stop is not None:
         early_stop.start()
     try:

@@ -203,7 +203,12 @@ class ClusterSession:
         )
         self._stack.callback(self.service.close)
         self.nemesis = Nemesis(
-            self.plan.schedule, active, record=self.recorder.nemesis, leader=admin.leader, clock=self.clock
+            self.plan.schedule,
+            active,
+            record=self.recorder.nemesis,
+            leader=admin.leader,
+            clock=self.clock,
+            owed=self.service.owed,
         )
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
         self._stack.callback(self._disconnect)
@@ -229,7 +234,7 @@ class ClusterSession:
         load = Load(
             self.plan.workload, [node.name for node in self.cluster.nodes], make=self._make_client,
             recorder=self.recorder, clock=self.clock, rate=rate or self.config.rate, timeout_s=self.config.timeout_s,
-            processes=self._processes, requests=self._requests,
+            processes=self._processes, requests=self._requests, election_s=self.plan.system.election_s,
         )  # fmt: skip
         self._loads.append(load)
         return load

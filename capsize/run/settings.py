@@ -24,6 +24,8 @@ from capsize.errors import UsageError
 from capsize.seed import stream
 
 Possible = Callable[[RunConfig], bool]
+BRISK_ELECTIONS = 6
+"""A default run uses the mix `brisk` if it has time for this many of the system's longest elections."""
 
 
 def draw_settings(config: RunConfig, possible: Possible) -> RunConfig:
@@ -44,9 +46,11 @@ def settings_of_default_run(config: RunConfig, possible: Possible) -> RunConfig:
     change switches: they find faults that many releases have.
     """
     if config.pattern == SchedulePattern():
-        usual = load(config.system).default_faults
+        system, run = load(config.system), DEFAULT_RUNS[config.faults[0]]
+        usual = system.default_faults
         if usual == DEFAULT_FAULTS:
-            config = replace(config, pattern=DEFAULT_RUNS[config.faults[0]].pattern)
+            has_time = config.time_limit_s >= BRISK_ELECTIONS * system.election_s > 0
+            config = replace(config, pattern=run.brisk if run.brisk is not None and has_time else run.pattern)
         elif usual == CALM_FAULTS:
             config = replace(config, pattern=CALM_PATTERN)
         elif usual == SLOW_FAULTS:

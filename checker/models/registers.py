@@ -48,13 +48,18 @@ class Register(Model[Value]):
 
 
 class CasRegister(Register):
-    """A register with `cas (old, new)`, whose result is True, or False when the value was not `old`."""
+    """A register with `cas (old, new)`, whose result is True, or False when the value was not `old`.
+
+    After a `delete` its value is None.
+    """
 
     name: str = "cas-register"
-    words: frozenset[str] = frozenset({"read", "write", "cas"})
+    words: frozenset[str] = frozenset({"read", "write", "cas", "delete"})
 
     def step(self, state: Value, op: Operation) -> Value | Inconsistent:
-        """Write, read, or compare and set."""
+        """Write, read, delete, or compare and set."""
+        if op.f == "delete":
+            return None
         return cas_step(state, op) if op.f == "cas" else super().step(state, op)
 
     def observes(self, op: Operation) -> bool:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.cluster.probes import LinkQuality
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
-from capsize.nemesis.fault import Plan, Situation, Skip, Wait
+from capsize.nemesis.fault import Fault, Plan, Situation, Skip, Wait
 from capsize.nemesis.faults.partition import link_probe, split
 from capsize.nemesis.faults.process import Kill
 
@@ -34,11 +34,15 @@ class HandOver(Kill):
     word = "hand-over"
     needs = frozenset({"processes", "network"})
     hits = ("leader-minority",)
+    picks_leader = True
     phase = 0.66
 
     @property
     def least_nodes(self) -> int:
         return 3
+
+    def shortened(self) -> Fault:
+        return replace(self, behind_s=self.behind_s / 2)
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         plan = super().plan(situation, rng, active)

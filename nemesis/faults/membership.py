@@ -354,6 +354,6 @@ class TakeSnapshot(Moment):
             after = {name: statuses[name].base_index if name in statuses else None for name in plan.targets}
             unknown = all(base is None for base in (*before.values(), *after.values()))
             later = any((after[name] or 0) > (before[name] or 0) for name in plan.targets)
-            return Probe(unknown or later, {"base_before": before, "base_after": after})
+            return Probe(unknown or later, {"base_before": before, "base_after": after, "verified": later})
 
         return look_until(look, REPORTED_WITHIN_S)

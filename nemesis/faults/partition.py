@@ -30,6 +30,8 @@ DRAWN = ("halves", "ring", "bridge", "minority", "random")
 """Shapes that ignore the target, because they involve all nodes."""
 ONE_WAY = ("random", "mute", "deaf")
 """Shapes that cut a link in one direction only."""
+PARTIAL = ("ring", "bridge", *ONE_WAY)
+"""Shapes that do not split the nodes into separate groups. Raft promises no progress under them."""
 PROBE_WAIT_S = 1.0
 OPEN_WAIT_S = 3.0
 

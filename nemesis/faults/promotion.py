@@ -37,6 +37,7 @@ class LeadAfterRestart(Kill):
     hooks = frozenset({"status", "transfer_leadership"})
     hits = ("follower-minority",)
     claims = "leaders"
+    picks_leader = True
     phase = 0.9
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:

@@ -37,7 +37,7 @@ def test_a_trigger_goes_through_json_unchanged(text: str) -> None:
 
 
 def test_every_trigger_has_a_word() -> None:
-    assert set(Trigger.known) == {"leader", "term", "log", "injected", "healed", "failpoint"}
+    assert set(Trigger.known) == {"leader", "term", "log", "injected", "healed", "serving", "failpoint"}
 
 
 @pytest.mark.parametrize(

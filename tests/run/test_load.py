@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.checker import Checker
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.client import Client
 from capsize.errors import DefiniteError
 from capsize.history import load_history
@@ -253,3 +254,30 @@ def test_final_reads_go_on_with_a_new_client_when_one_never_lets_go(tmp_path: Pa
     clients: list[Client] = [Blocks(TimeoutError("no answer")), *(Scripted(None, Reply(1)) for _ in range(3))]
     load = load_of(tmp_path, Finite(1, 1), lambda node, process: clients.pop(0))
     assert load.read_finally([1, 2, 3], timeout_s=20.0, interrupted=threading.Event()) == 0
+
+
+@pytest.mark.parametrize(("start_s", "clients"), [(0.0, 3), (10.0, 1)], ids=["in process", "a program"])
+def test_a_client_program_is_not_started_again_for_each_refusal(
+    start_s: float, clients: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Scripted, "start_s", start_s)
+    monkeypatch.setattr("capsize.run.worker.KEEP_REFUSED_S", 600)
+    bench = Bench(tmp_path, lambda: Scripted(None, DefiniteError("not the leader")), timeout_s=600)
+    assert [bench.worker.perform(WRITE) for _ in range(3)] == ["fail"] * 3
+    assert len(bench.made) == clients
+
+
+def test_the_first_of_three_clients_waits_longer_than_an_election(tmp_path: Path) -> None:
+    workload, made = Finite(1, 3), dict[int, Client]()
+    workload.clients_per_node = 3
+    clock = MonotonicClock()
+    load = Load(
+        workload, ["n1"], make=lambda node, process: made.setdefault(process, Scripted(None, Reply(1))),
+        recorder=Recorder(tmp_path / "history.jsonl", clock), clock=clock, rate=1000.0, timeout_s=1.0,
+        processes=itertools.count(), election_s=3.0,
+    )  # fmt: skip
+    load.start()
+    assert load.first_write.wait(60)
+    assert wait_until(lambda: len(made) == 3 and all("timeout_s" in vars(client) for client in made.values()), 60)
+    load.stop()
+    assert [made[process].timeout_s for process in range(3)] == [4.0, 1.0, 1.0]

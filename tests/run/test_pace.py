@@ -43,3 +43,18 @@ def test_what_all_miss_is_not_made_up_for() -> None:
     assert 1550 <= sum(sent) <= 1650
     slow = counts(until_s=20, took_s=dict.fromkeys(range(10), 0.5), stuck=(0, 0, set()))
     assert 350 <= sum(slow) <= 410
+
+
+def test_clients_that_get_answers_share_the_rate_of_those_that_fail() -> None:
+    pace, sent, skipped = Pace(7, 10, 100.0, 0), [0] * 10, [0] * 10
+    due = [(pace.next_ns(thread, 0), thread) for thread in range(10)]
+    heapq.heapify(due)
+    while due[0][0] < 20 * SECOND:
+        now_ns, thread = heapq.heappop(due)
+        sent[thread] += 1
+        if thread < 6:
+            skipped[thread] += pace.skip(thread)
+        heapq.heappush(due, ((pace.retry_ns if thread < 6 else pace.next_ns)(thread, now_ns + 1000), thread))
+    assert 1950 <= sum(sent[6:]) <= 2050
+    assert max(sent[:6]) <= 220
+    assert all(abs(sent[thread] + skipped[thread] - sent[9]) <= 5 for thread in range(6))  # so they use the same keys

@@ -300,11 +300,13 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
 def test_the_default_faults_are_those_the_system_can_be_hit_by(monkeypatch: pytest.MonkeyPatch) -> None:
     backend = cluster_of(World(), FakeSystem()).backend
     one = RunConfig(seed=1, system=ADAPTER, nodes=1)
-    assert fit(plan_run(one), backend).config.faults == ("kill-leader", "kill-again")
+    assert fit(plan_run(one), backend).config.faults == ("kill-leader", "kill-again", "pause-process")
     monkeypatch.setattr(FakeSystem, "capabilities", lambda self: frozenset())
     for seed in range(20):
         made = fit(plan_run(RunConfig(seed=seed, system=ADAPTER)), backend)
-        assert made.config.faults == ("kill-all", "partition", "pause-disk", "kill-again", "kill-catching-up")
+        assert made.config.faults == (
+            "kill-all", "partition", "pause-disk", "kill-again", "kill-catching-up", "pause-process",
+        )  # fmt: skip
         assert {step.fault.target for step in made.schedule.steps} <= {"all", "one", "minority"}
     with pytest.raises(Refused, match=r"no default fault is possible: .*hand-over"):
         fit(plan_run(one), cluster_of(World(), FakeSystem(), able=()).backend)

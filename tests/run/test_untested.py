@@ -71,7 +71,7 @@ def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> N
 
 def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
     base = RunConfig(seed=1, system=SYSTEM)
-    configs = matrix(base, systems=[SYSTEM], workloads=["register"], faults=[(DEFAULT,)], runs=6)
+    configs = matrix(base, systems=[SYSTEM], workloads=["register"], faults=[(DEFAULT,)], runs=7)
 
     def struck(config: RunConfig, *able: str) -> tuple[str, ...]:
         plan = plan_run(config)
@@ -80,9 +80,9 @@ def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
     everything = ("processes", "network", "disks", "power", "clock", "shape")
     chosen = [struck(config, *everything) for config in configs]
     usual = ("hand-over:late", "partition", "pause-disk", "kill-again", "kill-catching-up")
-    assert chosen[0] == chosen[5] == usual
+    assert chosen[0] == chosen[6] == (*usual, "kill-leader", "pause-process", "lose-replies")
     assert "power-loss" in chosen[1]
-    assert len(set(chosen)) == 5
+    assert len(set(chosen)) == 6
     assert struck(configs[1], "processes")[0] == "kill-all", "the next one of a group if the first is impossible"
     assert struck(configs[3], "network") == ("partition",), "the first set if nothing of a later one is possible"
     with pytest.raises(Refused, match="no default fault is possible"):

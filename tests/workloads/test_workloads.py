@@ -71,9 +71,8 @@ def test_keys_are_created_only_if_the_systems_own_clients_can() -> None:
 def test_every_workload_says_what_it_cannot_do_without(word: str) -> None:
     workload = WORKLOADS[word](7, 10)
     words = {op.f for thread in asked(workload) for op in thread} | ({"incr"} if word == "bank" else set[str]())
-    assert workload.needs == (
-        {"read", "cas"} if workload.built_on_map else words - ({"cas"} if word in ("register", "large") else set())
-    )
+    optional = {"register": {"cas"}, "large": {"cas"}, "kv": {"cas", "delete", "append", "incr"}}.get(word, set())
+    assert workload.needs == ({"read", "cas"} if workload.built_on_map else words - optional)
 
 
 def parts(op: Invocation) -> list[Invocation]:
@@ -325,3 +324,25 @@ def test_others_who_are_always_quicker_leave_nothing_done() -> None:
 
     told = outcome(clients("queue", Never({}, []))[0], "enqueue", "q", 1)
     assert told == ("fail", "nothing was written: other clients changed the value during all 8 attempts")
+
+
+def test_registers_are_deleted_only_if_the_cluster_can_and_only_one_key_of_four() -> None:
+    workload = WORKLOADS["register"](7, 4)
+    assert not [op for ops in asked(workload) for op in ops if op.f == "delete"]
+    workload.confirmed = frozenset({"delete"})
+    assert {op.key % LIVE_KEYS for ops in asked(workload) for op in ops if op.f == "delete"} == {LIVE_KEYS - 1}
+
+
+def test_the_second_of_three_clients_of_a_node_hammers_one_key() -> None:
+    workload = WORKLOADS["register"](7, 9)
+    workload.clients_per_node = 3
+    used = [{op.key % LIVE_KEYS for op in ops} for ops in asked(workload)]
+    assert [thread for thread, keys in enumerate(used) if keys == {0}] == [3, 4, 5]
+
+
+@pytest.mark.parametrize("lacks", [{"append", "incr"}, {"cas"}, {"delete"}])
+def test_kv_leaves_out_what_the_system_lacks(lacks: set[str]) -> None:
+    workload = WORKLOADS["kv"](7, 4)
+    workload.lacks = frozenset(lacks)
+    assert {op.f for ops in asked(workload) for op in ops} == {"get", "put", "delete", "cas", "append", "incr"} - lacks
+    assert workload.needs.isdisjoint(lacks)

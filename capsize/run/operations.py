@@ -1,0 +1,36 @@
+"""Finds out which optional operations the clients of a running cluster have.
+
+Adapters need not list what they lack, and many have only `read`, `write` and `cas`. So capsize tries.
+"""
+
+from __future__ import annotations
+
+import logging
+
+from capsize.cluster.client import BoundedClient
+from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
+from capsize.errors import in_words
+from capsize.history.operation import Invocation
+
+log = logging.getLogger(__name__)
+
+TIMEOUT_S = 2.0
+
+
+def can_delete(cluster: Cluster) -> bool:
+    """Return whether a `delete` removes a key. It uses the key that showed the cluster to be ready."""
+    if not cluster.system.lacks.isdisjoint({"read", "write", "delete"}):
+        return False
+    leader, _ = cluster.leader()
+    for node in [leader] if leader is not None else cluster.nodes:
+        client = BoundedClient(cluster.system.client(node, READY_PROCESS + 1), TIMEOUT_S)
+        try:
+            client.open()
+            client.invoke(Invocation("write", READY_KEY, 1))
+            client.invoke(Invocation("delete", READY_KEY))
+            return client.invoke(Invocation("read", READY_KEY)).result is None
+        except Exception as error:  # a client may raise anything at an operation that it does not know
+            log.info("no delete through %s: %s", node.name, in_words(error))
+        finally:
+            client.close()
+    return False

@@ -1,0 +1,93 @@
+"""The mix `brisk`: as many faults as the cluster can take, one after the other.
+
+A fault ends when a majority serves again in spite of it, and the next one begins when the whole cluster does. So a
+fast system gets many faults, and a stalled one keeps its fault until the stall is proven. Leadership transfers and
+snapshots cost little, so each of them has a queue of its own beside the other faults.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from capsize.checker.progress import hold_s
+from capsize.cluster.system import System
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
+from capsize.nemesis.faults.partition import PARTIAL, Partition
+from capsize.nemesis.faults.process import PauseProcess
+from capsize.nemesis.step import Step, step_of
+from capsize.nemesis.trigger import Serving
+from capsize.seed import stream
+
+QUEUE = "faults"
+DURATIONS_S = (0.2, 0.6)
+"""How long a fault goes on after a majority serves again, unless `--fault-duration` says otherwise."""
+MIN_TIMED_S = 1.5
+"""The shortest duration of a fault whose end the cluster does not decide."""
+BESIDE_GAP_S = 0.1
+"""How long the cluster serves before a transfer or a snapshot. The next fault does not wait, so it comes first."""
+
+
+def draw_queues(
+    seed: int, kinds: Sequence[type[Fault]], span_s: tuple[float, float], interval_s: float,
+    durations_s: tuple[float, float],
+) -> list[Step]:  # fmt: skip
+    """Return more steps than the fastest system gets through between the two times of `span_s`.
+
+    `interval_s` lies between the earliest starts of two faults. Only the first step of each kind is required.
+    """
+    faults = [kind for kind in kinds if not kind.beside_s]
+    steps = _draw_queue(seed, QUEUE, faults, span_s, interval_s, durations_s)
+    for kind in kinds:
+        if kind.beside_s:
+            steps += _draw_queue(seed, kind.word, [kind], span_s, kind.beside_s, (0.0, 0.0))
+    return steps
+
+
+def _draw_queue(
+    seed: int, queue: str, kinds: Sequence[type[Fault]], span_s: tuple[float, float], interval_s: float,
+    durations_s: tuple[float, float],
+) -> list[Step]:  # fmt: skip
+    """Return rounds of steps; each round has every kind once, in random order."""
+    order = stream(seed, "nemesis", "brisk", queue)
+    streams = {kind.word: stream(seed, "nemesis", kind.word) for kind in kinds}
+    at_s, end_s = span_s
+    interval_s = min(interval_s, max(0.1, end_s - at_s) / max(1, len(kinds)))
+    steps: list[Step] = []
+    nth = 0
+    while kinds and (nth == 0 or at_s < end_s):
+        for kind in sorted(order.sample(list(kinds), len(kinds)), key=lambda kind: kind.last):
+            rng = streams[kind.word]
+            fault, duration_s = kind.draw(rng, nth).shortened(), rng.uniform(*durations_s)
+            if nth == 0 or at_s < end_s:
+                step = step_of(kind, rng, nth, at_s, duration_s, fault)
+                steps.append(replace(step, queue=queue, optional=nth > 0))
+            at_s += interval_s
+        nth += 1
+    return steps
+
+
+def paced(step: Step, system: System, timeout_s: float) -> Step:
+    """Return a step of `draw_queues` with the triggers that start and end it; `timeout_s` is the clients'."""
+    fault, stall_s = step.fault, hold_s(system.election_s)
+    if step.queue != QUEUE:
+        return replace(step, when=Serving(for_s=BESIDE_GAP_S))
+    step = replace(step, when=step.when or Serving(at_most_s=stall_s))
+    if not _must_serve_under(fault, system):
+        return replace(step, duration_s=round(fault.stretch * max(MIN_TIMED_S, step.duration_s), 3))
+    linger_s = step.duration_s
+    if isinstance(fault, PauseProcess):  # its clients time out and ask again, so that new requests wait for the resume
+        linger_s = max(linger_s, round(timeout_s + 0.1, 3))
+    return replace(step, duration_s=round(linger_s + stall_s, 3), until=Serving(for_s=linger_s))
+
+
+def _must_serve_under(fault: Fault, system: System) -> bool:
+    """Return whether the fault takes nodes or links away once, and the system promises service from the rest."""
+    if not fault.impairs or type(fault).during is not Fault.during:
+        return False
+    if isinstance(fault, PauseDisk):
+        return system.survives_stalled_disks
+    if isinstance(fault, Partition) and fault.shape in PARTIAL:
+        return system.survives_partial_partitions
+    return "disks" not in fault.needs or isinstance(fault, PowerLoss)

@@ -1,0 +1,61 @@
+"""One step of a schedule: a fault with its time."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import dataclass, replace
+from typing import Any
+
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.trigger import Failpoint, Trigger
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One fault and its time. `nth` counts the faults of a kind, and selects the random numbers for targets like "one".
+
+    `when`: from `at_s` on, wait for this trigger. `until`: heal at this trigger, or after `duration_s`. `name`: for the
+    triggers of other steps. `quorum`: "keep", "lose" or "" (see `Situation.quorum`). `optional`: if the fault cannot
+    strike, the history does not mention it. `queue`: steps of the same queue take turns; each begins when the one
+    before is over, but not before its `at_s`.
+    """
+
+    at_s: float
+    duration_s: float
+    kind: str
+    nth: int
+    fault: Fault
+    when: Trigger | None = None
+    name: str = ""
+    quorum: str = ""
+    until: Trigger | None = None
+    optional: bool = False
+    queue: str = ""
+
+    @property
+    def triggers(self) -> tuple[Trigger, ...]:
+        """Its triggers: `when` and `until`, as far as they are set."""
+        return tuple(trigger for trigger in (self.when, self.until) if trigger is not None)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the step as one JSON object."""
+        more = {
+            "name": self.name, "when": self.when and self.when.to_json(), "quorum": self.quorum,
+            "until": self.until and self.until.to_json(), "optional": self.optional, "queue": self.queue,
+        }  # fmt: skip
+        return {
+            "at_s": self.at_s,
+            "duration_s": self.duration_s,
+            "kind": self.kind,
+            "nth": self.nth,
+            "fault": self.fault.to_json(),
+            **{key: value for key, value in more.items() if value},
+        }
+
+
+def step_of(kind: type[Fault], rng: random.Random, nth: int, at_s: float, duration_s: float, fault: Fault) -> Step:
+    """Return a step for a drawn fault. At a failpoint, it hits the node that reaches it."""
+    when = kind.when(rng, nth)
+    if isinstance(when, Failpoint):
+        fault = replace(fault, target=when.node)
+    return Step(round(at_s, 3), round(duration_s, 3), kind.word, nth, fault, when)
