@@ -301,7 +301,7 @@ def relay(folder: Path, *, rounds: int = 4) -> int:
 
 
 def harness(folder: Path, other_python: str | None, *, rounds: int = 3) -> int:
-    """Measure what capsize costs at full speed against three etcd nodes; in turns with the capsize of another Python."""
+    """Measure what capsize costs at full speed against three etcd nodes; in turns with another capsize."""
     cost_ms = import_module("harness").cost_ms
     sides = {"this": CAPSIZE} | ({"other": (other_python, "-m", "capsize")} if other_python else {})
     costs = [{name: cost_ms(capsize, folder / "store") for name, capsize in sides.items()} for _ in range(rounds)]
