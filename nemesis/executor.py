@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from capsize.history.clock import Clock
 from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.targeting import LeaderOf, Record, Shared
@@ -85,10 +86,14 @@ class Nemesis:
             self._timeline.join(timeout_s)
         for thread in list(self._threads):
             thread.join(max(0.0, (deadline_ns - self._clock.now_ns()) / 1e9))
-            step = self._threads[thread]
-            if thread.is_alive() and not (step.fault.claims == "members" and self._active.has_no_leader()):
-                self.report(f"the fault {thread.name} was not healed within {timeout_s:.0f} s")
+        late = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
+        had_no_leader = bool(late) and self._active.has_no_leader()
         errors = self._active.heal_all()
+        # A member that the system does not take back is no problem of the harness.
+        blames_system = had_no_leader or bool(self._active.notes(MembershipNotes).refused)
+        for thread, step in late.items():
+            if not (step.fault.claims == "members" and blames_system):
+                self.report(f"the fault {thread.name} was not healed within {timeout_s:.0f} s")
         for name, error in errors.items():
             self.report(f"{name} was not healed: {error}")
 
