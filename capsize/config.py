@@ -140,7 +140,7 @@ class SchedulePattern:
         words=("overlap", "turns", "brisk", "storm", "bursts", "swarm"),
     )  # fmt: skip
     fault_interval: float = option(
-        0.0, "Seconds between two faults of one kind; with turns and brisk: of any kind; with bursts: between two bursts.",
+        0.0, "Seconds between two faults of one kind; turns and brisk: of any kind; bursts: between two bursts.",
         metavar="SECONDS", left_out="the mix's own", between=(0, 3600),
     )  # fmt: skip
     fault_duration: str = option("2-4", "Seconds that each fault lasts, from-to.")

@@ -177,8 +177,11 @@ class Load:
         while worker.epoch == epoch:
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
-            next_ns = self._pace.retry_ns if failures >= FAILING_FROM else self._pace.next_ns
-            if self._ending.wait(max(0.0, (next_ns(number, now_ns) - now_ns) / 1e9)):
+            if failures >= FAILING_FROM:
+                due_ns = self._pace.retry_ns(number, now_ns, worker.open_ns)
+            else:
+                due_ns = self._pace.next_ns(number, now_ns)
+            if self._ending.wait(max(0.0, (due_ns - now_ns) / 1e9)):
                 return
             try:
                 request = next(itertools.islice(requests, missed, None))

@@ -21,6 +21,7 @@ MAX_SPEED_UP = 5
 """How many times as fast as usual the clients may be that send for those without service."""
 RETRY_NS = 100_000_000
 """The average pause of a client whose requests fail."""
+IDLE_PER_START, MAX_RETRY_NS = 5, 600_000_000
 WAITING_NS = 300_000_000
 """A client that has waited so long for an answer leaves its share of the rate to the others."""
 RECOUNT_NS = 50_000_000
@@ -59,11 +60,15 @@ class Pace:
             self._due_ns[thread] = max(due_ns, now_ns)
             return int(self._due_ns[thread])
 
-    def retry_ns(self, thread: int, now_ns: int) -> int:
-        """Return when a client whose requests fail tries again. Call it in place of `next_ns`."""
+    def retry_ns(self, thread: int, now_ns: int, open_ns: int = 0) -> int:
+        """Return when a client whose requests fail tries again. Call it in place of `next_ns`.
+
+        `open_ns` is the time that its program takes to start: such starts must leave the processors to the servers.
+        """
+        mean_ns = max(RETRY_NS, self._usual_ns, min(IDLE_PER_START * open_ns, MAX_RETRY_NS))
         with self._lock:
             self._failing.add(thread)
-            pause_ns = self._rngs[thread].uniform(0.5, 1.5) * max(RETRY_NS, self._usual_ns)
+            pause_ns = self._rngs[thread].uniform(0.5, 1.5) * mean_ns
             self._counts[thread] += 1
             self._due_ns[thread] = now_ns + pause_ns
             return int(self._due_ns[thread])

@@ -22,8 +22,6 @@ log = logging.getLogger(__name__)
 
 MakeClient = Callable[[str, int], Client]
 """(node name, process) -> an unopened client pinned to that node."""
-KEEP_REFUSED_S = 1.0
-"""How long a client program is used further while its node refuses requests: a start costs as much as 100 requests."""
 
 
 class Worker:
@@ -49,14 +47,14 @@ class Worker:
         self.reads = reads
         self.extra_s = 0.0
         """How long the client may take in addition to its timeouts, to start a program or to keep a lock."""
+        self.open_ns = 0
+        """How long the last attempt to start a client program took; 0 for other clients."""
         self._processes = processes
         self._make = make
         self._recorder = recorder
         self.timeout_s = timeout_s
         self._clock = clock
         self._client: Client | None = None
-        self._worked_ns = 0
-        """When the client was opened, or last succeeded."""
         self._lock = threading.Lock()
         self._epoch = 0
         self._current: Invocation | None = None
@@ -78,24 +76,20 @@ class Worker:
             self.outcome = None
         outcome: Outcome
         reply, result, error, asked = None, None, None, False
-        asked_ns = 0
         meta: Mapping[str, Any] | None = None
-        client, keep = self._client, False
+        client = self._client
         try:
             if client is None:
                 client = self._make(self.node, process)
                 client.timeout_s, self.extra_s = self.timeout_s, client.start_s + client.keeps_s
-                client.open()
-                self._worked_ns = self._clock.now_ns()
-            asked, asked_ns = True, self._clock.now_ns()
+                self._open(client)
+            asked = True
             reply = client.invoke(op)
             outcome, result, meta = "ok", freeze(reply.result), reply.meta
-            keep, self._worked_ns = True, self._clock.now_ns()
         except DefiniteError as definite:
             outcome, error = "fail", str(definite)
-            if client is not None and asked and not _never_arrived(definite):
-                meta = {"refused": True} if final else None
-                keep = self._may_keep(client, asked_ns)
+            if final and asked and not _never_arrived(definite):
+                meta = {"refused": True}
         except BaseException as unknown:  # any other exception, cancellations too: the outcome is unknown
             certain = not asked or op.f in self.reads
             outcome, error = ("fail" if certain else "info"), in_words(unknown)
@@ -106,13 +100,13 @@ class Worker:
             if self._epoch == epoch:
                 self._current = None
                 self.outcome, self.reply, self.error = outcome, (reply if outcome == "ok" else None), error
-                self._client = client if keep else None
+                self._client = client if outcome == "ok" else None
                 self._recorder.complete(process, op, self.node, outcome, result=result, error=error, meta=meta)
                 if outcome == "info":
                     self.process = next(self._processes)
-                self._busy_since_ns = None if keep else self._clock.now_ns()
+                self._busy_since_ns = None if outcome == "ok" else self._clock.now_ns()
                 self.refusals = self.refusals + 1 if meta == {"refused": True} else 0
-        if not keep or self._epoch != epoch:
+        if outcome != "ok" or self._epoch != epoch:
             _close(client)  # not under the lock: closing may block while a fault pauses the server
         with self._lock:
             if self._epoch != epoch:
@@ -120,11 +114,12 @@ class Worker:
             self._busy_since_ns = None
         return outcome
 
-    def _may_keep(self, client: Client, asked_ns: int) -> bool:
-        """Return whether a client that was just refused is used again: if it is a program, and did not time out."""
-        now_ns = self._clock.now_ns()
-        prompt = now_ns - asked_ns < self.timeout_s * 1e9 / 10
-        return client.start_s > 0 and prompt and now_ns - self._worked_ns < KEEP_REFUSED_S * 1e9
+    def _open(self, client: Client) -> None:
+        began_ns = self._clock.now_ns()
+        try:
+            client.open()
+        finally:
+            self.open_ns = self._clock.now_ns() - began_ns if client.start_s else 0
 
     def abandon_if_stuck(self) -> bool:
         """Abandon a client that exceeded every timeout; see `abandon`."""

@@ -256,17 +256,6 @@ def test_final_reads_go_on_with_a_new_client_when_one_never_lets_go(tmp_path: Pa
     assert load.read_finally([1, 2, 3], timeout_s=20.0, interrupted=threading.Event()) == 0
 
 
-@pytest.mark.parametrize(("start_s", "clients"), [(0.0, 3), (10.0, 1)], ids=["in process", "a program"])
-def test_a_client_program_is_not_started_again_for_each_refusal(
-    start_s: float, clients: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(Scripted, "start_s", start_s)
-    monkeypatch.setattr("capsize.run.worker.KEEP_REFUSED_S", 600)
-    bench = Bench(tmp_path, lambda: Scripted(None, DefiniteError("not the leader")), timeout_s=600)
-    assert [bench.worker.perform(WRITE) for _ in range(3)] == ["fail"] * 3
-    assert len(bench.made) == clients
-
-
 def test_the_first_of_three_clients_waits_longer_than_an_election(tmp_path: Path) -> None:
     workload, made = Finite(1, 3), dict[int, Client]()
     workload.clients_per_node = 3

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import heapq
 
+import pytest
+
 from capsize.run.pace import Pace
 
 SECOND = 1_000_000_000
@@ -58,3 +60,8 @@ def test_clients_that_get_answers_share_the_rate_of_those_that_fail() -> None:
     assert 1950 <= sum(sent[6:]) <= 2050
     assert max(sent[:6]) <= 220
     assert all(abs(sent[thread] + skipped[thread] - sent[9]) <= 5 for thread in range(6))  # so they use the same keys
+
+
+def test_a_client_program_that_starts_slowly_tries_again_less_often() -> None:
+    quick, slow = (Pace(7, 10, 300.0, 0).retry_ns(0, 0, open_ns) for open_ns in (0, SECOND // 10))
+    assert slow == pytest.approx(5 * quick)
