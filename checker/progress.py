@@ -198,12 +198,13 @@ class _Progress:
         columns = self.history.columns
         during = (columns.call_ns >= stall.start_ns) & (columns.call_ns <= stall.end_ns)
         rows = np.flatnonzero(self._writes & during & (columns.outcome != OK) & self._rows(stall.nodes))
-        errors = [self.history.evidence(row).get("error") for row in rows.tolist()]
-        errors += [probe.error for probe in self._probes(stall.nodes, stall.start_ns, stall.end_ns) if not probe.ok]
+        probed = [probe.error for probe in self._probes(stall.nodes, stall.start_ns, stall.end_ns) if not probe.ok]
+        errors = frequent_errors(self.history.take(rows), probed)
         vitals = self._vitals(stall.start_ns, stall.end_ns)
         standing = vitals[-1].child("statuses") if vitals else JsonObject.of({})
         statuses = {node: dict(standing.child(node)) for node in standing}
-        return replace(stall, errors=frequent_errors(errors), standing=statuses)
+        written = {node: ns for node in stall.nodes for ns in self._acknowledged_ns([node], 0, stall.start_ns)[-1:]}
+        return replace(stall, errors=errors, last_write_ns=written, standing=statuses)
 
     def doubt(self, stall: Stall) -> str:
         """Return why a stall may not be the system's own; "" if it is."""
@@ -336,7 +337,7 @@ class _Progress:
             stuck = [node for node in behind if (behind.child(node).number("still_s") or 0) >= STILL_S]
             if nodes := tuple(node for node in stuck if node not in self._exempt | reported):
                 stall = self._at_the_end(LEFT_BEHIND, nodes, value.whole("since_ns") or 0, line.time_ns)
-                yield replace(stall, goal=value.whole("goal"), errors={})
+                yield replace(stall, goal=value.whole("goal"), errors={}, last_write_ns={})
 
     def _at_the_end(self, name: str, nodes: tuple[str, ...], start_ns: int, end_ns: int) -> Stall:
         """Return a stall that lasted until capsize gave up."""

@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
+from itertools import chain
 from typing import Any
+
+from capsize.history.operation import Operation
 
 MAJORITY_STALLED, NODE_STALLED = "majority-stalled", "node-stalled"
 DID_NOT_RECOVER, LEFT_BEHIND = "did-not-recover", "replica-left-behind"
 STALLS = frozenset({MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND})
 """The names of their anomalies."""
-MAX_ERRORS = 3
+MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +39,8 @@ class Stall:
     """The leader's index after the last write."""
     errors: Mapping[str, int] = field(default_factory=dict[str, int])
     """The most frequent errors of writes to `nodes`, with their counts."""
+    last_write_ns: Mapping[str, int] = field(default_factory=dict[str, int])
+    """When each of `nodes` last acknowledged a write before the stall."""
     standing: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
     """The last status of each node that answered: role, term, leader, commit_index, applied_index."""
 
@@ -50,7 +55,8 @@ class Stall:
         return {**facts, "seconds": round(self.seconds, 1)}
 
 
-def frequent_errors(errors: Iterable[str | None]) -> dict[str, int]:
-    """Return the most frequent errors with their counts; None stands for a refusal without a reason."""
-    counts = Counter(" ".join((error or "refused").split())[:120] for error in errors)
+def frequent_errors(operations: Iterable[Operation], more: Iterable[str] = ()) -> dict[str, int]:
+    """Return the most frequent errors of operations that did not succeed, and of `more`, with their counts."""
+    errors = (op.error or ("refused" if op.outcome == "fail" else "outcome unknown") for op in operations)
+    counts = Counter(" ".join(error.split())[:MAX_ERROR_LENGTH] for error in chain(errors, more))
     return dict(counts.most_common(MAX_ERRORS))

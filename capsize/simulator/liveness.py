@@ -199,11 +199,13 @@ class Liveness:
         run, names = self._run, _names(nodes)
         start_ns = (run.now - LIMIT_US) * 1000 if since_ns is None else since_ns
         failed = [op for op in run.clients.history if op.call_ns >= start_ns and op.outcome != "ok" and op.f != "read"]
-        errors = {} if facts.name == LEFT_BEHIND else frequent_errors(op.error for op in failed if op.node in names)
         standing = {node.name: self._status(node) for node in run.nodes.values() if node.up}
-        self.stalls.append(
-            replace(facts, nodes=names, start_ns=start_ns, end_ns=run.now * 1000, errors=errors, standing=standing)
-        )
+        stall = replace(facts, nodes=names, start_ns=start_ns, end_ns=run.now * 1000, standing=standing)
+        if facts.name != LEFT_BEHIND:
+            errors = frequent_errors(op for op in failed if op.node in names)
+            written = {name: ns for name, ns in self._writes.acknowledged_ns.items() if name in names}
+            stall = replace(stall, errors=errors, last_write_ns=written)
+        self.stalls.append(stall)
 
     # -- where nodes stand -------------------------------------------------------------------------------------------
     def _applied_index(self, node: SimulatedNode) -> int:

@@ -67,7 +67,11 @@ def _leaders(stall: Stall) -> str:
 
 def _errors(stall: Stall) -> str:
     errors = "; ".join(f"{count:,} × {error}" for error, count in stall.errors.items())
-    return f"Writes got: {errors}." if errors else ""
+    last = ""
+    if stall.last_write_ns:
+        node, time_ns = max(stall.last_write_ns.items(), key=lambda item: item[1])
+        last = f"The last write of these nodes succeeded at {at(time_ns)}, on {node}. "
+    return f"{last}Writes got: {errors}." if errors else ""
 
 
 def _standing(stall: Stall) -> str:

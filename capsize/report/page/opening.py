@@ -105,6 +105,8 @@ def _also(chapter: Chapter, first: Chapter) -> tuple[str, str]:
 def _effect(story: Story, verdict: Verdict) -> list[tuple[str, str]]:
     chapter = story.chapters[0]
     lines: list[tuple[str, str]] = []
+    if "stall" in chapter.lead.details:
+        return lines
     if chapter.lead.operations or chapter.lead.name in STOPPED or (story.effect and story.effect.operations):
         return lines  # the headline is about clients
     seen = chapter.seen or next((anomaly for anomaly in story.order if anomaly.operations), None)

@@ -61,7 +61,9 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeLane], t
         steps += [Step(e.node, int((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MOST_EVENTS:]]
     elif anomaly.name == "crashed":
         steps += _crash(anomaly, trail)
-    if shown.name in STOPPED:
+    if "stall" in anomaly.details:
+        steps += _stall(JsonObject.of(anomaly.details["stall"]))
+    elif shown.name in STOPPED:
         steps += _at_the_end(nodes, trail)
     return steps
 
@@ -118,6 +120,21 @@ def _acknowledges_too_much(arrival: JsonObject) -> bool:
     current = (arrival["ev"], message.get("type"), message.get("term")) == ("recv", "AER", state.get("term"))
     known = current and state.get("role") == "L" and message.get("ok") and state.array("last")
     return bool(known) and (message.whole("idx") or 0) > _index(arrival, "last")
+
+
+def _stall(stall: JsonObject) -> Iterator[Step]:
+    """Yield the last write of each stalled node, and where each node stood when the stall was last seen."""
+    end_ns, standing, stalled = stall.whole("end_ns") or 0, stall.child("standing"), stall.texts("nodes")
+    for node in dict.fromkeys([*stalled, *standing]):
+        if (written_ns := stall.child("last_write_ns").whole(node)) is not None:
+            yield Step(node, written_ns, "context", "acknowledges its last write")
+        indexes = ((word, standing.child(node).whole(f"{word}_index")) for word in ("commit", "applied"))
+        facts = ", ".join(f"{word} {index}" for word, index in indexes if index is not None)
+        if node in stalled:
+            text = "still takes no write" if stall.whole("goal") is None else "is still behind"
+            yield Step(node, end_ns, "breach", text, facts)
+        else:
+            yield Step(node, end_ns, "proof", "runs", facts)
 
 
 def _at_the_end(nodes: Sequence[NodeLane], trail: Trail) -> Iterator[Step]:
