@@ -120,7 +120,7 @@ def _known_lines(verdict: Verdict) -> list[str]:
     lines = [f"known   {match}" for match in matches(verdict.anomalies)]
     others = [anomaly for anomaly in verdict.anomalies if anomaly.known_bug is None]
     if lines and others:
-        lines.append(f"new     no known bug matches {counted_names(others)}")
+        lines.append(f"other   no known bug matches {counted_names(others)}")
     return lines
 
 

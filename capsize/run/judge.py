@@ -39,7 +39,7 @@ def import_checkers() -> None:
     for module in (
         "checker.crashed", "checker.health", "checker.invariants.digests", "checker.invariants.dumped",
         "checker.invariants.polled", "checker.linearizability.engines", "checker.progress", "checker.readmission",
-        "checker.replaced_leaders", "history.formats.jsonl", "run.evidence",
+        "checker.replaced_leaders", "history.formats.jsonl", "run.evidence", "run.known_bugs",
     ):  # fmt: skip
         import_module(f"capsize.{module}")
 
@@ -68,6 +68,7 @@ def judge(
     from capsize.config import RunConfig
     from capsize.run import library
     from capsize.run.evidence import Evidence
+    from capsize.run.known_bugs import with_known_bugs
     from capsize.run.untested import most_lost_power, untested, unverified_snapshots
     from capsize.workloads import loading
 
@@ -108,7 +109,8 @@ def judge(
         return merge("run", [*first, *judged, *last])
 
     judged = [checked(each, history, limit) for each in checkers]
-    return _explained(judged, history, model, whole, on_verdict, evidence)
+    verdict = _explained(judged, history, model, whole, on_verdict, evidence)
+    return with_known_bugs(verdict, evidence.system.known_bugs, run, Timeline.of(history), evidence.logs)
 
 
 def judge_history(

@@ -173,6 +173,7 @@ class ClusterSession:
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{kept_logs(cluster, self.folder / 'nodes')}") from error
         self._note_what_cannot_be_tested()
+        self.facts["release"] = cluster.release()
         known = len(self.plan.left_out)
         self.plan = as_it_runs(self.plan)
         for reason in self.plan.left_out[known:]:
@@ -432,6 +433,7 @@ class ClusterSession:
     def _collect(self) -> None:
         nodes = self.folder / "nodes"
         self.facts["wall_offsets_ns"].append(wall_offset_ns())
+        self.facts["unchecked"] = self.cluster.unchecked()
         self.facts["not_collected"] = self.cluster.collect(nodes)
         if not self.facts["not_collected"]:
             self.facts["unreached"] = unreached(possible_states(self.plan, self.cluster.backend), self.folder)

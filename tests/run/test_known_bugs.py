@@ -3,21 +3,31 @@
 from __future__ import annotations
 
 import json
+import re
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
+from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.checker.timeline import Timeline
+from capsize.cli.run import as_text
 from capsize.cluster.known_bugs import KnownBug
+from capsize.cluster.loading.find import load
+from capsize.cluster.node import Node
+from capsize.config import RunConfig
 from capsize.history.operation import Operation
 from capsize.history.store import write_json
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict
 from capsize.report.issue import write_issue
 from capsize.report.page.html import render
 from capsize.report.text import problems
+from capsize.run.judge import judge
 from capsize.run.known_bugs import with_known_bugs
+from capsize.run.plan import Place, RunPlan
+from capsize.run.runner import run as carry_out
 
 S = 10**9
 BUG = KnownBug("old-reads", "an old leader reads", "https://bugs.example/7", ("stale-read",))
@@ -96,7 +106,7 @@ def stored(folder: Path, link: str) -> Verdict:
 def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
     verdict = stored(tmp_path, BUG.link)
     sentence = "stale-read matches the known bug old-reads: an old leader reads"
-    assert problems(verdict)[-2:] == [f"known   {sentence} ({BUG.link})", "new     no known bug matches lost-write"]
+    assert problems(verdict)[-2:] == [f"known   {sentence} ({BUG.link})", "other   no known bug matches lost-write"]
     known, new = json.loads((tmp_path / "verdict.json").read_text())["anomalies"]
     assert known["known_bug"] == {"name": "old-reads", "title": BUG.title, "link": BUG.link}
     assert "known_bug" not in new
@@ -108,3 +118,42 @@ def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
 def test_a_page_links_only_to_the_web(tmp_path: Path) -> None:
     stored(tmp_path, "javascript:alert(1)")
     assert 'href="javascript' not in render(tmp_path)
+
+
+class Published(FakeSystem):
+    """A system whose servers are older than its option says, and one of whose checks does not run."""
+
+    version = "2.0.0"
+    known_bugs = (replace(BUG, anomalies=("stale-read", "lost-write"), fixed_in=("1.5.3",)),)
+
+    def release(self, node: Node) -> str:
+        return "v1.5.2"
+
+    def unchecked(self) -> Mapping[str, str]:
+        return {"that leases last": "no node granted one"}
+
+
+def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_run(tmp_path: Path) -> None:
+    world = World()
+    world.bugs.add("lossy")
+
+    def place(plan: RunPlan, label: str) -> Place:
+        return Place(cluster_of(world, plan.system), "fake: this is a test")
+
+    config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)
+    finished = carry_out(config, tmp_path, open_place=place)
+    for text in (as_text(finished), render(finished.folder)):
+        assert "the known bug old-reads: an old leader reads" in text
+        assert "not checked: that leases last, because no node granted one" in text
+    again = judge(finished.folder)
+    assert [anomaly.known_bug for anomaly in again.anomalies] == [a.known_bug for a in finished.verdict.anomalies]
+
+
+def test_the_example_of_the_page_is_a_known_bug_of_a_toml_file(tmp_path: Path) -> None:
+    page = (Path(__file__).parents[2] / "docs" / "known-bugs.md").read_text()
+    (example,) = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)
+    file = tmp_path / "system.toml"
+    file.write_text(f'name = "mine"\n[node]\ncommand = ["x"]\n[client]\ncommand = ["y"]\n{example}')
+    (bug,) = load(str(file)).known_bugs
+    assert matches(bug)
+    assert not matches(bug, run={"release": "1.5.3"})
