@@ -95,11 +95,11 @@ class StatusPoller:
 
     def hear(self, polls: Polls) -> None:
         """Record what changed in one round of answers."""
-        for name, poll in polls.items():
+        for node, poll in polls.items():
             if poll is not None:
                 self._note(poll)
-            elif name in self._times:  # record its next answer: it shows when a restarted node is back
-                self._times[name] = 0
+            elif node in self._times:  # record its next answer: it shows when a restarted node is back
+                self._times[node] = 0
         name, term = leading({name: None if poll is None else poll.status for name, poll in polls.items()})
         if (name, term) != self.current:
             self.current = name, term

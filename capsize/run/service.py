@@ -176,7 +176,7 @@ class ServiceWatch:
     def _measure(self, names: Sequence[str]) -> None:
         """Record the nodes' statuses, which of them are down, and what the slowest machine has left for them."""
         statuses = {
-            name: {word: value for word in SHOWN if (value := getattr(status, word)) is not None}
+            name: {word: field for word in SHOWN if (field := getattr(status, word)) is not None}
             for name, status in self._cluster.statuses().items()
             if status is not None
         }
