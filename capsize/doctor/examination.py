@@ -49,8 +49,8 @@ START, FRESH = "start", "fresh"
 """The first check, which always runs, and the last one, on a second cluster."""
 NAMES = (START, *CHECKS, FRESH)
 RELAYED = (
-    "clients connect through a relay, which carries only TCP; only Stream and HttpClient can follow an address that a "
-    "server advertises, such as in a redirect"
+    "clients connect through a relay: a client program cannot follow an address that a server advertises, such as a "
+    "redirect"
 )
 LONG_S = 5.0
 """A check that takes longer says what it does."""
