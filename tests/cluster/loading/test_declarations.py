@@ -138,7 +138,7 @@ N1, N2, N3 = Peer(1), Peer(2), Peer(3)
 def test_the_client_of_the_first_node_argument_answers_a_hook(
     hook: str, arguments: tuple[Any, ...], request_sent: list[Any], answer: Any, result: Any, tmp_path: Path
 ) -> None:
-    system = described(tmp_path, client=f"{hook} = true", **{request_sent[1]: {"type": "ok", "result": answer}})
+    system = described(tmp_path, "", f"{hook} = true", **{request_sent[1]: {"type": "ok", "result": answer}})
     assert system.capabilities() == {hook}
     assert getattr(system, hook)(*arguments) == result
     assert json.loads((tmp_path / "request.json").read_text()) == request_sent
