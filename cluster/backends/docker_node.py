@@ -105,6 +105,9 @@ class DockerNode(Node):
     def why_no_pressure(self) -> str:
         """Set limits and read them back: some engines claim limits that they lack, or accept and ignore them."""
         try:
+            before = self.agent.limits.read()
+            if before.cpus or before.memory_bytes:  # those of `System.container`: they work, and must stay
+                return ""
             self._update(TRIAL_CPUS, TRIAL_BYTES, "the engine cannot limit CPU and memory of a running container")
             try:
                 applied = self.agent.limits.read()

@@ -109,6 +109,17 @@ def test_limits_that_the_engine_accepts_and_ignores_are_missing(monkeypatch: pyt
         backend.destroy()
 
 
+def test_trying_limits_keeps_those_that_the_adapter_has_set() -> None:
+    backend = DockerBackend(LABEL, disk="plain")
+    backend.container = {"mem_limit": 512 << 20}
+    try:
+        (node,) = backend.create(1)
+        assert node.agent.limits.read().memory_bytes == 512 << 20
+        assert "pressure" in backend.capabilities()
+    finally:
+        backend.destroy()
+
+
 def test_two_runs_side_by_side_get_networks_of_their_own_and_no_foreign_rule_is_flushed() -> None:
     first, second = DockerBackend(f"{LABEL}-a", disk="plain"), DockerBackend(f"{LABEL}-b", disk="plain")
     try:
