@@ -3,6 +3,7 @@
     python bench/measure.py check          `capsize check` beside Porcupine, whole processes, on the same files
     python bench/measure.py check --all    the whole suite of 104 histories
     python bench/measure.py transactions   the same command on generated list-append transactions
+    python bench/measure.py logs           a million rows of a log: as a table, and through a function of --read
     python bench/measure.py simulator      complete runs of the reference Raft a minute, in virtual time
     python bench/measure.py core --core ./driver    runs of a Raft library a minute and core, in virtual time
     python bench/measure.py runs           what tracing, and capsize's own disk, cost a cluster
@@ -18,6 +19,7 @@ Where a peer is missing, its columns stay empty.
 from __future__ import annotations
 
 import argparse
+import csv
 import json
 import os
 import random
@@ -167,6 +169,81 @@ def transactions(folder: Path) -> int:
         else:
             row(f"{count:,}", *texts, theirs.text, f"{theirs.cpu_s / costs[-1].cpu_s:.2f}")
     return 0
+
+
+# -- logs ----------------------------------------------------------------------------------------------------------
+LOG_FIELDS = ("client", "op", "key", "value", "result", "start", "end", "outcome")
+CONVERT = """
+from capsize.history.logs import operation
+
+def convert(row):
+    common = dict(client=row["client"], key=row["key"], start=row["start"], end=row["end"], outcome=row["outcome"])
+    if row["op"] == "read":
+        return operation("read", result=row["result"], **common)
+    return operation("write", value=row["value"], **common)
+"""
+PLAIN_LOOP = """
+import csv, json, sys
+from convert import convert
+
+with open(sys.argv[1], newline="") as file:
+    for record in csv.DictReader(file) if sys.argv[1].endswith(".csv") else map(json.loads, file):
+        convert(record)
+"""
+
+
+def write_log(path: Path, count: int, *, texts: bool = False) -> None:
+    """Write reads and writes of ten clients on 100 keys, one row each; a write in 1000 gets no answer.
+
+    Values are integers and times nanoseconds since 1970; with `texts`, values are words and times ISO 8601.
+    """
+    dice, held = random.Random(count), dict[str, object]()
+
+    def moment(time_us: int) -> object:
+        if texts:
+            return f"2026-01-01T10:{time_us // 60_000_000:02}:{time_us % 60_000_000 / 1e6:09.6f}Z"
+        return 1_750_000_000 * 10**9 + time_us * 1000
+
+    with path.open("w", encoding="ascii", newline="") as file:
+        table = csv.writer(file)
+        table.writerows([LOG_FIELDS] if path.suffix == ".csv" else [])
+        for number in range(count):
+            key, start, end = (
+                f"k{dice.randrange(100)}",
+                moment(100 * number),
+                moment(100 * number + dice.randrange(10, 900)),
+            )
+            if dice.random() < 0.5:
+                held[key] = f"value-{number}" if texts else number
+                ending = (None, "timeout") if dice.random() < 0.001 else (end, "ok")
+                cells = (number % 10, "write", key, held[key], None, start, *ending)
+            else:
+                cells = (number % 10, "read", key, None, held.get(key), start, end, "ok")
+            if path.suffix == ".csv":
+                table.writerow(cells)
+            else:
+                file.write(json.dumps(dict(zip(LOG_FIELDS, cells, strict=True))) + "\n")
+
+
+def logs(folder: Path, *, count: int = 1_000_000) -> int:
+    """Read and judge a long log; the peer of --read is a loop that only calls the same function for each record."""
+    (folder / "convert.py").write_text(CONVERT)
+    (folder / "loop.py").write_text(PLAIN_LOOP)
+    head(f"{count:,} operations", "capsize check", "with --read", "a plain loop", "--read over the loop")
+    wrong = False
+    for name, file, texts in (
+        ("CSV", "a.csv", False),
+        ("CSV, words and dates", "b.csv", True),
+        ("JSON lines", "c.jsonl", False),
+    ):
+        write_log(path := folder / file, count, texts=texts)
+        plain = cost_of([*CAPSIZE, "check", path, "--quiet"])
+        read = cost_of([*CAPSIZE, "check", path, "--quiet", "--read", f"{folder / 'convert.py'}:convert"])
+        loop = cost_of([sys.executable, folder / "loop.py", path])
+        wrong = wrong or any(cost.exit_code != 0 for cost in (plain, read, loop))
+        row(name, plain.text, read.text, loop.text, f"{read.cpu_s / loop.cpu_s:.2f}")
+        path.unlink()
+    return int(wrong)
 
 
 # -- simulator -----------------------------------------------------------------------------------------------------
@@ -354,7 +431,14 @@ def report(folder: Path, *, operations: int = 100_000) -> int:
     return 0
 
 
-PARTS = {"transactions": transactions, "simulator": simulator, "runs": runs, "relay": relay, "report": report}
+PARTS = {
+    "transactions": transactions,
+    "logs": logs,
+    "simulator": simulator,
+    "runs": runs,
+    "relay": relay,
+    "report": report,
+}
 
 
 def main() -> int:

@@ -22,7 +22,7 @@ __all__ = ["check", "parse_budget"]
 )  # fmt: skip
 @click.option(
     "--level", default="", show_default=False,
-    help="Isolation level to hold transactions to, e.g. strict-serializable (docs/transactions.md).",
+    help="Isolation level of transactions, e.g. strict-serializable (docs/transactions.md); for registers, sequential.",
 )  # fmt: skip
 @click.option(
     "--checker", default="", show_default=False,
@@ -31,16 +31,30 @@ __all__ = ["check", "parse_budget"]
 )  # fmt: skip
 @click.option(
     "--format", default="", show_default=False,
-    help=f"One of {', '.join(FORMATS)}; by default recognised.",
+    help=f"One of {', '.join(FORMATS)}; by default recognised. With --read, `lines` gives it lines of text.",
 )  # fmt: skip
 @click.option(
     "--field", "fields", multiple=True, metavar="PART=NAME", default=(), show_default=False,
-    help="Name a field of a log: result=output.value, key=reg, ignore=region (docs/history-format.md).",
+    help="Name a field of a log: result=output.value, key=reg, ignore=region (docs/own-logs.md).",
 )  # fmt: skip
 @click.option(
     "--word", "words", multiple=True, metavar="THEIRS=OURS", default=(), show_default=False,
     help="Say what a word in a log means: ACK=ok, 'no row=nothing', inc=incr.",
 )  # fmt: skip
+@click.option(
+    "--read",
+    default="",
+    show_default=False,
+    metavar="FILE.py:FUNCTION",
+    help="Convert each record of a log with your function; `capsize init --reader LOG` writes one.",
+)
+@click.option(
+    "--time-limit",
+    default="",
+    show_default=False,
+    metavar="DURATION",
+    help="Search each history for at most this long (30s, 5m), then answer UNKNOWN with what is known.",
+)
 @click.option(
     "--budget", default="", show_default=False,
     help="Limit for each key: steps, bytes or both (50M, 2GB, 50M,2GB), or none.",
@@ -56,17 +70,19 @@ __all__ = ["check", "parse_budget"]
 @options.quiet
 def check(
     paths: Sequence[Path], model: str, level: str, checker: str, format: str, fields: Sequence[str],
-    words: Sequence[str], budget: str, report: Path | None, write: bool, junit: Path | None, summary: Path | None,
-    as_json: bool, quiet: bool,
+    words: Sequence[str], read: str, time_limit: str, budget: str, report: Path | None, write: bool,
+    junit: Path | None, summary: Path | None, as_json: bool, quiet: bool,
 ) -> int:  # fmt: skip
     """Judge histories and stored runs.
 
-    Is there an order of the operations that explains every answer? FILE may also be a folder of histories, or a run.
+    Is there an order of the operations that explains every answer? FILE may also be a folder of histories, a run,
+    a pipe, or - for stdin.
 
     Without --model, capsize infers the model from the operations. An unreadable file gives one error line, and the
     other files are judged all the same. The exit code is that of the gravest verdict; invalid is the gravest.
     """
     return check_histories(
         paths, model=model, level=level, checker=checker, format=format, fields=fields, words=words, budget=budget,
-        report=report, write=write, junit=junit, summary=summary, as_json=as_json, quiet=quiet,
+        read=read, time_limit=time_limit, report=report, write=write, junit=junit, summary=summary, as_json=as_json,
+        quiet=quiet,
     )  # fmt: skip

@@ -7,22 +7,27 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import sys
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import redirect_stdout
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.cli import outputs
+from capsize.cli.check_input import load_function, with_pipes_copied
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history.store import HISTORY, RUN, read_json
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
     from capsize.cli.judgement import Judgement
+    from capsize.history.formats.chosen import Chosen
 
 BIG_BYTES = 64 << 20
 """From this size on, capsize announces that it reads a file: it takes seconds."""
@@ -31,60 +36,51 @@ SAY_EVERY_S = 5.0
 
 def check_histories(
     paths: Sequence[Path], *, model: str = "", level: str = "", checker: str = "", format: str = "",
-    fields: Sequence[str] = (), words: Sequence[str] = (), budget: str = "", report: Path | None = None,
-    write: bool = False, junit: Path | None = None, summary: Path | None = None, as_json: bool = False,
-    quiet: bool = False,
+    fields: Sequence[str] = (), words: Sequence[str] = (), read: str = "", budget: str = "", time_limit: str = "",
+    report: Path | None = None, write: bool = False, junit: Path | None = None, summary: Path | None = None,
+    as_json: bool = False, quiet: bool = False,
 ) -> int:  # fmt: skip
     """Judge and print; return the exit code. The arguments are the options of `capsize check`."""
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    from capsize.cli.judgement import judge_path
+    from capsize.cli.judgement import judge_path, unmatched_options
     from capsize.history.folders import histories_in
-    from capsize.history.formats.chosen import parse_chosen
     from capsize.history.verdict import gravest_code
-    from capsize.report.plain import terminal_line
 
-    limit = parse_budget(budget)
-    chosen = parse_chosen(fields, words) if fields or words else None
+    limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
     _refuse_unknown_words(model, level, checker)
-    histories = [path for given in paths for path in histories_in(given)]
-    _refuse_options_for_runs(histories, model, level, format, [*fields, *words])
-    if write:
-        _refuse_incomplete_verdicts(histories, checker)
-    _refuse_reports(histories, report, write=write)
-    judges = (("--model", model), ("--level", level), ("--checker", checker))
-    judged_by = [text for flag, value in judges if value for text in (flag, value)]
+    chosen = _chosen(fields, words, read)
     judged: list[Judgement] = []
-    for number, path in enumerate(histories, 1):
-        progress = FileProgress(path, number, len(histories), quiet=quiet or as_json)
-        first: list[str] = []  # the headline, which is printed before the explanation is known
-
-        def print_headline(
-            judgement: Judgement, first: list[str] = first, progress: FileProgress = progress
-        ) -> None:  # fmt: skip
-            progress.state = "judged; looking for the smallest explanation"
-            if not as_json:
-                first += judgement.lines()[:1]
-                _print(first)
-
-        with progress:
-            judgement = judge_path(
-                path, model=model, level=level, checker=checker, format=format, chosen=chosen, budget=limit,
-                on_verdict=print_headline, progress=progress.keys,
-            )  # fmt: skip
-        if judgement.error and not format:
-            judgement = _with_advice(judgement, fields, words, judged_by)
-        judgement = _with_report(judgement, report, write=write, alone=len(histories) == 1)
-        judged.append(judgement)
-        if not as_json:
-            _print(judgement.lines()[len(first) :])
-            if judgement.error:
-                print(terminal_line(f"capsize: {judgement.error}"), file=sys.stderr, flush=True)
-    code = gravest_code([judgement.exit_code for judgement in judged])
+    with with_pipes_copied(paths) as readable:
+        histories = [path for given in readable for path in histories_in(given)]
+        _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
+        if write:
+            _refuse_incomplete_verdicts(histories, checker, time_limit)
+        _refuse_reports(histories, report, write=write)
+        alone = len(histories) == 1
+        judge = partial(
+            judge_path,
+            model=model,
+            level=level,
+            checker=checker,
+            format=format,
+            chosen=chosen,
+            budget=limit,
+            time_limit_s=limit_s,
+            alone=alone,
+        )
+        for number, path in enumerate(histories, 1):
+            progress = FileProgress(path, number, len(histories), quiet=quiet or as_json)
+            judged.append(_check(path, judge, progress, report, alone=alone, write=write, as_json=as_json))
+    codes = [judgement.exit_code for judgement in judged]
+    if not any(judgement.error for judgement in judged) and (unmatched := unmatched_options(chosen, "any file")):
+        print(f"capsize: {unmatched}", file=sys.stderr)
+        codes.append(unmatched.exit_code)
+    code = gravest_code(codes)
     given_options = [
-        *judges, ("--format", format),
-        *(("--field", each) for each in fields), *(("--word", each) for each in words), ("--budget", budget),
-        ("--report", str(report or "")),
+        ("--model", model), ("--level", level), ("--checker", checker), ("--format", format),
+        *(("--field", each) for each in fields), *(("--word", each) for each in words), ("--read", read),
+        ("--budget", budget), ("--time-limit", time_limit), ("--report", str(report or "")),
     ]  # fmt: skip
     given = [text for flag, value in given_options if value for text in (flag, value)]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *(["--write"] if write else [])])
@@ -101,15 +97,60 @@ def check_histories(
     return code
 
 
-def _with_advice(
-    judgement: Judgement, fields: Sequence[str], words: Sequence[str], judged_by: Sequence[str]
-) -> Judgement:  # fmt: skip
-    """Return a refusal that ends with the command that reads the file, if its columns show one."""
-    from capsize.cli.check_advice import advice_for
+def _check(
+    path: Path,
+    judge: Callable[..., Judgement],
+    progress: FileProgress,
+    report: Path | None,
+    *,
+    alone: bool,
+    write: bool,
+    as_json: bool,
+) -> Judgement:
+    """Judge one history, write its report, and print its verdict or its error."""
+    from capsize.report.plain import terminal_line
 
-    if not judgement.path.is_file() or not (advice := advice_for(judgement.path, fields, words, judged_by)):
-        return judgement
-    return replace(judgement, error=f"{judgement.error.partition('; ')[0]}; {advice}")
+    headline: list[str] = []  # it is printed before the explanation is known
+
+    def print_headline(judgement: Judgement) -> None:
+        progress.state = "judged; looking for the smallest explanation"
+        if not as_json:
+            headline.extend(judgement.lines()[:1])
+            _print(headline)
+
+    with progress:
+        judgement = judge(path, on_verdict=print_headline, progress=progress.keys)
+    judgement = _with_report(judgement, report, write=write, alone=alone)
+    if not as_json:
+        _print(judgement.lines()[len(headline) :])
+        seen = judgement.refusal.lines() if judgement.refusal else []
+        for line in [f"capsize: {judgement.error}", *seen] if judgement.error else []:
+            print(terminal_line(line), file=sys.stderr, flush=True)
+    return judgement
+
+
+def _chosen(fields: Sequence[str], words: Sequence[str], read: str) -> Chosen | None:
+    """Return what the options say about the logs; None without such options."""
+    if not (fields or words or read):
+        return None
+    from capsize.history.formats.chosen import parse_chosen
+
+    chosen = parse_chosen(fields, words)
+    if not read:
+        return chosen
+    with redirect_stdout(sys.stderr):
+        return replace(chosen, function=load_function(read), options=(*chosen.options, "--read", read))
+
+
+def _parse_time_limit(text: str) -> float | None:
+    """Return the seconds of `--time-limit`, None if it is empty. Raises UsageError."""
+    if not text:
+        return None
+    match = re.fullmatch(r"(\d+(?:\.\d+)?) ?(s|m|min|h|)", text.strip())
+    seconds = float(match[1]) * {"m": 60, "min": 60, "h": 3600}.get(match[2], 1) if match else 0
+    if not 0 < seconds < 10**8:
+        raise UsageError(f"--time-limit: {text!r} is not a duration; use seconds, or 30s, 5m or 2h")
+    return seconds
 
 
 def parse_budget(text: str) -> Budget | None:
@@ -200,11 +241,11 @@ def _refuse_unknown_words(model: str, level: str, checker: str) -> None:
 
 
 def _refuse_options_for_runs(
-    histories: Sequence[Path], model: str, level: str, format: str, names: Sequence[str]
-) -> None:  # fmt: skip
+    histories: Sequence[Path], model: str, level: str, format: str, names: Sequence[str], read: str
+) -> None:
     """Raise UsageError for options that would be ignored: a run is judged by its own workload, in its own words."""
     for path in histories:
-        if not path.is_dir() or not (model or level or format or names):
+        if not path.is_dir() or not (model or level or format or names or read):
             continue
         own = str(read_json(path / RUN).get("model") or "")
         given = (
@@ -212,6 +253,7 @@ def _refuse_options_for_runs(
             ("--level", level, ""),
             ("--format", format, "capsize"),
             ("--field", " ".join(names), ""),
+            ("--read", read, ""),
         )
         ignored = next(((flag, word) for flag, word, harmless in given if word not in ("", harmless)), None)
         if ignored:
@@ -222,8 +264,10 @@ def _refuse_options_for_runs(
             )
 
 
-def _refuse_incomplete_verdicts(histories: Sequence[Path], checker: str) -> None:
-    """Raise UsageError if a new verdict would lack the user's own workload, by which the run was judged before."""
+def _refuse_incomplete_verdicts(histories: Sequence[Path], checker: str, time_limit: str) -> None:
+    """Raise UsageError if a new verdict would depend on the clock, or lack the user's own workload."""
+    if time_limit:
+        raise UsageError("--write: cannot be combined with --time-limit; a stored verdict does not depend on the clock")
     for path in histories:
         workload = str(read_json(path / RUN).get("config", {}).get("workload", "")) if path.is_dir() else ""
         if ":" in workload and workload != checker:

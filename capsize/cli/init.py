@@ -60,7 +60,13 @@ NO_SERVER = "my-server"
 )
 @click.option("--core", is_flag=True, help="Write a core for `capsize simulate --core` instead.")
 @click.option("--goroutines", is_flag=True, help="With --core: for a Go library that has goroutines and timers.")
-def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool) -> int:
+@click.option(
+    "--reader",
+    type=click.Path(path_type=Path),
+    metavar="LOG",
+    help="Write a function for `capsize check LOG --read` instead, with the fields of this log in it.",
+)
+def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, reader: Path | None) -> int:
     """Write the files that you need to test the system in this folder.
 
     FOLDER (capsize-tests) gets a description of the system, a client that speaks HTTP, and a pytest test;
@@ -69,7 +75,16 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool) ->
 
     With --core, FOLDER (capsize-core) gets a program that `capsize simulate --core` can run at once. Put your Raft
     library into it (docs/simulate.md).
+
+    With --reader, FOLDER (this one) gets a Python file whose function converts the records of your own log
+    (docs/own-logs.md).
     """
+    if reader is not None:
+        from capsize.cli.init_reader import init_reader
+
+        if core or goroutines or lang:
+            raise UsageError("--reader: cannot be combined with --core, --goroutines or --lang")
+        return init_reader(reader, folder or Path())
     here = Path.cwd()
     language = lang or next((known for name, known in MARKS.items() if (here / name).exists()), "python")
     if goroutines and lang not in (None, "go"):

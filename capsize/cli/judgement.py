@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import shlex
+import sys
 import time
 from collections.abc import Callable
+from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.checker.models import MODELS
-from capsize.checker.models.model import plain
+from capsize.cli.check_doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered, refuse_unread_key
+from capsize.cli.check_notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.history.columns import History
 from capsize.history.folders import is_run
@@ -19,16 +21,14 @@ from capsize.history.garbage import uncollected
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, word_of
 from capsize.report.plain import count
-from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problems
+from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problems, unchecked
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
+    from capsize.cli.check_reading import Kind
+    from capsize.cli.check_refusal import Refusal
     from capsize.history.formats.chosen import Chosen
     from capsize.run.criterion import Criterion
-
-COARSE = "many events have equal times and count as concurrent, which can hide anomalies"
-ONLY_ORDER = "; if the lines are in order, leave the times out"
-"""Advice for formats that do not need times."""
 
 Progress = Callable[[int, int], None]
 
@@ -54,6 +54,9 @@ class Judgement:
     options: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     report: Path | None = None
+    kinds: tuple[Kind, ...] = ()
+    """How the log was read, if that took options or a function."""
+    refusal: Refusal | None = None
 
     @property
     def word(self) -> str:
@@ -71,10 +74,14 @@ class Judgement:
         ]  # fmt: skip
         lines = [first_line(self.word, *facts)]
         lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
+        if self.kinds:
+            from capsize.cli.check_reading import reading_lines
+
+            lines += reading_lines(self.kinds)
         if back := figures.get("clock_ran_back"):
             events = count(back, "event")
             lines.append(f"  note    the clock ran backwards at {events}; docs/history-format.md explains their order")
-        notes = [figures.get("also_possible", ""), *self.notes, not_tested(self.verdict)]
+        notes = [figures.get("also_possible", ""), *self.notes, not_tested(self.verdict), *unchecked(self.verdict)]
         lines += [f"  note    {note}" for note in notes if note]
         if self.report is not None:
             lines.append(f"  report  {self.report}")
@@ -84,14 +91,41 @@ class Judgement:
         """Return the judgement for --json."""
         data: dict[str, Any] = {"file": str(self.path), "exit_code": self.exit_code}
         if self.error:
-            return data | {"error": self.error}
+            return data | {"error": self.error} | (self.refusal.to_json() if self.refusal else {})
         assert self.verdict is not None
         figures: dict[str, Any] = {"model": self.model, "operations": self.operations, "keys": self.keys}
         if self.notes:
             figures["notes"] = list(self.notes)
+        if self.kinds:
+            figures["read_as"] = [kind.to_json() for kind in self.kinds]
         if self.report is not None:
             figures["report"] = str(self.report)
         return data | figures | {"verdict": self.verdict.to_json()}
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The options of `capsize check` that say how to read and to judge."""
+
+    model: str
+    level: str
+    checker: str
+    format: str
+    chosen: Chosen | None
+    budget: Budget | None
+    time_limit_s: float | None
+    alone: bool
+
+    def judged(
+        self, judge: Callable[[Budget | None, Callable[[Verdict], None]], Verdict], take: Callable[[Verdict], None]
+    ) -> Verdict:
+        """Return the verdict of `judge` within the budget and the time limit; `take` gets it as early as possible."""
+        if self.time_limit_s is None:
+            return judge(self.budget, take)
+        from capsize.cli.check_time_limit import judged_in_time
+
+        take(verdict := judged_in_time(judge, self.budget, self.time_limit_s))
+        return verdict
 
 
 OnVerdict = Callable[[Judgement], None]
@@ -107,13 +141,17 @@ def judge_path(
     format: str = "",
     chosen: Chosen | None = None,
     budget: Budget | None = None,
+    time_limit_s: float | None = None,
+    alone: bool = True,
     on_verdict: OnVerdict | None = None,
     progress: Progress | None = None,
 ) -> Judgement:
     """Judge one file or run. Errors are returned in the judgement, not raised.
 
     The history of a run is judged as the whole run, unless `model`, `level` or `checker` ask for something else.
+    If the file is checked `alone`, each option in `chosen` must match something in it.
     """
+    request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone)
     first: list[Judgement] = []  # it has the times when the verdict was first known
 
     def take(judgement: Judgement) -> None:
@@ -127,16 +165,16 @@ def judge_path(
         run = path if path.is_dir() else run_of(path)
         as_usual = chosen is None and not model and not level
         if run is not None and (path.is_dir() or (as_usual and checker in ("", _workload_of(run)))):
-            verdict = _judge_run(path, run, checker, budget, take)
+            verdict = _judge_run(path, run, request, take)
             return replace(first[0], verdict=verdict)
-        verdict, notes = _judge_file(path, model, level, checker, format, chosen, budget, take, progress)
+        verdict, notes = _judge_file(path, request, take, progress)
         if run is not None:
             whole = shlex.join(["capsize", "check", str(run)])
             notes.append(f"only the history was judged; {whole} judges the whole run")
         return replace(first[0], verdict=verdict, notes=tuple(notes))
     except CapsizeError as error:
         line = " ".join(str(error).split())
-        return Judgement(path, error=line, exit_code=error.exit_code)
+        return Judgement(path, error=line, exit_code=error.exit_code, refusal=_refusal(path, request, error))
     except MemoryError:
         return Judgement(path, error=f"{path}: not enough memory to judge this history; try a shorter one")
     except Exception as error:  # a bug of capsize must not stop the other files
@@ -144,6 +182,24 @@ def judge_path(
 
         traceback.print_exc()
         return Judgement(path, error=f"{path}: the checker broke: {in_words(error)}{line_of(error)}")
+
+
+def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | None:
+    """Return what capsize saw in a log whose shape it has refused."""
+    from capsize.cli.check_refusal import refusal_of
+    from capsize.run.criterion import Undecided
+
+    if isinstance(error, Undecided) or not path.is_file() or request.format not in ("", "operations", "json", "edn"):
+        return None
+    return refusal_of(path, error, request.chosen, by_name=bool(request.model or request.checker))
+
+
+def unmatched_options(chosen: Chosen | None, where: str) -> UsageError | None:
+    """Return the error for options that have matched nothing; None if all have."""
+    if chosen is None or not chosen.unmatched:
+        return None
+    options = ", ".join(chosen.unmatched)
+    return UsageError(f"{options}: matched nothing in {where}; check the spelling and the meaning, or leave it out")
 
 
 def run_of(path: Path) -> Path | None:
@@ -161,7 +217,7 @@ def _workload_of(run: Path) -> str:
     return str(read_json(run / RUN).get("config", {}).get("workload", ""))
 
 
-def _judge_run(path: Path, run: Path, checker: str, budget: Budget | None, on_verdict: OnVerdict) -> Verdict:
+def _judge_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -> Verdict:
     """Judge a run by everything in its folder `run`; `path` is what the user named."""
     from capsize.run.judge import judge
 
@@ -169,91 +225,74 @@ def _judge_run(path: Path, run: Path, checker: str, budget: Budget | None, on_ve
     workload = _workload_of(run)
 
     def take(verdict: Verdict) -> None:
-        figures = verdict.figures["health"]
-        operations, keys = int(figures["operations"]), int(figures["keys"])
+        figures = verdict.figures.get("health", {})  # a time limit may end before they are known
+        operations, keys = int(figures.get("operations", 0)), int(figures.get("keys", 0))
         seconds = (0.0, time.perf_counter() - began)
         on_verdict(Judgement(path, verdict, "", verdict.exit_code, workload, operations, keys, seconds, run))
 
-    return judge(run, checker=checker, budget=budget, on_verdict=take)
+    return request.judged(
+        lambda budget, early: judge(run, checker=request.checker, budget=budget, on_verdict=early), take
+    )
 
 
 @uncollected()
 def _judge_file(
-    path: Path, model: str, level: str, checker: str, format: str, chosen: Chosen | None,
-    budget: Budget | None, on_verdict: OnVerdict, progress: Progress | None,
-) -> tuple[Verdict, list[str]]:  # fmt: skip
+    path: Path, request: Request, on_verdict: OnVerdict, progress: Progress | None
+) -> tuple[Verdict, list[str]]:
     """Return verdict and notes, by the model, level or checker that the user named, else by what fits the history."""
-    from capsize.run.beginning import first_value
-    from capsize.run.criterion import by_checker, by_level, by_model, fitting
-    from capsize.run.empty_reads import hint_for_nil_reads
     from capsize.run.judge import judge_history
 
-    began = time.perf_counter()
-    format = format or recognise(path, chosen)
-    history = read_history(path, format, chosen=chosen)
+    began, chosen = time.perf_counter(), request.chosen
+    with redirect_stdout(sys.stderr):  # what the user's function prints is no part of the answer
+        history = read_history(path, request.format or None, chosen=chosen)
+    format = "operations" if chosen and chosen.function else request.format or recognise(path, chosen)
+    if request.alone and (unmatched := unmatched_options(chosen, str(path))):
+        raise unmatched
     read_s = time.perf_counter() - began
     if progress is not None:
         progress(0, len(history.keys()))
-    criteria: list[Criterion]
-    if checker:
-        criteria = [by_checker(checker)]
-    elif level:
-        criteria = [by_level(level)]
-    elif model:
-        criteria = [by_model(model, progress)]
-    else:
-        criteria = fitting(history, own_format=format == "capsize", progress=progress)
-    criterion = criteria[0]
+    criteria = _criteria(history, request, format, progress)
+    criterion, kinds = criteria[0], _kinds(history) if chosen else ()
+    refuse_unordered(history, criterion)
 
     def take(verdict: Verdict) -> None:
         if verdict.valid is not True:
-            _refuse_other_shapes(history, criterion)
+            refuse_other_shapes(history, criterion)
+        if verdict.valid is False and format == "operations":
+            refuse_unread_key(history, criterion, request.budget)
+            if not request.model:
+                refuse_initial_text(history, criterion)
         keys = int(verdict.figures.get("keys") or len(history.keys()))
         seconds = (read_s, time.perf_counter() - began - read_s)
         on_verdict(Judgement(
             path, verdict, "", verdict.exit_code, criterion.name, len(history), keys, seconds, None, history,
-            criterion.options,
+            (*history.options, *criterion.options), kinds=kinds,
         ))  # fmt: skip
 
     try:
-        verdict = judge_history(history, criteria, budget=budget, on_verdict=take)
+        verdict = request.judged(
+            lambda budget, early: judge_history(history, criteria, budget=budget, on_verdict=early), take
+        )
     except UsageError:
         if len(criteria) > 1:  # perhaps the user need not choose, because the file has another fault
-            _refuse_other_shapes(history, criterion)
+            refuse_other_shapes(history, criterion)
         raise
-    notes = list(history.reading)
-    if verdict.valid is not True:
-        from capsize.cli.origins import origins
-        from capsize.history.formats.unread import unread_fields
-
-        texts = (text for anomaly in verdict.anomalies[:ANOMALIES_SHOWN] for text in anomaly.because)
-        notes += filter(None, [origins(history, texts), unread_fields(history, path, format, chosen)])
-    if verdict.valid is not False:
-        advice = "; log finer times" if format == "operations" else ONLY_ORDER
-        notes += [COARSE + advice] if _has_coarse_times(history) else []
-    elif criterion.model is not None and (first := first_value(history, criterion.model)):
-        option = shlex.quote(f"{criterion.model.name}={first}")
-        usual = "empty" if criterion.model.init() is None else plain(criterion.model.init())
-        notes.append(f"if keys start as {first}, not {usual}, use --model {option}")
-    if hint := hint_for_nil_reads(verdict, criterion.model, format):
-        notes.append(hint)
-    return verdict, notes
+    return verdict, list(filter(None, notes_on(path, format, history, criterion, verdict)))
 
 
-def _refuse_other_shapes(history: History, criterion: Criterion) -> None:
-    """Raise HistoryError if no answer can be right because of its shape; a user's own model may know any shape."""
-    if criterion.model is None and criterion.options[:1] == ("--checker",):
-        return
-    if criterion.model is None or (type(criterion.model) in MODELS.values() and "append" not in history.asked):
-        from capsize.history.formats.shapes import refuse_other_shapes
+def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[Criterion]:
+    from capsize.run.criterion import by_checker, by_level, by_model, fitting
 
-        refuse_other_shapes(history)
+    if request.checker:
+        return [by_checker(request.checker)]
+    if request.level:
+        return [by_level(request.level, request.model)]
+    if request.model:
+        return [by_model(request.model, progress)]
+    return fitting(history, own_format=format == "capsize", progress=progress)
 
 
-def _has_coarse_times(history: History) -> bool:
-    """Return whether a fifth of the first events have the same time as others, so that anomalies may be hidden."""
-    if not (history.timed and history.tied) or history.backwards:
-        return False
-    first = history[:1000].columns
-    times = [int(time) for column in (first.call_ns, first.return_ns) for time in column if time >= 0]
-    return len(set(times)) < len(times) * 0.8
+def _kinds(history: History) -> tuple[Kind, ...]:
+    from capsize.cli.check_reading import kinds_in
+
+    return kinds_in(history)

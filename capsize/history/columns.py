@@ -6,7 +6,7 @@ table instead.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
@@ -95,6 +95,8 @@ class History(Sequence[Operation]):
     file_times  how the file writes its times
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
+    own_fields  row -> the fields of an imported operation that capsize does not read, for the report
+    unordered_line  the first line on which a read was answered with a set or an object; 0 without one
     lines, clients  for tables: the line of each operation, and the clients of processes with another name
     assumed_unit    for tables: the unit of times that name none, as "ms"
     options     the command-line words that the file was read with, as `--field key=reg`
@@ -125,6 +127,8 @@ class History(Sequence[Operation]):
     first_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
     files: Sequence[str] = ()
     file_times: FileTimes = field(default_factory=FileTimes)
+    own_fields: Callable[[int], Mapping[str, Any]] | None = None
+    unordered_line: int = 0
 
     # --- constructors ---
 

@@ -11,6 +11,7 @@ from capsize.checker.models import (
     MODELS,
     AtLeastOnceQueue,
     Counter,
+    KeyValue,
     Model,
     NondeterministicModel,
     Queue,
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
     from capsize.checker.linearizability import Progress
     from capsize.workloads import Workload
 
+SEQUENTIAL = "sequential"
+"""The value of --level for sequential consistency of registers."""
 JEPSEN_BANK = frozenset({"read", "transfer"})
 ADD_AND_READ = frozenset({"add", "read"})
 COMMON = frozenset({"read", "write", "delete", "txn"})
@@ -60,10 +63,11 @@ class Criterion:
 
     def refuse_unknown(self, history: History) -> None:
         """Raise UsageError if the history has other operations than the workload. A model checks this itself."""
-        if self.options[:1] == ("--level",) and history.asked and "txn" not in history.asked:
+        if self.options[:1] == ("--level",) and self.model is None and history.asked and "txn" not in history.asked:
             raise UsageError(
                 f"{_path(history)}: --level judges transactions (txn), but the history has the operations "
-                f"{', '.join(sorted(history.asked))}; without --level, capsize checks whether it is linearizable"
+                f"{', '.join(sorted(history.asked))}; without --level, capsize checks whether it is linearizable, and "
+                f"with --level {SEQUENTIAL} whether it is sequentially consistent"
             )
         if self.workload is None or self.model is not None:
             return
@@ -94,13 +98,29 @@ def by_model(word: str, progress: Progress | None = None, promise: str = "") -> 
     return Criterion(model.name or word, [judge], model, ("--model", word), promise)
 
 
-def by_level(word: str) -> Criterion:
-    """Return the isolation level that `--level` names; for "", all levels are tried. Raises UsageError."""
+def by_level(word: str, model: str = "") -> Criterion:
+    """Return the level that `--level` names; for "", all isolation levels are tried. Raises UsageError.
+
+    Only the level for registers takes a `model`, for its initial value.
+    """
+    if word == SEQUENTIAL:
+        return _sequential(model)
     from capsize.checker.transactions import NAME, TransactionChecker, parse_level
 
     if not word:
         return Criterion(NAME, [TransactionChecker(None)])
     return Criterion(word, [TransactionChecker(parse_level(word))], options=("--level", word))
+
+
+def _sequential(word: str) -> Criterion:
+    from capsize.checker import sequential
+
+    model = _load_model(word or KeyValue.name)
+    if type(model) not in sequential.MODELS:
+        names = ", ".join(each.name for each in sequential.MODELS)
+        raise UsageError(f"--level {SEQUENTIAL}: it judges registers, not a {model.name}; use --model {names}, or none")
+    options = ("--level", SEQUENTIAL, *(("--model", word) if word else ()))
+    return Criterion(SEQUENTIAL, [sequential.SequentialConsistency(model.init())], KeyValue(model.init()), options)
 
 
 def by_checker(word: str, promise: str = "") -> Criterion:
@@ -165,11 +185,15 @@ PROMISES = {
 """What each object promises, for objects that share their operations with others."""
 
 
+class Undecided(UsageError):
+    """The log was read, but only the user knows what its object promises."""
+
+
 def undecided(history: History, criteria: Sequence[Criterion]) -> UsageError:
     """Return the error that asks the user to choose one of `criteria`, with the command for each."""
     path, names = _path(history), " or ".join(criterion.name for criterion in criteria)
     commands = ", or ".join(_command(history, criterion) for criterion in criteria)
-    return UsageError(f"{path}: {names}? The operations fit both, the answers fit only one. Choose with {commands}")
+    return Undecided(f"{path}: {names}? The operations fit both, the answers fit only one. Choose with {commands}")
 
 
 def also_possible(history: History, criterion: Criterion, others: Sequence[Criterion]) -> str:
@@ -206,10 +230,11 @@ def _nothing_fits(history: History) -> UsageError:
             command = shlex.join(["capsize", "check", _path(history), "--checker", name])
             return UsageError(f"{problem}; the workload {name} has them: {command}")
     near = _nearest_model(operations)
+    unknown = min(operations.difference(*(model.words for model in MODELS.values())) or operations)
     return UsageError(
         f"{problem}; choose a model with --model (capsize list models), or a workload (capsize list workloads) or your "
-        f"own checker with --checker, or say what your own words mean, such as --word {min(operations)}=read"
-        f"{near and f', or rename them: {near}'}"
+        f"own checker with --checker, or say what your own words mean, as in --word {shlex.quote(unknown)}=<OPERATION>"
+        f"{near and f'; {near}'}"
     )
 
 
@@ -222,20 +247,12 @@ def _are_balances(answer: Value) -> bool:
     )
 
 
-OTHER_WORDS = {
-    "lock": "acquire", "unlock": "release", "inc": "incr", "increment": "incr", "dec": "decr", "decrement": "decr",
-    "push": "enqueue", "offer": "enqueue", "pop": "dequeue", "take": "dequeue",
-}  # fmt: skip
-"""What other libraries call an operation, and its name here; only errors suggest these."""
-
-
 def _nearest_model(operations: frozenset[str]) -> str:
     """Return the operations of the model that has most of `operations`, or similar ones; "" if none has any."""
     from difflib import get_close_matches
 
     known = {name: sorted(model.words) for name, model in MODELS.items()}
-    meant = {OTHER_WORDS.get(word, word) for word in operations}
-    score = {name: sum(bool(get_close_matches(word, words)) for word in meant) for name, words in known.items()}
+    score = {name: sum(bool(get_close_matches(word, words)) for word in operations) for name, words in known.items()}
     # Of equally near models, one that can be read: a user's log usually has reads, too.
     name = max(score, key=lambda name: (score[name], "read" in known[name]))
     return f"the model {name} has {', '.join(known[name])}" if score[name] and not operations <= {*known[name]} else ""

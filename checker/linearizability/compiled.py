@@ -226,19 +226,22 @@ def _compile_later(kernel: Kernel, arguments: tuple[Any, ...]) -> None:
     if function.__module__ == "__main__" or not machine_code.can_store(function.__code__.co_filename):
         return
     if not _later:
-        atexit.register(_start_compiler)
+        atexit.register(compile_in_background)
     types = tuple(map(machine_code.type_of, arguments))
     if (job := (function.__module__, function.__name__, kernel.helpers, types)) not in _later:
         _later.append(job)
 
 
-def _start_compiler() -> None:
+def compile_in_background() -> None:
     """Start a process that compiles what this one would have needed. It ends by itself, within a minute."""
+    if not _later:
+        return
     import subprocess
 
     place = str(Path(capsize.__file__).parents[1])
     paths = os.pathsep.join([place, *filter(None, [os.environ.get("PYTHONPATH")])])
     argv = [sys.executable, "-P", "-m", "capsize.checker.linearizability.compiler", json.dumps(_later)]
+    _later.clear()
     try:
         subprocess.Popen(
             argv, env={**os.environ, "PYTHONPATH": paths}, start_new_session=True,

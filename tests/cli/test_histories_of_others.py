@@ -184,7 +184,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     ),
     "operations with another name": (
         lines("0 invoke inc nil", "0 ok inc nil", "0 invoke read nil", "0 ok read 1"),
-        "", 254, "--word inc=incr",
+        "", 254, "--word inc=<OPERATION>",
     ),
     "a level for operations that are no transactions": (
         lines("0 invoke write 1", "0 ok write 1"), "--level serializable", 254, "has the operations write; without",
@@ -198,10 +198,10 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
               "1 invoke txn [[:r 1 nil]]", "1 ok txn [[:r 1 1]]"),
         "--level strict-serializable", 1, "stale-read  key 1: A transaction read an old version",
     ),
-    "a table": ("time,client,op,value\n0,0,write,1\n", "", 255, "expected one line for each operation"),
+    "a table": ("time,client,op,value\n0,0,write,1\n", "", 255, "--field start=<NAME> --field end=<NAME>"),
     "operations with one time": (
         '{"client":0,"op":"write","value":1,"time":0}\n', "", 255,
-        """or two lines for each operation, {"process":0,"type":"invoke",""",
+        "--word <WORD>=invoke  (instead, if calls and answers have records of their own)",
     ),
     "keys that reads ask for": (
         lines('0 invoke put ["a" 1]', '0 ok put ["a" 1]', '0 invoke put ["b" 2]', '0 ok put ["b" 2]',
@@ -252,12 +252,12 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "everything is lost between two phases": (
         lines("0 invoke write 1 & :phase load", "0 ok write 1", "1 invoke read nil & :phase load", "1 ok read 1",
               "1 invoke read nil & :phase final", "1 ok read nil"),
-        "", 1, "note    not read: 'phase'; if one of them names the object, add --field key=phase",
+        "", 1, "note    not judged: the field 'phase'; read one with --field <PART>=phase",
     ),
     "regions that answer each from a state of their own": (
         lines("0 invoke write 1 & :region a", "0 ok write 1", "1 invoke write 2 & :region b", "1 ok write 2",
               "0 invoke read nil & :region b", "0 ok read 2", "1 invoke read nil & :region a", "1 ok read 1"),
-        "", 1, "not read: 'region'; if one of them names the object, add --field key=region",
+        "", 1, "not judged: the field 'region'",
     ),
     "everything is lost, and the reads have a revision": (
         lines("0 invoke write 1", "0 ok write 1", "1 invoke read nil", "1 ok read nil & :revision 1"),
@@ -266,7 +266,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "everything is lost, and the client omits empty answers": (
         '{"process":0,"type":"invoke","f":"write","value":1}\n{"process":0,"type":"ok","f":"write","ms":2}\n'
         '{"process":0,"type":"invoke","f":"read"}\n{"process":0,"type":"ok","f":"read","ms":1}\n',
-        "", 1, "note    not read: 'ms'",
+        "", 1, "note    not judged: the field 'ms'",
     ),
     "a lost write, and a field that explains nothing": (
         lines("0 invoke write 1 & :host a", "0 ok write 1 & :host a, :ms 1", "0 invoke write 2 & :host b",

@@ -1,4 +1,4 @@
-"""`capsize check` on logs of people's own clients: the right verdict, or a refusal that ends with the option to add."""
+"""`capsize check` on logs of people's own clients: the right verdict, or a refusal that names the option to fill in."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "an error of a read in words of its own": (
         table("0,put,x,a,,10,20,", "1,get,x,,a,22,25,", "1,get,x,,,30,40,gone", head=f"{HEAD},err"),
-        "", 0, "not judged: 1 read with the error 'gone'; if it means that there was nothing, add --word gone=nothing",
+        "", 0, "1 get that ended with 'gone'; if that is an answer, add --word gone=<nothing|fail|info>",
     ),
     "the same with its meaning": (
         table("0,put,x,a,,10,20,", "1,get,x,,a,22,25,", "1,get,x,,,30,40,gone", head=f"{HEAD},err"),
@@ -67,33 +67,33 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "a sentence that was read": (
         table("1,get,x,,sorry no luck,1,2", "0,put,x,a,,10,20", "1,get,x,,a,30,40"), "", 255,
-        "if nothing was there, add --word 'sorry no luck=nothing'",
+        "--word 'sorry no luck'=<nothing|fail|info>",
     ),
     "the answer beside how it went": (
         table("0,put,x,a,ok,10,20", "1,get,x,a,ok,30,40", "1,get,y,,not_found,50,60"), "", 0, "VALID",
     ),
-    "0 and 1 as a status": (answered("b", "0", "status"), "", 255, "if 0 does, add --field error=status"),
+    "0 and 1 as a status": (answered("b", "0", "status"), "", 255, "--word 0=<ok|fail|"),
     "0 as no error": (answered("b", "0", "status"), "--field error=status", 0, "VALID"),
     "1 in a column called ok": (answered("b", "1", "ok"), "", 0, "VALID"),
-    "an outcome in words of its own": (answered("b", "ACK", "status"), "", 255, "log --word ACK=ok"),
+    "an outcome in words of its own": (answered("b", "ACK", "status"), "", 255, "--word ACK=<ok|fail|"),
     "the same with the meaning": (answered("a", "ACK", "status"), "--word ACK=ok", 1, "stale-read"),
-    "Some(a)": (table("0,put,x,a,,1,2", "1,get,x,,Some(a),3,4"), "", 255, "--field 'result=result:Some(*)'"),
+    "Some(a)": (table("0,put,x,a,,1,2", "1,get,x,,Some(a),3,4"), "", 255, "--field result=result:<"),
     "Some(a), named": (
         table("0,put,x,a,,1,2", "1,get,x,,Some(a),3,4"), "--field 'result=result:Some(*)'", 0, "VALID",
     ),
-    "base64": (table("0,put,x,red,,1,2", "1,get,x,,cmVk,3,4"), "", 255, "--field result=result:base64"),
+    "base64": (table("0,put,x,red,,1,2", "1,get,x,,cmVk,3,4"), "", 255, "--field result=result:<base64|"),
     "base64, named": (table("0,put,x,red,,1,2", "1,get,x,,cmVk,3,4"), "--field result=result:base64", 0, "VALID"),
     "bytes of Python": (table("0,put,x,red,,1,2", "1,get,x,,b'red',3,4"), "", 0, "VALID"),
     "names of its own": (
         NAMED, "", 255,
-        "--field start=t0 --field end=t1 --field value=payload --field result=got --field key=account",
+        "--field start=<NAME> --field end=<NAME>",
     ),
     "names of its own, named": (
         NAMED, "--field start=t0 --field end=t1 --field key=account --field value=payload --field result=got", 0,
         "VALID",
     ),
     "an unknown column": (
-        table("0,put,x,a,,1,2,7", "1,get,x,,a,3,4,8", head=f"{HEAD},zone"), "", 255, "log --field ignore=zone",
+        table("0,put,x,a,,1,2,7", "1,get,x,,a,3,4,8", head=f"{HEAD},zone"), "", 255, "--field <PART>=zone",
     ),
     "operations of its own": (
         table("0,inc,x,1,,1,2", "0,read,x,,1,3,4"), "--word inc=incr", 0, "VALID",
@@ -109,7 +109,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
         table("0,put,x,a,,1000000,2000000", "1,get,x,,,3000000,4000000", head=HEAD + "_us"), "", 1, "at 4.000 s",
     ),
     "answers with a version": (
-        VERSIONED, "", 255, "log --field result=value.v",
+        VERSIONED, "", 255, "--field result=value.<NAME>",
     ),
     "answers with a version, named": (VERSIONED, "--field result=value.v", 0, "VALID"),
     "answers and keys with other names": (
@@ -118,7 +118,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "keys that have to be named": (
         events('{"value": 1, "cell": "x"}', "", '{"value": 2, "cell": "y"}', "", '{"cell": "x"}', '{"value": 1}'),
-        "", 1, "not read: 'cell'; if one of them names the object, add --field key=cell",
+        "", 1, "not judged: the field 'cell'; read one with --field <PART>=cell",
     ),
     "keys that are named": (
         events('{"value": 1, "cell": "x"}', "", '{"value": 2, "cell": "y"}', "", '{"cell": "x"}', '{"value": 1}'),
@@ -141,14 +141,14 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "reads that show all that was written": (
         events('{"value": 1}', "", '{"value": 2}', "", "", '{"value": [1, 2]}'), "", 255,
-        "it is a set: --word write=add",
+        "it is a set or a list: --word write=<add|append>",
     ),
     "the same as a set": (
         events('{"value": 1}', "", '{"value": 2}', "", "", '{"value": [1, 2]}'), "--word write=add", 0, "VALID",
     ),
     "an unknown column with outcomes": (
         table("0,put,x,a,,1,2,200", "1,get,x,,a,3,4,503", head=f"{HEAD},http_status"), "", 255,
-        "log --field outcome=http_status",
+        "--field <PART>=http_status",
     ),
     "a request and a response": (
         '{"request": {"op": "put", "key": "x", "value": "a"}, "response": {"status": 200}, "start": 1, "end": 2}\n'

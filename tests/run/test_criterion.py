@@ -115,14 +115,14 @@ def test_reads_of_balances_alone_suggest_the_bank(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("operations", "model"),
     [
-        (("lock", "unlock"), "mutex has acquire, read, release"),
+        (("aquire", "release"), "mutex has acquire, read, release"),
         (("inc", "read"), "counter has add, decr, incr, read"),
-        (("push", "pop"), "queue has dequeue, enqueue, read"),
+        (("enq", "dequeue"), "queue has dequeue, enqueue, read"),
     ],
 )
-def test_names_of_other_libraries_suggest_the_model(operations: tuple[str, ...], model: str, tmp_path: Path) -> None:
+def test_similar_names_suggest_the_model(operations: tuple[str, ...], model: str, tmp_path: Path) -> None:
     judgement = judged(tmp_path, edn(*((0, f, "1", "1") for f in operations)))
-    assert judgement.error.endswith(f"or rename them: the model {model}")
+    assert judgement.error.endswith(f"=<OPERATION>; the model {model}")
 
 
 @pytest.mark.parametrize("name", WORKLOADS)

@@ -11,6 +11,7 @@ Its reader gives blocks of `Events` to a `Pairing`, or complete operations to `H
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -38,6 +39,8 @@ FORMATS = {
     "bench": "bench:read_bench",
 }
 """The values of --format, and their readers: a module in this folder, which is imported only then, and its function."""
+LINES = "lines"
+"""The value of --format that gives each line of a file, as text, to the function of --read."""
 WITH_FIELDS = frozenset({"json", "operations", "edn", "jepsen-text"})
 """The formats in which `--field` can name other fields."""
 
@@ -49,8 +52,9 @@ TWO_LINES = (
 """What to write if a program records histories itself: either of them."""
 
 _HEAD_BYTES = 4096
-_JSON = re.compile(rb'[\s\[]*\{\s*"[^"\\]*"\s*:')
-"""Matches the beginning of JSON objects, also inside arrays."""
+_TITLES = rb'(?:(?:#|//|[-=*]{2}|[A-Za-z](?=[^\n{}"]*\n))[^\n]*\n\s*){0,10}?'
+JSON_OBJECTS = re.compile(rb"\s*" + _TITLES + rb'[\s\[]*\{\s*"[^"\\]*"\s*:')
+"""Matches the beginning of JSON objects, also inside arrays and below a few titles."""
 _ETCD = re.compile(rb'\s*\{\s*"ClientI[dD]"\s*:')
 _ETCD_INPUT = re.compile(rb'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(?:range|txn|lease|compact|defrag)')
 _STARTS = re.compile(rb'"(?:start|call|invoke|beg[ia]n)\w*"\s*:', re.IGNORECASE)
@@ -72,23 +76,54 @@ def read_history(
     history, not to judge it.
     Raises HistoryError, or UsageError for an unknown format.
     """
-    path = Path(path)
-    if format is not None and format not in FORMATS:
+    path = path if isinstance(path, Path) else Path(path)
+    if format is not None and format not in (*FORMATS, LINES):
         raise no_such("format", format, FORMATS, flag="--format")
     with uncollected():
         if problems is not None:
             from capsize.history.formats.jsonl import salvage_jsonl
 
             return salvage_jsonl(path, problems)
-        format = format or recognise(path, chosen)
-        if chosen is None:
-            return _read(format, path)
-        format = "json" if format == "capsize" else format
-        if format not in WITH_FIELDS:
-            raise UsageError(f"--field, --word: {path} is in the format {format}, whose fields have fixed names")
-        history = _read(format, path, chosen)
-        history.options = chosen.options
+        if chosen is not None and chosen.function is not None:
+            history = _read_converted(path, format, chosen)
+        elif format is None:
+            history = _read_recognised(path, chosen)
+        else:
+            history = _read_chosen(format, path, chosen)
+        history.options = () if chosen is None else chosen.options
         return history
+
+
+def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
+    from capsize.history.formats.converted import read_converted
+    from capsize.history.formats.records import kind_of
+
+    return read_converted(path, "lines" if format == LINES else kind_of(path, chosen), chosen)
+
+
+def _read_recognised(path: Path, chosen: Chosen | None) -> History:
+    """Return the history in `path`. Jepsen's events with another name for the process also look like a table."""
+    format = recognise(path, chosen)
+    if format == "operations":
+        from capsize.history.formats.chosen import NOTHING_CHOSEN
+        from capsize.history.formats.json_events import are_jepsen_events
+        from capsize.history.formats.records import kind_of
+
+        with suppress(HistoryError):  # a table may have more: dates, pools, other words for outcomes
+            if kind_of(path, chosen or NOTHING_CHOSEN) == "json" and are_jepsen_events(path, chosen or NOTHING_CHOSEN):
+                return _read_chosen("json", path, chosen)
+    return _read_chosen(format, path, chosen)
+
+
+def _read_chosen(format: str, path: Path, chosen: Chosen | None) -> History:
+    if format == LINES:
+        raise UsageError(f"--format: {LINES} gives the lines of a file to a function; add --read FILE.py:convert")
+    if chosen is None:
+        return _read(format, path)
+    format = "json" if format == "capsize" else format
+    if format not in WITH_FIELDS:
+        raise UsageError(f"--field, --word: {path} is in the format {format}, whose fields have fixed names")
+    return _read(format, path, chosen)
 
 
 def _read(format: str, path: Path, *chosen: Chosen) -> History:
@@ -112,7 +147,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     first = lines[0] if lines else b""
     if first.startswith(b"{") and b'"capsize"' in first:
         return "capsize"
-    if _JSON.match(head):
+    if JSON_OBJECTS.match(head):
         if _ETCD.match(head) and _ETCD_INPUT.search(head):
             return "etcd-report"
         if _DBCOP.match(head):
@@ -139,7 +174,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         return "dbcop"
     if first.startswith((b"{:", b"[", b"(", b"#jepsen")) or first == b"{":
         return "edn"
-    from capsize.history.formats.operation_table import looks_like_table
+    from capsize.history.formats.delimited import looks_like_table
 
     if looks_like_table(head, chosen or NOTHING_CHOSEN, known_names=known_names):
         return "operations"

@@ -13,9 +13,11 @@ from capsize.history.columns import History
 from capsize.history.formats.blocks import blocks_of_lines
 from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.edn_columns import read_columns
-from capsize.history.formats.edn_text import KEYS, EdnError, EdnReader
-from capsize.history.formats.event_fields import as_event
+from capsize.history.formats.edn_text import EdnError, EdnReader
+from capsize.history.formats.event_fields import OWN, EventNames
 from capsize.history.formats.jepsen_events import events_of_columns, events_of_maps, read_jepsen_events
+from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.unread import with_omissions
 from capsize.history.own_events import Event
 from capsize.history.pairing import Events
 
@@ -30,25 +32,27 @@ def _blocks(path: Path) -> Blocks:
 
 def read_edn(path: Path, chosen: Chosen = NOTHING_CHOSEN, *, blocks: Callable[[Path], Blocks] = _blocks) -> History:
     """Return the history in `path`. For files that are not EDN, `blocks` converts them."""
-    return read_jepsen_events(path, lambda: _events(path, blocks(path), chosen))
+    history, omitted = read_jepsen_events(path, chosen, lambda omitted: _events(path, blocks(path), chosen, omitted))
+    return with_omissions(history, path, "edn", chosen, omitted)
 
 
-def _events(path: Path, blocks: Blocks, chosen: Chosen) -> Iterator[Events]:
+def _events(path: Path, blocks: Blocks, chosen: Chosen, omitted: Omissions) -> Iterator[Events]:
     """Yield the events of each block. Raises HistoryError if the text is not EDN."""
     all_keys = chosen is not NOTHING_CHOSEN
-    reader = EdnReader(all_keys=all_keys)
+    reader, names = EdnReader(all_keys=all_keys), EventNames(path, chosen, omitted, own=False)
     line = 1
     try:
         for lines, block in blocks:
-            if not reader.is_open and not all_keys and (columns := read_columns(block)):
+            if not reader.is_open and not all_keys and (columns := read_columns(block, reader.unread)):
                 yield events_of_columns(lines[: len(columns["type"])], columns)
                 continue
             maps: list[tuple[int, Event]] = []
             for line, text in zip(lines, block.decode("utf-8", "surrogateescape").split("\n"), strict=False):
                 for first, event in reader.feed(text, line):
-                    renamed = all_keys or not event.keys() <= KEYS
-                    maps.append((first, as_event(event, chosen, own=False) if renamed else event))
+                    if (named := names.renamed(event, first)) is not None:
+                        maps.append((first, named))
             yield events_of_maps(maps)
         reader.finish()
+        omitted.fields.update(dict.fromkeys(name for name in reader.unread if name not in OWN))
     except EdnError as reason:
         raise HistoryError(str(reason), where=f"{path}:{line}") from None

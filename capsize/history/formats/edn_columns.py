@@ -12,7 +12,7 @@ from typing import Any
 import orjson
 
 from capsize.history.formats.blocks import parse_json
-from capsize.history.formats.edn_text import KEYS, EdnError, EdnReader
+from capsize.history.formats.edn_text import KEYS, NEMESIS_PROCESS, EdnError, EdnReader
 from capsize.history.formats.event_fields import other_name
 
 MapColumns = dict[str, list[Any]]
@@ -25,8 +25,9 @@ _KEYWORD = re.compile(rb":([^\s,{}\[\]:\"]+)")
 _WHOLE = re.compile(rb'[^\s\[\]"]+ (?:[^\[\]"]*|\[[^\[\]"]*\]|"[^"]*")')
 
 
-def read_columns(block: bytes) -> MapColumns | None:
-    """Return the maps of `block`, one a line, or None if they are not plain enough."""
+def read_columns(block: bytes, unread: dict[str, None] | None = None) -> MapColumns | None:
+    """Return the maps of `block`, one a line, or None if they are not plain enough. `unread` gets their other keys."""
+    unread = {} if unread is None else unread
     lines = block.rstrip(b"\n").split(b"\n")
     strange = block.count(b"{") > len(lines) or any(sign in block for sign in (b"#", b"(", b";", b"^", b"\\", b"\t"))
     shapes: dict[int, list[int]] = {}
@@ -34,7 +35,7 @@ def read_columns(block: bytes) -> MapColumns | None:
         shapes.setdefault(-1 if strange and _ODD.search(line, 1) else line.count(_BETWEEN), []).append(at)
     columns: MapColumns = {name: [None] * len(lines) for name in KEYS}
     for shape, places in shapes.items():
-        part = (_any_shapes if shape < 0 else _one_shape)([lines[at] for at in places])
+        part = (_any_shapes if shape < 0 else _one_shape)([lines[at] for at in places], unread)
         if part is None:
             return None
         for name, items in part.items():
@@ -43,7 +44,7 @@ def read_columns(block: bytes) -> MapColumns | None:
     return columns
 
 
-def _one_shape(lines: list[bytes]) -> MapColumns | None:
+def _one_shape(lines: list[bytes], unread: dict[str, None]) -> MapColumns | None:
     """Read lines that have the same keys in the same order; None for others."""
     text = b"\n".join(lines)
     if not text.startswith(b"{:") or not text.endswith(b"}") or text.count(b"}\n{:") != len(lines) - 1:
@@ -51,6 +52,7 @@ def _one_shape(lines: list[bytes]) -> MapColumns | None:
     pieces = text[2:-1].replace(b"}\n{:", _BETWEEN).split(_BETWEEN)
     width = len(pieces) // len(lines)
     columns: dict[str, list[Any] | None] = {}
+    others: list[str] = []
     for at in range(width):
         name = pieces[at].partition(b" ")[0]
         joined = b"\n".join(pieces[at::width])
@@ -59,10 +61,16 @@ def _one_shape(lines: list[bytes]) -> MapColumns | None:
             return None
         if key in KEYS:
             columns[key] = _values(key, joined[len(prefix) :].replace(b"\n" + prefix, b"\n"), len(lines))
-        elif other_name(key) or ((b"[" in joined or b'"' in joined) and not _closed(joined)):
+        elif other_name(key) not in ("", "client") or ((b"[" in joined or b'"' in joined) and not _closed(joined)):
             return None
+        else:
+            others.append(key)
     found = {key: column for key, column in columns.items() if column is not None}
-    return found if len(found) == len(columns) and found.keys() >= {"type", "f", "process"} else None
+    if len(found) != len(columns) or not found.keys() >= {"type", "f", "process"}:
+        return None
+    if others and found["process"].count(NEMESIS_PROCESS) < len(lines):
+        unread.update(dict.fromkeys(others))
+    return found
 
 
 def _closed(joined: bytes) -> bool:
@@ -96,15 +104,15 @@ def _values(key: str, text: bytes, count: int) -> list[Any] | None:
     return values if len(values) == count and whole_times else None
 
 
-def _any_shapes(lines: list[bytes]) -> MapColumns | None:
+def _any_shapes(lines: list[bytes], unread: dict[str, None]) -> MapColumns | None:
     """Read lines one by one; None if one has no process, or other names for its fields."""
-    maps = _read_each(lines)
+    maps = _read_each(lines, unread)
     if maps is None or not all("process" in each and each.keys() <= KEYS for each in maps):
         return None
     return {name: [each.get(name) for each in maps] for name in KEYS}
 
 
-def _read_each(lines: list[bytes]) -> list[dict[str, Any]] | None:
+def _read_each(lines: list[bytes], unread: dict[str, None] | None = None) -> list[dict[str, Any]] | None:
     """Return the map of each line; None unless each line has one."""
     reader, events = EdnReader(), list[dict[str, Any]]()
     try:
@@ -114,4 +122,6 @@ def _read_each(lines: list[bytes]) -> list[dict[str, Any]] | None:
                 return None
     except (EdnError, UnicodeDecodeError):
         return None
+    if unread is not None:
+        unread.update(reader.unread)
     return events

@@ -52,6 +52,8 @@ class EdnReader:
     """
 
     def __init__(self, *, all_keys: bool = False) -> None:
+        self.unread: dict[str, None] = {}
+        """The keys of clients' maps that were not read."""
         self._all_keys = all_keys
         self._waiting: list[str] = []
         self._since = 0
@@ -133,6 +135,7 @@ class EdnReader:
         literals, last = self._literals, len(tokens) - 1
         event: dict[str, Any] = {}
         without_value: dict[str, EdnError] = {}
+        unread: list[str] = []
         at = 1
         while at < last:
             name = self._name(tokens[at])
@@ -140,6 +143,7 @@ class EdnReader:
             if start >= last:
                 raise EdnError("a map with a key but no value")
             if not name:
+                unread.append(tokens[at].removeprefix(":"))
                 at = start + 1 if tokens[start].isalnum() else form_end(tokens, start)
                 continue
             if name in event:
@@ -153,6 +157,8 @@ class EdnReader:
                 plain = name == "error" and at == start + 1 and isinstance(value, str)
                 value = value if plain else text_of(tokens[start:at])  # as it is written
             event[name] = value
+        if unread and event.get("process", NEMESIS_PROCESS) != NEMESIS_PROCESS:
+            self.unread.update(dict.fromkeys(unread))
         compared = event.get("type") in _COMPARED and event.get("process") != NEMESIS_PROCESS
         for name, problem in without_value.items():
             if name in _ALWAYS or (compared and name in ("value", "key")):

@@ -15,12 +15,15 @@ from typing import Any
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.drains import without_drains
-from capsize.history.formats.chosen import READS
+from capsize.history.formats.chosen import READS, Chosen
 from capsize.history.formats.edn_answers import KeyAnswered, in_edn, with_answers_separated
 from capsize.history.formats.edn_text import KEYS
 from capsize.history.formats.edn_values import Form, OtherForm, asks_for_keys, is_transaction, names_keys, old_and_new
+from capsize.history.formats.event_errors import is_empty_read
+from capsize.history.formats.event_fields import Settled
 from capsize.history.formats.foreign_faults import in_our_words
 from capsize.history.formats.jepsen_clients import NO_PROCESS, Clients
+from capsize.history.formats.omissions import Omissions
 from capsize.history.operation import Unordered, freeze
 from capsize.history.pairing import Events, Pairing
 
@@ -46,20 +49,23 @@ def events_of_maps(maps: Sequence[tuple[int, Mapping[str, Any]]]) -> Events:
     return events_of_columns([line for line, _ in maps], columns)
 
 
-def read_jepsen_events(path: Path, blocks: Callable[[], Iterable[Events]]) -> History:
-    """Return the history of the events in `path`; each call of `blocks` reads them from the beginning."""
+def read_jepsen_events(
+    path: Path, chosen: Chosen, blocks: Callable[[Omissions], Iterable[Events]]
+) -> tuple[History, Omissions]:
+    """Return the history of the events in `path`, and what it leaves out. Each call of `blocks` reads them anew."""
     form = Form()
     while True:  # each pass adds one property to the form, so this ends
+        omitted = Omissions()
         try:
-            return _read(path, blocks(), form)
+            return _read(path, blocks(omitted), form, chosen, omitted), omitted
         except OtherForm as other:
             form = other.form
 
 
-def _read(path: Path, blocks: Iterable[Events], form: Form) -> History:
+def _read(path: Path, blocks: Iterable[Events], form: Form, chosen: Chosen, omitted: Omissions) -> History:
     """Return the history whose values have this form. Raises OtherForm, or HistoryError."""
     pairing = Pairing(str(path))
-    clients, values = Clients(pairing), _Values(pairing, form)
+    clients, values = Clients(pairing), _Values(pairing, form, chosen, omitted)
     empty = True
     for events in blocks:
         empty = empty and not events
@@ -80,14 +86,19 @@ def _read(path: Path, blocks: Iterable[Events], form: Form) -> History:
         if form.independent:
             raise pairing.error("contains was answered [element true] for another key", 1) from None
         raise OtherForm(replace(form, independent=True)) from None
-    return replace(in_our_words(without_drains(history)), answer_field="value.1" if form.independent else "value")
+    answer_field = "value.1" if form.independent else "value"
+    return replace(
+        in_our_words(without_drains(history)), answer_field=answer_field, unordered_line=values.unordered_line
+    )
 
 
 class _Values:
     """Finds the key, the argument and the answer in each `:value`, and adds the events to a pairing."""
 
-    def __init__(self, pairing: Pairing, form: Form) -> None:
-        self._pairing = pairing
+    def __init__(self, pairing: Pairing, form: Form, chosen: Chosen, omitted: Omissions) -> None:
+        self.unordered_line = 0
+        """The first line on which a read was answered with a set or a map."""
+        self._pairing, self._chosen, self._omitted = pairing, chosen, omitted
         self._form = form
         self._pair_written = ""
         """The f of a write with two values; then the argument of a read may be a key."""
@@ -99,15 +110,36 @@ class _Values:
         if set(map(type, events.f)) - {str, type(None)}:
             at = next(at for at, f in enumerate(events.f) if not isinstance(f, str | None))
             raise self._pairing.error(f"f is {events.f[at]!r}; expected a keyword", events.line[at])
+        settled = self._settled(events)
         self._unwrap(events)
         arguments = self._read_requests(events)
         events.result = events.value
+        for at, answer in settled.items():
+            events.type[at], events.result[at], events.error[at] = "ok", answer, None
         rows = self._pairing.add(events)
+        for at in settled:
+            events.type[at] = "fail"  # it has no key or argument to compare with those of its call
+        self.unordered_line = self.unordered_line or _first_unordered(events)
         self._arguments.update((rows[at], argument) for at, argument in arguments.items())
         if self._arguments:
             self._refuse_other_reads(events, rows)
         if self._form.independent:
             self._refuse_other_keys(events, rows)
+
+    def _settled(self, events: Events) -> dict[int, bool | None]:
+        """Return the answers that errors and words stand for, by place; their events are `fail` for the moment."""
+        settled: dict[int, bool | None] = {}
+        if "fail" in events.type or "info" in events.type or Settled in set(map(type, events.value)):
+            for at, (kind, value) in enumerate(zip(events.type, events.value, strict=True)):
+                if type(value) is Settled:
+                    settled[at] = value.answer
+                elif kind in ("fail", "info") and is_empty_read(
+                    kind, events.f[at], events.error[at], self._chosen, self._omitted
+                ):
+                    settled[at] = None
+        for at in settled:
+            events.type[at], events.value[at] = "fail", None
+        return settled
 
     def _unwrap(self, events: Events) -> None:
         """Take keys and versions out of the values, and make the argument of each cas a pair."""
@@ -181,3 +213,21 @@ class _Values:
             if kind == "ok" and table.find(key) != asked[row]:
                 problem = f"{f} was answered for the key {key!r:.60}"
                 raise self._pairing.error(f"{problem}; expected {table[asked[row]]!r}, for which it was asked", line)
+
+
+def _first_unordered(events: Events) -> int:
+    """Return the first line whose answer is a set or a map, also inside a transaction; 0 without one."""
+    if not {tuple, Unordered} & set(map(type, events.value)):  # plain lines have lists, and never a set
+        return 0
+    for line, kind, f, value in zip(events.line, events.type, events.f, events.value, strict=True):
+        if kind == "ok" and isinstance(value, tuple):
+            answers = (
+                [step[2] for step in value if step[0] == "r"]
+                if is_transaction(value)
+                else [value]
+                if f in READS
+                else []
+            )
+            if any(type(answer) is Unordered and answer for answer in answers):
+                return line
+    return 0

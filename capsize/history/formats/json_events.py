@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -18,62 +19,86 @@ from capsize.history.formats import ONE_LINE, TWO_LINES
 from capsize.history.formats.blocks import in_blocks
 from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.edn_values import MICRO
-from capsize.history.formats.event_fields import as_event
+from capsize.history.formats.event_errors import is_empty_read
+from capsize.history.formats.event_fields import OWN, EventNames, other_name
 from capsize.history.formats.jepsen_events import events_of_maps, read_jepsen_events
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.jsonl import check_history_version
+from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.unread import with_omissions
 from capsize.history.operation import Unordered
 from capsize.history.own_events import Event, add_events
 from capsize.history.pairing import Pairing
 
 _NEEDED = ("type", "f", "process")
+_EXPECTED = f"expected events with type, f and process: {TWO_LINES}; or {ONE_LINE}"
+PEEKED = 20
+"""So many records show which kind of events a file has."""
 _WHOLE = re.compile(r"0$|-?[1-9]\d*$")
 
 
 def read_json_events(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     """Return the history in `path`. Raises HistoryError with the line of a wrong event."""
-    for _, event in json_values(path):
-        if isinstance(event, dict) and ("time_ns" in event or event.get("capsize") == "history"):
-            pairing = Pairing(str(path))
-            for block in in_blocks(_own_events(path, chosen)):
-                add_events(pairing, *zip(*block, strict=True))
-            return pairing.finish()
-        break
-    return read_jepsen_events(path, lambda: map(events_of_maps, in_blocks(_jepsen_maps(path, chosen))))
+    first = (event for _, event in islice(json_values(path, chosen), PEEKED) if isinstance(event, dict))
+    if any(event.get("capsize") == "history" or ("time_ns" in event and "type" in event) for event in first):
+        pairing, omitted = Pairing(str(path)), Omissions()
+        for block in in_blocks(_own_events(path, chosen, omitted)):
+            add_events(pairing, *zip(*block, strict=True))
+        history = pairing.finish()
+    else:
+        history, omitted = read_jepsen_events(
+            path, chosen, lambda omitted: map(events_of_maps, in_blocks(_jepsen_maps(path, chosen, omitted)))
+        )
+    return with_omissions(history, path, "json", chosen, omitted)
 
 
-def _own_events(path: Path, chosen: Chosen) -> Iterator[tuple[int, Event]]:
+def are_jepsen_events(path: Path, chosen: Chosen) -> bool:
+    """Return whether the first records differ from Jepsen's events only by names that the table or `--field` settle."""
+    known = OWN | chosen.ignored | {path.partition(".")[0] for path in chosen.paths}
+    records = [record for _, record in islice(json_values(path, chosen), PEEKED) if isinstance(record, dict)]
+    events = [
+        {name.removeprefix(":") for name in record}
+        for record in records
+        if _word(record.get("type", record.get(":type"))) in ("invoke", "ok")
+    ]
+    names = set[str]().union(*events)
+    return "f" in names and all(name in known or other_name(name) == "client" for name in names)
+
+
+def _own_events(path: Path, chosen: Chosen, omitted: Omissions) -> Iterator[tuple[int, Event]]:
     """Yield the events of `history.jsonl` with their lines; the header may be missing."""
-    for number, (line, event) in enumerate(json_values(path)):
-        if number == 0 and isinstance(event, dict) and "capsize" in event:
-            check_history_version(event, f"{path}:{line}")
-        else:
-            yield line, _normalized(event, path, line, chosen, own=True)
+    for line, event in _events(path, chosen, omitted, own=True):
+        kind = event["type"]
+        if kind in ("fail", "info") and is_empty_read(kind, event["f"], event.get("error"), chosen, omitted):
+            event |= {"type": "ok", "result": None, "error": None}
+        yield line, event
 
 
-def _jepsen_maps(path: Path, chosen: Chosen) -> Iterator[tuple[int, Event]]:
+def _jepsen_maps(path: Path, chosen: Chosen, omitted: Omissions) -> Iterator[tuple[int, Event]]:
     """Yield Jepsen's events with their lines, as the reader of EDN has them."""
-    for line, event in json_values(path):
+    for line, event in _events(path, chosen, omitted, own=False):
         try:
-            yield line, _as_jepsen(_normalized(event, path, line, chosen, own=False))
+            yield line, _as_jepsen(event)
         except RecursionError:
             problem = "a value nested too deep; expected a number, a string or a short array"
             raise HistoryError(problem, where=f"{path}:{line}") from None
 
 
-def _normalized(event: Any, path: Path, line: int, chosen: Chosen, *, own: bool) -> Event:
-    """Return an event with our names for its fields. Raises HistoryError if `event` is no event."""
-    if isinstance(event, dict):
-        given: dict[str, Any] = {str(name).removeprefix(":"): value for name, value in event.items()}
-        parts = as_event(given, chosen, own=own)
-        if all(name in parts for name in _NEEDED):
-            parts["process"] = _process(parts["process"])
-            return parts
-        problem = f"an object with {', '.join(map(repr, list(given)[:6])) or 'nothing'}"
-    else:
-        problem = f"{json.dumps(event)[:60]}"
-    expected = f"expected events with type, f and process: {TWO_LINES}; or {ONE_LINE}"
-    raise HistoryError(f"{problem}; {expected}", where=f"{path}:{line}")
+def _events(path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> Iterator[tuple[int, Event]]:
+    """Yield the events with our names for their fields. Raises HistoryError for a value that is no event."""
+    names = EventNames(path, chosen, omitted, own=own)
+    for number, (line, record) in enumerate(json_values(path, chosen, omitted)):
+        if not isinstance(record, dict):
+            raise HistoryError(f"{json.dumps(record)[:60]}; {_EXPECTED}", where=f"{path}:{line}")
+        given: dict[str, Any] = {str(name).removeprefix(":"): value for name, value in record.items()}
+        if number == 0 and "capsize" in given:
+            check_history_version(given, f"{path}:{line}")
+        elif (event := names.renamed(given, line)) is not None:
+            if not all(name in event for name in _NEEDED):
+                problem = f"an object with {', '.join(map(repr, list(given)[:6])) or 'nothing'}"
+                raise HistoryError(f"{problem}; {_EXPECTED}", where=f"{path}:{line}")
+            event["process"] = _process(event["process"])
+            yield line, event
 
 
 def _process(process: Any) -> Any:

@@ -30,7 +30,7 @@ def load_history(path: str | Path, *, strict: bool = True) -> History:
     Raises HistoryError that names the file, the line and what was expected. With `strict=False` an incomplete last
     line, as a killed run leaves it, is dropped and sets `truncated`.
     """
-    path = Path(path)
+    path = path if isinstance(path, Path) else Path(path)
     pairing = Pairing(str(path))
     truncated, empty = False, True
     for first_line, block in blocks_of_lines(path):

@@ -1,271 +1,234 @@
-"""Find out what the operations of a table asked, what was answered, and whether each of them happened.
-
-`vocabulary.py` has the words for that. A word that a client also wrote is a value.
-"""
+"""Give the arguments and answers of a table's operations their types, and refuse those with two meanings."""
 
 from __future__ import annotations
 
-import shlex
-from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from capsize.history.formats import TWO_LINES
-from capsize.history.formats.chosen import READS, Chosen, option
-from capsize.history.formats.operation_fields import Parts
-from capsize.history.formats.operation_table import LogTable
-from capsize.history.formats.operation_times import Time
-from capsize.history.formats.operation_values import as_truth, unified, with_types
-from capsize.history.formats.vocabulary import NO_ERROR, NOTHING, NULLS, OUTCOMES, WORDS, Part, is_nothing, plain
+import numpy as np
+
+from capsize.history.formats.cells import (
+    Cells,
+    Mask,
+    among,
+    cells_of,
+    empty_cells,
+    filled,
+    first,
+    mapped,
+    only,
+    scalars,
+)
+from capsize.history.formats.chosen import blank, open_part, open_word, opened
+from capsize.history.formats.field_names import part_of
+from capsize.history.formats.omissions import shown
+from capsize.history.formats.operation_outcomes import CONFIRMED, COUNTS, LOCKED, Outcomes
+from capsize.history.formats.operation_values import as_truth, is_unordered, unified, with_types
+from capsize.history.formats.vocabulary import NULLS
 from capsize.history.operation import INFO, OK
 
-CONFIRMED = frozenset({"write", "put"})
-"""Operations whose answer has no information."""
 NEED_VALUE = CONFIRMED | {"append", "enqueue", "cas", "txn"}
-COUNTS = frozenset({"incr", "decr"})
-LOCKED = frozenset({"acquire", "release"})
-DONE = READS | CONFIRMED | COUNTS | LOCKED | {"add", "append", "delete", "enqueue", "remove"}
-"""Operations for which true and false mean the outcome if there is no column for outcomes."""
-SYNONYMS = {"r": "read", "w": "write", "del": "delete", "set": "put"}
-WORDS_SHOWN = 3
-_SCALARS = frozenset({int, float, str, bool, type(None)})
-
-
-def read_words(table: LogTable, column: Sequence[Any], chosen: Chosen) -> list[str]:
-    """Return the operations in lower case, unless they are written `likeThis`."""
-    words: list[str] = []
-    for row, item in enumerate(column):
-        word = chosen.word(item.strip() if isinstance(item, str) else item)
-        if not isinstance(word, str) or not word or word.isdigit():
-            problem = "no operation" if word in (None, "") else f"operation {word!r}"
-            advice = f", or its meaning: --word {word}=read" if word not in (None, "") else ""
-            raise table.error(row, f"{problem}; expected a word such as read or write{advice}")
-        if word.lower().removeprefix(":") == "invoke":
-            raise table.error(row, f"calls and answers on lines of their own; expected JSON for them: {TWO_LINES}")
-        simple = word if word[1:] != word[1:].lower() and word != word.upper() else word.lower()
-        words.append(SYNONYMS.get(simple, simple))
-    return words
-
-
-def hashable(column: Sequence[Any]) -> Sequence[Any]:
-    """Return the items of a column, with one text for all arrays and objects."""
-    if _SCALARS.issuperset(map(type, column)):
-        return column
-    return [item if item is None or isinstance(item, str | int | float) else "[]" for item in column]
+_NO_ARGUMENT = frozenset({*NULLS, None, 0, "0", "-"})
+"""What a read has as its value without meaning it. In Go, a field without a value is 0."""
+_NAME = blank("NAME")
 
 
 class Answers:
-    """The outcomes, arguments and answers of a table's operations `f`, and `notes` on what was chosen."""
+    """The `value` and `result` of a table's operations; `unordered` is the first row that read a set or an object."""
 
-    def __init__(self, table: LogTable, parts: Parts, names: dict[Part, str], f: list[str], chosen: Chosen) -> None:
-        self.table, self.parts, self.names, self.f, self.chosen = table, parts, names, f, chosen
-        self.absent = "" if table.textual else None
-        nothing = [self.absent] * len(f)
-        self.outcome = [OK] * len(f)
-        self.value: list[Any] = list(parts.get("value", nothing))
-        self.result: list[Any] = list(parts.get("result", nothing))
-        self.empty: set[int] = set()
-        """Rows of reads whose outcome or error says that there was nothing."""
-        self.notes = list(table.notes)
-        self.written = {plain(item) for item, word in zip(hashable(self.value), f, strict=True) if word not in READS}
-        if chosen.words:
-            self.result = [chosen.word(item) for item in self.result]
+    def __init__(self, ends: Outcomes) -> None:
+        self.ends, self.table, self.parts, self.f = ends, ends.table, ends.parts, ends.f
+        self.value: Cells = only(ends.value, ~ends.reads)
+        self.result = ends.result
+        self.unordered: int | None = None
 
-    def read(self, end: list[Time]) -> None:
-        """Find everything out. Operations without an `end` have an unknown outcome. Raises HistoryError."""
-        if "outcome" not in self.parts and "result" in self.parts:
-            self._take_outcomes()
-        if "outcome" in self.parts:
-            self._read_outcomes(self.parts["outcome"])
-        if "error" in self.parts:
-            self._read_errors()
-        for row, time in enumerate(end):
-            if time is None and self.outcome[row] == OK:
-                self.outcome[row] = INFO
-        for row in self.empty:
-            self.result[row] = self.absent
-        self._find_answers()
-        self._clear_nothing()
-        self._read_values()
+    def read(self, displaced: Mapping[str, Cells], beside: Mapping[str, Mapping[int, Any]]) -> None:
+        """Find everything out. Raises HistoryError.
 
-    def _take_outcomes(self) -> None:
-        """Move words for outcomes out of the answers."""
-        answers = hashable(self.result)
-        reads = [row for row, word in enumerate(self.f) if word in READS]
-        shown = {plain(answers[row]) for row in reads} - {""}
-        known_words = {word for word in OUTCOMES.keys() | NOTHING if not word.isdecimal()}
-        if shown & OUTCOMES.keys() and shown <= known_words and shown.isdisjoint(self.written):
-            self.parts["outcome"] = self.parts.pop("result")  # not what was read, but how it went
-            self.result = [self.absent] * len(self.f)
-            return
-        for row, (word, answer) in enumerate(zip(self.f, answers, strict=True)):
-            if not isinstance(answer, str | bool) or not plain(answer) or str(answer).isdecimal():
-                continue
-            known = plain(answer)
-            code = None if known in self.written else OUTCOMES.get(known)
-            if code is None or (code == OK and word in READS):
-                continue
-            if word in DONE or not isinstance(as_truth(answer), bool):
-                self.outcome[row] = code
-                self.result[row] = "true" if word == "cas" and code == OK else self.absent
-
-    def _read_outcomes(self, column: Sequence[Any]) -> None:
-        """Read the column of outcomes. Its digits 1 and 0 are true and false only if it is called so."""
-        name = self.names.get("outcome", "")
-        boolean = plain(name) in ("", "ok", "success") or "outcome" in self.chosen.places
-        for row, item in enumerate(column):
-            word = plain(self.chosen.word(item)) or str(item or "").strip("-")  # `-` is empty, but `<-` is a word
-            if word in NOTHING:
-                self.outcome[row] = OK if self.f[row] in READS else INFO
-                self.empty.update([row] if self.f[row] in READS else [])
-                continue
-            if word in ("0", "1") and not boolean:
-                problem = f"{name} {item!r}: if 1 means success, add {option('outcome', name)}"
-                raise self.table.error(row, f"{problem}; if 0 does, add {option('error', name)}")
-            if word not in OUTCOMES:
-                words = ", ".join(dict.fromkeys(["ok", "fail", "info", *WORDS["ok"], *WORDS["info"]]))
-                advice = f"=fail (not done), =info (unknown) or --word {shlex.quote(f'{item}=ok')}"
-                raise self.table.error(row, f"outcome {item!r}; expected one of {words}; or its meaning: {advice}")
-            self.outcome[row] = OUTCOMES[word]
-
-    def _read_errors(self) -> None:
-        """Read the column of errors. They decide the outcome if there is no column for it."""
-        errors: list[Any] = []
-        unread: Counter[str] = Counter()
-        for row, item in enumerate(self.parts["error"]):
-            error = self.chosen.word(item)
-            if plain(error) in NO_ERROR:
-                errors.append(None)
-            elif self.f[row] in READS and is_nothing(error):
-                errors.append(None)
-                self.outcome[row] = OK
-                self.empty.add(row)
-            else:
-                errors.append(error)
-                if "outcome" not in self.parts:
-                    self.outcome[row] = INFO
-                    unread[str(error)[:60]] += self.f[row] in READS
-        self.parts["error"] = errors
-        for word, count in unread.most_common(WORDS_SHOWN):
-            if count:
-                advice = f"if it means that there was nothing, add --word {shlex.quote(f'{word}=nothing')}"
-                reads = "1 read" if count == 1 else f"{count:,} reads"
-                self.notes.append(f"not judged: {reads} with the error {word!r}; {advice}")
-
-    def _find_answers(self) -> None:
-        """Take the values of reads as their answers if there is no column for answers.
-
-        Raises HistoryError if no read has an answer: it may stand in a column that is not read.
+        `displaced`: unread columns with a name for values. `beside`: unread fields of the answers, by row.
         """
-        f, value, result, table = self.f, self.value, self.result, self.table
-        if "value" not in self.parts and (writes := [row for row, word in enumerate(f) if word in NEED_VALUE]):
-            problem = f"{f[writes[0]]} without an argument"
-            raise table.error(writes[0], f"{problem}; name its column with {option('value', 'NAME')}")
-        done = [row for row, word in enumerate(f) if word in READS and self.outcome[row] == OK]
-        reads = [row for row in done if row not in self.empty]
-        if any(result[row] not in (None, "") for row in reads):
-            for row in reads:
-                if value[row] != result[row] and _is_argument(value[row]):
-                    problem = f"{f[row]} has the value {value[row]!r} and the answer {result[row]!r}"
-                    name = self.names.get("value", "NAME")
-                    advice = "expected the name of an object as 'key'"
-                    raise table.error(row, f"{problem}; {advice}: {option('key', name)} and {option('value', 'NAME')}")
-        elif all(value[row] in (None, "") for row in reads):
-            if reads and "result" not in self.parts:
-                problem = "no read has an answer"
-                raise table.error(reads[0], f"{problem}; name its column with {option('result', 'NAME')}")
-        elif "result" in self.parts:
-            problem = f"{f[reads[0]]} has a value but no result"
-            advice = f"if the value was read, add {option('result', self.names['value'])}"
-            raise table.error(reads[0], f"{problem}; {advice}")
-        else:
-            for row in reads:
-                result[row] = value[row]
+        ends = self.ends
+        self._refuse_missing_arguments(displaced)
+        self._refuse_misplaced_answers()
+        self.result[ends.outcome != OK] = None
+        self._drop_answers_of_writes(beside)
+        self._take_truths()
+        if {"add", "append", "enqueue"} & set(self.f.words):
+            rows = np.flatnonzero(ends.reads).tolist()
+            self.unordered = next((row for row in rows if is_unordered(self.result[row])), None)
+        old, previous = self._give_types()
+        truths = filled(ends.truth) & (ends.outcome == OK)
+        self.result[truths] = ends.truth[truths]
+        if ends.swaps.any():
+            self._complete_cas(old, previous)
+        if previous is not None:
+            self._writes_as_cas(previous)
 
-    def _clear_nothing(self) -> None:
-        """Replace answers like "not found" by nothing, unless a client wrote that text."""
-        numbers = any(map(str.isdecimal, self.written))
-        counts = Counter(
-            answer for answer, word in zip(self.result, self.f, strict=True)
-            if isinstance(answer, str) and word in READS and is_nothing(answer) and not (answer.isdecimal() and numbers)
-            and plain(answer) not in self.written
-        )  # fmt: skip
-        if not counts:
+    def _writes_as_cas(self, previous: Cells) -> None:
+        """Make each write that answered with the value it replaced a cas from that value."""
+        writes = self.f.are(CONFIRMED) & (self.ends.outcome == OK)
+        if self.ends.swaps.any() and writes.any() and not filled(previous[writes]).any():
+            self.ends.omitted.other.append("no write has a previous value, so --field previous counts only for cas")
+        elif writes.any():
+            self.value[writes] = cells_of(zip(previous[writes], self.value[writes], strict=True))
+            self.result[writes] = True
+            self.f.rename(writes, "cas")
+
+    def _refuse_missing_arguments(self, displaced: Mapping[str, Cells]) -> None:
+        lacking = self.f.are(NEED_VALUE) & ~filled(self.value)
+        if "value" not in self.parts and lacking.any():
+            problem = f"{self.f[first(lacking)]} without an argument"
+            raise self.table.error(first(lacking), f"{problem}; name its column with --field value={_NAME}")
+        for name, column in displaced.items():
+            if (rows := lacking & filled(column)).any():
+                problem = f"{self.f[first(rows)]} without an argument, but {name!r} is not read"
+                raise self.table.error(first(rows), f"{problem}; a part may have several fields: add {open_part(name)}")
+
+    def _refuse_misplaced_answers(self) -> None:
+        """Raise HistoryError if the answers of reads may stand in another column."""
+        ends, table = self.ends, self.table
+        reads = ends.reads & (ends.outcome == OK) & ~ends.empty
+        answered = (reads & filled(self.result)).any()
+        if "result" not in self.parts:
+            if reads.any() and not answered:
+                raise table.error(first(reads), f"no read has an answer; name its column with --field result={_NAME}")
             return
-        self.result = [self.absent if isinstance(item, str) and item in counts else item for item in self.result]
-        for answer, count in counts.most_common(WORDS_SHOWN):
-            noun = f"{count:,} answers" if count > 1 else "1 answer"
-            self.notes.append(f"{noun} {answer!r} {'count' if count > 1 else 'counts'} as empty")
+        rows = reads & filled(ends.value)
+        rows[rows] = ends.value[rows] != self.result[rows]
+        rows[rows] = ~among(ends.value[rows], _NO_ARGUMENT if answered else {*NULLS, "-"})
+        if rows.any():
+            row, name = first(rows), ends.names.get("value", "value")
+            if not answered:
+                raise table.error(
+                    row, f"{self.f[row]} has a value but no result; add {open_part(name, 'result', 'key')}"
+                )
+            problem = f"{self.f[row]} has the value {ends.value[row]!r} and the answer {self.result[row]!r}"
+            raise table.error(row, f"{problem}; expected a read without an argument, and its object as 'key'")
 
-    def _read_values(self) -> None:
-        """Give the arguments and answers their types. A lock that was refused changes its outcome."""
-        f, outcome, answers, table, absent = self.f, self.outcome, self.result, self.table, self.absent
-        given = self.value
-        arguments = [absent if word in READS else item for word, item in zip(f, given, strict=True)]
-        truths: dict[int, bool] = {}
-        for row, (word, answer) in enumerate(zip(f, answers, strict=True)):
-            if answer == absent or (word in READS and outcome[row] == OK):
-                continue
-            if word in CONFIRMED or outcome[row] != OK:
-                if outcome[row] == OK and "outcome" not in self.parts:
-                    _refuse_reason(table, row, word, answer, given[row])
-                answers[row] = absent
-            elif word in LOCKED and as_truth(answer) is False:  # the lock was not granted
-                outcome[row], answers[row] = INFO, absent
-            elif isinstance(truth := as_truth(answer), bool):
-                truths[row], answers[row] = truth, absent
-        old, joined = self.parts.get("old"), "append" in f
-        if table.textual:
-            columns = [arguments, answers, *([old] if old else [])]
-            try:
-                arguments, answers, *rest = with_types(columns, joined=joined)
-            except ValueError as reason:
-                raise table.error(0, f"the values have {reason}") from None
-            old = rest[0] if rest else None
-            if not COUNTS.isdisjoint(f):
-                _refuse_texts(table, f, arguments, answers)
-        else:
-            arguments, answers = unified(arguments, answers, joined=joined)
-        if found := self.parts.get("found"):
-            there = [as_truth(item) for item in found]
-            truths |= {row: there[row] for row, word in enumerate(f) if word == "cas" and isinstance(there[row], bool)}
-            answers = [None if each is False else item for item, each in zip(answers, there, strict=True)]
-        for row, truth in truths.items():
-            answers[row] = truth
-        self.value, self.result = arguments, answers
-        self._complete_cas(old)
+    def _drop_answers_of_writes(self, beside: Mapping[str, Mapping[int, Any]]) -> None:
+        """Note the answers of writes. Raises HistoryError if they may be errors, or the values that were replaced."""
+        ends, table = self.ends, self.table
+        writes = self.f.are(CONFIRMED) & (ends.outcome == OK)
+        answered = writes & filled(self.result)
+        answered[answered] = ~among(self.result[answered], NULLS) & (self.result[answered] != self.value[answered])
+        answered[answered] = mapped(self.result[answered], lambda item: as_truth(item) is not True).astype(bool)
+        if "previous" not in self.parts:
+            own = {row: self.result[row] for row in np.flatnonzero(answered).tolist()}
+            fields = {name: values for name, values in beside.items() if part_of(name) is None}
+            for name, values in ({ends.names.get("result", "result"): own} | fields).items():
+                of_writes = {row: item for row, item in values.items() if writes[row]}
+                if of_writes and not ends.chosen.ignores("previous") and self._may_be_replaced(of_writes, writes):
+                    row = next(iter(of_writes))
+                    raise table.error(
+                        row,
+                        f"{self.f[row]} answered {shown(of_writes[row])} in {name!r}, and answers of writes are not "
+                        f"judged; if it is the value that was replaced, add --field previous={_NAME}; if it does not "
+                        "matter, --field ignore=previous",
+                    )
+            for row, item in own.items() if "outcome" not in self.parts else ():
+                if isinstance(item, str) and not item.isdecimal():
+                    advice = open_word(item[:200], "ok", "fail", "info")
+                    raise table.error(row, f"{self.f[row]} answered {item[:40]!r}: did it happen? Add {advice}")
+            if own and not ends.chosen.ignores("previous"):
+                for f, times in self.f.counted(answered).items():
+                    ends.omitted.add_answer(f, self.result[first(answered)], times)
+        self.result[writes] = None
 
-    def _complete_cas(self, old: Sequence[Any] | None) -> None:
+    def _may_be_replaced(self, answers: Mapping[int, Any], writes: Mask) -> bool:
+        """Return whether each answer is null, or has a value that another operation wrote to the same key."""
+        keys = scalars(self.parts.get("key", empty_cells(len(writes))))
+        rows = np.flatnonzero(writes | self.ends.swaps | self.f.are(CONFIRMED)).tolist()
+        written = {(keys[row], leaf) for row in rows for leaf in _leaves(self.value[row])}
+        return all(
+            any(leaf is None or ((keys[row], leaf) in written and leaf != self.value[row]) for leaf in _leaves(item))
+            for row, item in answers.items()
+        )
+
+    def _take_truths(self) -> None:
+        """Move true and false out of the answers, so that the others can be numbers. A refused lock is not held."""
+        ends = self.ends
+        rows = ~ends.reads & filled(self.result)
+        truths = empty_cells(len(rows))
+        truths[rows] = mapped(
+            self.result[rows], lambda item: each if isinstance(each := as_truth(item), bool) else None
+        )
+        rows = filled(truths)
+        ends.truth[rows], self.result[rows] = truths[rows], None
+        ends.outcome[rows & self.f.are(LOCKED) & ~truths.astype(bool)] = INFO
+
+    def _give_types(self) -> tuple[Cells | None, Cells | None]:
+        """Give all values their types together; return the old values of cas, and those that writes replaced."""
+        more = [part for part in ("old", "previous") if part in self.parts]
+        columns, joined = [self.value, self.result, *(self.parts[part] for part in more)], "append" in self.f.words
+        try:
+            self.value, self.result, *rest = (with_types if self.table.textual else unified)(columns, joined=joined)
+        except ValueError as reason:
+            raise self.table.error(0, f"the values have {reason}") from None
+        for row in np.flatnonzero(self.f.are(COUNTS)).tolist() if self.table.textual else ():
+            if isinstance(self.value[row], str) or isinstance(self.result[row], str):
+                problem = f"{self.f[row]} counts, but the values of this table are not all numbers"
+                raise self.table.error(row, f"{problem}; expected JSON, in which each value has its type")
+        typed = dict(zip(more, rest, strict=True))
+        return typed.get("old"), typed.get("previous")
+
+    def _complete_cas(self, old: Cells | None, previous: Cells | None) -> None:
         """Join the old and the new value of each compare-and-set, and refuse unclear answers."""
-        arguments, answers, table = self.value, self.result, self.table
-        for row in [row for row, word in enumerate(self.f) if word == "cas"]:
-            if old:
-                arguments[row] = [old[row], arguments[row]]
-            if not isinstance(arguments[row], list) or len(arguments[row]) != 2:
-                problem = f"cas {arguments[row]!r}; expected [old, new], or the old value as 'old'"
-                raise table.error(row, f"{problem}: {option('old', 'NAME')}")
-            if self.outcome[row] == OK and not isinstance(answers[row], bool):
-                if answers[row] is not None or "outcome" not in self.parts:
-                    problem = f"cas answered {answers[row]!r}; expected true or false as 'result'"
-                    raise table.error(row, f"{problem}: {option('result', 'NAME')}")
-                answers[row] = True
+        ends, table = self.ends, self.table
+        rows = np.flatnonzero(ends.swaps).tolist()
+        if old is not None:
+            self.value[rows] = cells_of(zip(old[rows], self.value[rows], strict=True))
+        for row, pair in zip(rows, self.value[rows], strict=True):
+            if not isinstance(pair, list | tuple) or len(pair) != 2:
+                problem = f"cas {pair!r}; expected [old, new], or the old value as 'old'"
+                raise table.error(row, f"{problem}: --field old={_NAME}")
+        if ends.chosen.function is not None:  # it passes empty cells on
+            self._clear_empty_old_values(rows)
+        done = ends.swaps & (ends.outcome == OK)
+        unclear = done & ~filled(ends.truth)
+        if previous is not None:
+            pairs = zip(self.value[unclear], previous[unclear], strict=True)
+            self.result[unclear] = [pair[0] == found for pair, found in pairs]
+        elif (rest := unclear & filled(self.result)).any():
+            answer = self.result[first(rest)]
+            problem = f"cas answered {answer!r}; expected true or false"
+            advice = f"{open_word(answer, 'true', 'false', 'fail', 'info')}, or if it is the value that the cas found"
+            raise table.error(first(rest), f"{problem}: {advice}, --field previous={_NAME}")
+        elif unclear.any():
+            self.result[unclear] = self._without_answer(unclear, others=bool((done & ~unclear).any()))
+
+    def _clear_empty_old_values(self, rows: list[int]) -> None:
+        """Let a cas that expects "" expect nothing, unless some client wrote that text."""
+        empty = [row for row in rows if self.value[row][0] == ""]
+        if empty and "" not in [*self.value.tolist(), *(self.value[row][1] for row in rows)]:
+            self.value[empty] = cells_of((None, self.value[row][1]) for row in empty)
+
+    def _without_answer(self, rows: Mask, *, others: bool) -> bool:
+        """Return what the missing answer of a cas means. Raises HistoryError if `others` have one."""
+        ends = self.ends
+        if (meaning := ends.chosen.answer(None)) in ("true", "false", "ok"):
+            return meaning != "false"
+        advice = open_word(None, "true", "false")
+        if others:
+            raise self.table.error(
+                first(rows), f"this cas has no answer, but others have one; say what it means: {advice}"
+            )
+        if "outcome" not in self.parts or any(
+            part_of(name) in (None, "found", "result") for name in ends.omitted.fields if "." in name
+        ):
+            raise self.table.error(
+                first(rows), f"cas answered None; expected true or false: --field found={_NAME}, or {advice}"
+            )
+        ends.omitted.other.append(
+            f"{int(rows.sum()):,} cas without an answer count as swapped; if a field has it, add --field found={_NAME}"
+        )
+        return True
 
 
-def _is_argument(value: Any) -> bool:
-    """Return whether a read has this value on purpose. In Go, a field without a value is 0."""
-    return value not in (*NULLS, None, 0, "0")
-
-
-def _refuse_texts(table: LogTable, f: list[str], arguments: list[Any], answers: list[Any]) -> None:
-    """Raise HistoryError if an operation counts, but the columns have texts, so that no cell is a number."""
-    for row, (word, amount, total) in enumerate(zip(f, arguments, answers, strict=True)):
-        if word in COUNTS and (isinstance(amount, str) or isinstance(total, str)):
-            problem = f"{word} counts, but the values of this table are not all numbers"
-            raise table.error(row, f"{problem}; expected JSON, in which each value has its type")
-
-
-def _refuse_reason(table: LogTable, row: int, word: str, answer: Any, value: Any) -> None:
-    """Raise HistoryError if a write was answered with a text that may be an error."""
-    if isinstance(answer, str) and answer != value and not answer.isdecimal():
-        advice = f"if so, add --word {shlex.quote(f'{answer[:40]}=ok')}, else =fail, or =info if unknown"
-        raise table.error(row, f"{word} answered {answer[:40]!r}: did it happen? {advice[0].upper()}{advice[1:]}")
+def _leaves(item: Any) -> Iterator[Any]:
+    """Yield the single values in a cell."""
+    inside = opened(item)
+    if isinstance(inside, dict | list | tuple):
+        for each in inside.values() if isinstance(inside, dict) else inside:
+            yield from _leaves(each)
+    else:
+        yield inside

@@ -3,59 +3,58 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from typing import Any
 
-from capsize.history.formats.operation_answers import LOCKED, hashable
+import numpy as np
+
+from capsize.history.formats.cells import Cells, Ints, Mask, first, numbered
 from capsize.history.formats.operation_table import LogTable
-from capsize.history.formats.operation_times import Time
-from capsize.history.operation import INFO
+from capsize.history.formats.operation_times import NEVER
 
 _CLIENT = re.compile(r"0$|[1-9]\d{0,17}$")
-_NEVER = 1 << 62
 
 
 def processes_of(
-    table: LogTable, clients: Sequence[Any] | None, f: list[str], outcome: list[int], start: list[int], end: list[Time],
-    order: list[int],
-) -> list[int]:  # fmt: skip
-    """Return the process of each operation; a client whose operation has an unknown outcome continues as a new one.
+    table: LogTable, clients: Cells, start: Ints, end: Ints, unknown: Mask, *, locks: bool
+) -> tuple[Ints, dict[int, str]]:
+    """Return the process of each operation, and the clients of processes that have another name.
 
-    `order` has the rows by their starts. If operations of a client overlap, it is a pool, so each of them gets
-    a process of its own. That is also done if several begin and end in one tick of the clock: their order is unknown.
+    The rows are in the order of their starts. After an `unknown` outcome, a client continues as a new process. If
+    operations of a client overlap, it is a pool, so each of them gets a process of its own. That is also done if
+    several begin and end in one tick of the clock: their order is unknown.
     """
-    count = len(f)
-    names = [None] * count if clients is None else hashable(clients)
-    latest: dict[Any, tuple[int, int]] = {}
-    pools: set[Any] = {None, ""}
-    for row in order:
-        name, own = names[row], (start[row], _NEVER if (time := end[row]) is None else time)
-        before = latest.get(name)
-        if before is not None and (before[1] > own[0] or (before == own and own[0] == own[1])):
-            pools.add(name)
-        if own[1] != _NEVER:
-            latest[name] = own
-    if not LOCKED.isdisjoint(f) and (pool := next((row for row in order if names[row] in pools), None)) is not None:
+    codes, names = numbered(clients)
+    by_client = np.argsort(codes, kind="stable")
+    pools = np.array([name in (None, "") for name in names])
+    pools[_overlapping(codes[by_client], start[by_client], end[by_client])] = True
+    if locks and pools.any():
+        row = first(pools[codes])
         problem = (
-            f"client {names[pool]!r} has operations at the same time" if names[pool] not in (None, "") else "no client"
+            "no client" if clients[row] in (None, "") else f"client {clients[row]!r} has operations at the same time"
         )
-        raise table.error(pool, f"{problem}; expected the holder of the lock as 'client', with one operation at a time")
-    numbers = {name: int(str(name)) for name in dict.fromkeys(names) if _CLIENT.match(str(name))}
-    unused = max(numbers.values(), default=-1) + 1
-    current: dict[Any, int] = {name: number for name, number in numbers.items() if name not in pools}
-    processes = [0] * count
-    for row in order:
-        name = names[row]
-        process = current.pop(name, -1)
-        if process < 0:
-            process, unused = unused, unused + 1
-        processes[row] = process
-        if name not in pools and outcome[row] != INFO:
-            current[name] = process
-    return processes
+        raise table.error(row, f"{problem}; expected the holder of the lock as 'client', with one operation at a time")
+    own = np.array([_number(name) for name in names], dtype=np.int64)
+    is_first = np.diff(codes[by_client], prepend=-1) != 0
+    begins = is_first | np.roll(unknown[by_client], 1) | pools[codes[by_client]]
+    keeps_number = is_first & ((own >= 0) & ~pools)[codes[by_client]]
+    is_new = np.zeros(len(codes), dtype=bool)
+    is_new[by_client] = begins & ~keeps_number
+    numbers = np.where(is_new, own.max() + np.cumsum(is_new), own[codes])
+    processes = np.empty_like(numbers)
+    processes[by_client] = numbers[by_client[np.flatnonzero(begins)[np.cumsum(begins) - 1]]]
+    named = is_new & np.array([name not in (None, "") for name in names])[codes]
+    return processes, dict(zip(numbers[named].tolist(), map(str, clients[named]), strict=True))
 
 
-def by_start(start: list[int], end: list[Time]) -> list[int]:
-    """Return the rows in the order of their starts, and at equal starts of their ends."""
-    spans = [(begun, _NEVER if ended is None else ended) for begun, ended in zip(start, end, strict=True)]
-    return sorted(range(len(start)), key=spans.__getitem__)
+def _number(name: Any) -> int:
+    return int(str(name)) if _CLIENT.match(str(name)) else -1
+
+
+def _overlapping(client: Ints, start: Ints, end: Ints) -> Ints:
+    """Return the clients with an operation that began before their last answer. The rows are sorted by client."""
+    latest = np.maximum.accumulate(np.where(end != NEVER, np.arange(len(end)), -1))[:-1]
+    rows = np.flatnonzero((latest >= 0) & (client[latest] == client[1:])) + 1
+    before = latest[rows - 1]
+    same_tick = (start[before] == end[rows]) & (end[before] == end[rows])
+    overlapping: Ints = client[rows[(end[before] > start[rows]) | same_tick]]
+    return overlapping

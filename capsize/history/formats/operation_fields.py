@@ -4,148 +4,180 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.errors import HistoryError
-from capsize.history.formats import ONE_LINE, TWO_LINES
-from capsize.history.formats.chosen import READS, Chosen, Place, option
-from capsize.history.formats.operation_table import LogTable
-from capsize.history.formats.vocabulary import FIELDS, PARTS, UNITS, Part, plain
+import numpy as np
 
-Parts = dict[Part, Sequence[Any]]
+from capsize.history.formats.cells import Cells, Mask, cells_of, filled, scalars
+from capsize.history.formats.chosen import Chosen, Place, blank, fields_beside, open_part, opened
+from capsize.history.formats.field_names import RESPONSE, part_of
+from capsize.history.formats.operation_table import LogTable
+from capsize.history.formats.vocabulary import MOMENTS, UNITS, VERSIONS, Part, plain
+
+Parts = dict[Part, Cells]
 """The column of each part of the operations."""
 
-_NUMBERED = re.compile("(?:id|no|number|name)$")
-"""Ends of names such as `client id` and `thread no`."""
-_UNIT = rf"({'|'.join(UNITS)})?$"
-_TIMES: dict[Part, re.Pattern[str]] = {
-    part: re.compile(rf"(?:time|ts|t)?(?:{'|'.join(map(plain, FIELDS[part]))})(?:time|timestamp|ts|at)?{_UNIT}")
-    for part in ("start", "end", "duration")
-}  # fmt: skip
-_RESPONSE = re.compile(rf"(?:time|ts|t)?response(?:time|timestamp|ts|at)?{_UNIT}")
-MOMENTS = ("time", "timestamp", "ts", "at")
-"""Names of times where calls and answers have lines of their own."""
 _INVOKED = re.compile("inv|call|request")
 """Names of starts whose end is called response."""
-_LAST_WORD = re.compile(r"([a-zµ]+|[A-Z]+)\W*$")
-_OUTPUT: dict[str, Part] = {"value": "result", "ok": "outcome", "success": "outcome"}
-"""Fields of an object `Output` that mean something else elsewhere."""
+_CALLS = frozenset({"invoke", ":invoke", "INVOKE", "Invoke"})
+PEEKED = 2000
+"""A table with lines for calls has one among its first rows."""
 
 
-def part_of(name: str) -> Part | None:
-    """Return the part of an operation that a column has by its name; None if unknown.
+@dataclass(slots=True)
+class Layout:
+    """What the columns of a table are.
 
-    >>> part_of("Client ID"), part_of("start_time_ms"), part_of("Output.Value"), part_of("amount")
-    ('client', 'start', 'result', None)
+    names       the column of each part
+    calls       the column that says `invoke`, if calls and answers have lines of their own
+    unknown     the columns that the user must explain
+    unread      the columns that are left out although they may matter
+    twice       (part, name) of columns that mean the same as one in `names`
     """
-    outer, _, inner = name.rpartition(".")
-    word = plain(inner)
-    if outer.lower() in ("output", "response") and word in _OUTPUT:
-        return _OUTPUT[word]
-    if word in PARTS:
-        return PARTS[word]
-    if PARTS.get(_NUMBERED.sub("", word)) == "client":
-        return "client"
-    return next((part for part, pattern in _TIMES.items() if pattern.match(word)), None)
+
+    names: dict[Part, str] = field(default_factory=dict[Part, str])
+    calls: str = ""
+    unknown: list[str] = field(default_factory=list[str])
+    unread: list[str] = field(default_factory=list[str])
+    twice: list[tuple[Part, str]] = field(default_factory=list[tuple[Part, str]])
+
+    @property
+    def missing(self) -> list[Part]:
+        """The parts that every operation needs, and that no column has."""
+        needed: tuple[Part, ...] = ("op",) if self.calls else ("op", "start", "end")
+        missing = [part for part in needed if part not in self.names]
+        times = [part for part in missing if part != "op"]
+        return [part for part in missing if part == "op" or len(times) > 1 or "duration" not in self.names]
 
 
-def unit_of(name: str, place: Place | None = None) -> int:
-    """Return the nanoseconds of the unit that a column of times names, or that `--field` adds; 0 if unknown.
-
-    >>> unit_of("start_ms"), unit_of("Begin (s)"), unit_of("endus"), unit_of("asks")
-    (1000000, 1000000000, 1000, 0)
-    """
-    if place is not None and place.pattern in UNITS:
-        return UNITS[place.pattern]
-    word = _LAST_WORD.search(name)
-    whole = next((match for pattern in (*_TIMES.values(), _RESPONSE) if (match := pattern.match(plain(name)))), None)
-    return UNITS.get((whole and whole[1]) or (word[1].lower() if word else ""), 0)
-
-
-def is_header(names: Iterable[str], chosen: Chosen) -> bool:
-    """Return whether these are names of columns, with an operation and its start."""
-    names = list(names)
-    parts = {part_of(name) for name in names}
-    parts |= {part for part, place in chosen.places.items() if place.within(names)}
-    return {"op", "start"} <= parts
-
-
-def calls_in(table: LogTable, chosen: Chosen) -> str:
-    """Return the column that says `invoke`, so that calls and answers have lines of their own; "" without one."""
-    calling = {"invoke", ":invoke", "INVOKE", *(word for word, meaning in chosen.words.items() if meaning == "invoke")}
-    return next((name for name, column in table.columns.items() if any(word in column for word in calling)), "")
-
-
-def find_parts(table: LogTable, chosen: Chosen) -> tuple[Parts, dict[Part, str]]:
-    """Return the column of each part, and its name. Raises HistoryError for unknown, missing and ambiguous columns."""
-    where = f"{table.path}:{table.lines[0] if table.lines else 1}"
-    names: dict[Part, str] = {}
-    parts: Parts = {}
-    for chosen_part, place in chosen.places.items():
-        found = place.within(table.columns)
-        if found is None:
-            raise HistoryError(f"--field: no {place.path!r} among {_listed(table.columns)}", where=where)
-        names[chosen_part], steps = found
-        cells = [place.of(item, steps) for item in table.columns[found[0]]]
-        parts[chosen_part] = list(map(_as_cell, cells)) if table.textual else cells
-    if calls := calls_in(table, chosen):
-        names["outcome"] = calls
-        parts.pop("outcome", None)
-    unknown: list[str] = []
+def layout_of(table: LogTable, chosen: Chosen) -> Layout:
+    """Return what the columns are, as far as their names and the options say."""
+    layout = Layout(calls=_calls_in(table, chosen))
+    names, taken = layout.names, {layout.calls}
+    for chosen_part, places in chosen.places.items():
+        for name, _ in filter(None, (place.within(table.columns) for place in places)):
+            names.setdefault(chosen_part, name)
+            if chosen_part != "previous" or part_of(name) != "result":  # else reads have their answers there
+                taken.add(name)
+    if layout.calls:
+        names["outcome"] = layout.calls
     responses: list[str] = []
-    taken = {*names.values(), *chosen.ignored}
     for name, column in table.columns.items():
-        if name in taken:
+        if chosen.ignores(name) or name in taken or not name:  # pandas numbers rows without a name
             continue
-        part = "start" if calls and plain(name) in MOMENTS else part_of(name)
-        if part == "duration" or (_RESPONSE.match(plain(name)) and _are_times(column)):
+        part = "start" if layout.calls and plain(name) in MOMENTS else part_of(name)
+        if part == "duration" or (RESPONSE.match(plain(name)) and _are_times(column[:PEEKED])):
             responses.append(name)
-            continue
-        is_id = calls and plain(name).endswith("id")
-        if part is None and name and not (is_id or means_nothing(column)):  # pandas numbers rows without a name
-            unknown.append(name)
-        if part in (None, "ignore") or part in chosen.places:
-            continue
-        if part == "op" and "op" in names and "type" in (plain(name), plain(names["op"])):
-            if plain(name) != "type":  # beside `op`, `type` is the outcome
-                names["op"], name = name, names["op"]
-            part = "outcome"
-        if part in names:
-            problem = f"{names[part]!r} and {name!r} both mean the {part}"
-            raise HistoryError(f"{problem}; choose with {option(part, name)}", where=where)
-        names[part] = name
+        elif part is None and not (layout.calls and plain(name).endswith("id")) and not _numbers_rows(column):
+            (layout.unread if _is_constant(column) else layout.unknown).append(name)
+        elif part in chosen.places or plain(name.rpartition(".")[2]) in VERSIONS:
+            layout.unread.append(name)
+        elif part is not None and part != "ignore":
+            _assign(layout, part, name)
     for name in responses:  # beside an invocation, it is its end; else a duration, or an answer
-        invoked = _RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
+        invoked = RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
         part = "end" if invoked and "end" not in names else "result" if plain(name) == "response" else "duration"
         names.setdefault(part, name)
     if {"start", "end"} <= names.keys():
         names.pop("duration", None)
-        parts.pop("duration", None)
-    missing = [part for part in (("op",) if calls else ("op", "start", "end")) if part not in names]
-    if "duration" in names and missing in (["start"], ["end"]):
-        missing = []
-    if missing:
-        problem = f"no {' and no '.join(map(repr, missing))} among {_listed(table.columns)}"
-        advice = f"name them with {' '.join(option(part, 'NAME') for part in missing)}"
-        raise HistoryError(f"{problem}; {advice}; expected {ONE_LINE}, or {TWO_LINES}", where=where)
-    if unknown:
-        problem = f"unknown column{'s' * (len(unknown) > 1)} {_listed(unknown)}"
-        advice = f"if it does not matter, add {option('ignore', ','.join(unknown))}"
-        raise HistoryError(f"{problem}; name its part, as in {option('result', unknown[0])}; {advice}", where=where)
-    for part, name in names.items():
-        parts.setdefault(part, table.columns[name])
-    return parts, names
+    return layout
 
 
-def refuse_lacking(table: LogTable, chosen: Chosen, operations: Sequence[Any]) -> None:
+def _assign(layout: Layout, part: Part, name: str) -> None:
+    names = layout.names
+    if part == "op" and "op" in names and "type" in (plain(name), plain(names["op"])):
+        if plain(name) != "type":  # beside `op`, `type` is the outcome
+            names["op"], name = name, names["op"]
+        part = "outcome"
+    if part in names:
+        layout.twice.append((part, name))
+    else:
+        names[part] = name
+
+
+def _calls_in(table: LogTable, chosen: Chosen) -> str:
+    """Return the column that says `invoke`, by the table of words or by `--word`; "" without one."""
+    calling = _CALLS | {word for word, meaning in chosen.answers.items() if plain(meaning) == "invoke"}
+    named = [place.path for place in chosen.places.get("outcome", ()) if place.path in table.columns]
+    for name in (*named, *table.columns):
+        texts = (str(item) for item in table.columns[name][:PEEKED])
+        if not calling.isdisjoint(texts):
+            return name
+    return ""
+
+
+def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
+    """Return the column of each part. Raises HistoryError for unknown, missing and ambiguous columns."""
+    for places in chosen.places.values():
+        if absent := next((place for place in places if place.within(table.columns) is None), None):
+            raise table.error(0, f"--field: no {absent.path!r} among {_listed(table.columns)}")
+    for part, name in layout.twice:
+        problem = f"{layout.names[part]!r} and {name!r} both mean the {part}"
+        raise table.error(0, f"{problem}; choose with --field {part}={blank(layout.names[part], name)}")
+    if layout.missing:
+        problem = f"no {' and no '.join(map(repr, layout.missing))} among {_listed(table.columns)}"
+        options = " ".join(f"--field {part}={blank('NAME')}" for part in layout.missing)
+        raise table.error(0, f"{problem}; add {options}")
+    if layout.unknown:
+        problem = f"unknown column{'s' if len(layout.unknown) > 1 else ''} {_listed(layout.unknown)}"
+        raise table.error(0, f"{problem}; say what each is, as in {open_part(layout.unknown[0])}")
+    parts = {part: table.columns[name] for part, name in layout.names.items()}
+    for part, places in chosen.places.items():
+        columns = [_cells_at(table, place, chosen) for place in places]
+        if part in parts and not (part == "outcome" and layout.calls):
+            parts[part] = columns[0]
+            for other in columns[1:]:
+                parts[part] = np.where(filled(parts[part]), parts[part], other)
+    return parts
+
+
+def _cells_at(table: LogTable, place: Place, chosen: Chosen) -> Cells:
+    """Return the cells that a `--field` names."""
+    name, steps = place.within(table.columns) or ("", [])
+    column = table.columns[name]
+    if any(place.has(item, steps) for item in column):
+        chosen.match(place.option)
+    if not steps and place.pattern in ("", *UNITS):
+        return column
+    items = (place.of(item, steps) for item in column.tolist())
+    return cells_of(map(_as_cell, items) if table.textual else items)
+
+
+def markers(table: LogTable, layout: Layout) -> Mask:
+    """Return the rows that only mark a phase or describe the run: they have no operation, key, value or answer."""
+    if "op" not in layout.names or (rows := ~filled(table.columns[layout.names["op"]])).all():
+        return np.zeros(len(table), dtype=bool)
+    for part in ("key", "value", "result", *(["client"] if layout.calls else [])):
+        if part in layout.names and rows.any():
+            rows &= ~filled(table.columns[layout.names[part]])
+    if layout.calls and "client" not in layout.names:  # an answer may have only the id of its call
+        for name in table.columns:
+            if plain(name).endswith("id"):
+                rows &= ~filled(table.columns[name])
+    return rows
+
+
+def unread_parts(table: LogTable, chosen: Chosen) -> dict[str, dict[int, Any]]:
+    """Return the fields of objects that `--field` reads only in part: path -> row -> value."""
+    paths, unread = chosen.paths, dict[str, dict[int, Any]]()
+    found = (place.within(table.columns) for places in chosen.places.values() for place in places)
+    for name in dict.fromkeys(name for name, steps in filter(None, found) if steps and name not in paths):
+        for row, item in enumerate(table.columns[name]):
+            for path, value in fields_beside(opened(item), name, paths):
+                unread.setdefault(path, {})[row] = value
+    return {path: values for path, values in unread.items() if not chosen.ignores(path)}
+
+
+def refuse_lacking(table: LogTable, chosen: Chosen, reads: Mask) -> None:
     """Raise HistoryError if the answer to a read is an object without the part that `--field` names."""
-    place = chosen.places.get("result")
-    name, steps = (place and place.within(table.columns)) or ("", [])
-    read = {other.path for other in chosen.places.values()}
-    for row, (f, answer) in enumerate(zip(operations, table.columns.get(name, ()), strict=False)):
-        if place and plain(f) in READS and place.lacks(answer, steps, read):
-            problem = f"the answer {str(answer)[:80]} has no {place.path!r}"
+    places, read = chosen.places.get("result", ()), chosen.paths | chosen.ignored
+    found = [(place, *within) for place in places if (within := place.within(table.columns))]
+    for row in np.flatnonzero(reads).tolist() if any(steps for _, _, steps in found) else ():
+        if all(place.lacks(table.columns[name][row], steps, read) for place, name, steps in found):
+            place, name, _ = found[0]
+            problem = f"the answer {str(table.columns[name][row])[:80]} has no {place.path!r}"
             raise table.error(row, f"{problem}; expected null if there was nothing")
 
 
@@ -153,18 +185,20 @@ def _listed(names: Iterable[str]) -> str:
     return ", ".join(map(repr, list(names)[:12]))
 
 
-def _as_cell(item: Any) -> str:
-    return "" if item is None else item if isinstance(item, str) else json.dumps(item)
+def _as_cell(item: Any) -> str | None:
+    return None if item in (None, "") else item if isinstance(item, str) else json.dumps(item)
 
 
-def _are_times(column: Sequence[Any]) -> bool:
+def _are_times(column: Cells) -> bool:
     """Return whether these may be times: numbers or dates, most of them different."""
-    return all(str(item)[:1].isdigit() for item in column) and len(set(column)) * 2 > len(column)
+    items = scalars(column[filled(column)])
+    return all(str(item).lstrip("-")[:1].isdigit() for item in items) and len(set(items)) * 2 > len(column)
 
 
-def means_nothing(column: Sequence[Any]) -> bool:
-    """Return whether a column is the same everywhere, or numbers the rows."""
-    if all(item == column[0] for item in column):
-        return True
+def _is_constant(column: Cells) -> bool:
+    return all(item == column[0] for item in column)
+
+
+def _numbers_rows(column: Cells) -> bool:
     first = str(column[0])
     return first in ("0", "1") and all(str(item) == str(number) for number, item in enumerate(column, int(first)))

@@ -1,29 +1,28 @@
-"""Read a table of any kind into columns: JSON objects, or text with separators as spreadsheets and loggers save it."""
+"""Read a table of any kind into named columns: JSON objects, or text with separators."""
 
 from __future__ import annotations
 
-import csv
-import io
-import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from itertools import pairwise
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
 
-from capsize.errors import HistoryError
-from capsize.history.formats.blocks import LINE_BYTES_MAX, open_text, read_text
-from capsize.history.formats.chosen import Chosen
-from capsize.history.formats.json_text import json_values
+import numpy as np
 
-NOT_UTF8 = "the file is not UTF-8: letters other than a to z may look wrong here; they are compared correctly"
-SEPARATORS = (",", ";", "\t", "|")
-TITLES_MAX = 10
-"""The names of the columns stand in one of this many first lines."""
-_NAME = re.compile(r"[^\W\d][\w .:/()-]*$")
-"""What people call columns."""
-_TRAILING = re.compile(r" +(?=\r?\n)")
-"""Spaces at the end of lines: behind a quoted cell they would be an error."""
+from capsize.errors import HistoryError
+from capsize.history.formats.cells import Cells, Ints, Mask, cells_of, empty_cells
+from capsize.history.formats.chosen import Chosen
+from capsize.history.formats.delimited import Delimited
+from capsize.history.formats.field_names import part_of
+from capsize.history.formats.json_text import json_blocks
+from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.records import kind_of
+
+_TEXTS = frozenset({str, type(None)})
+SHARED_MAX = 1 << 12
+"""Equal texts of a column are one object, until the column has so many different ones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,122 +30,102 @@ class LogTable:
     """Named columns of equal length, and the line of each row. Cells of a `textual` table are text, without types."""
 
     path: Path
-    columns: Mapping[str, Sequence[Any]]
-    lines: Sequence[int]
+    columns: Mapping[str, Cells]
+    lines: Ints
     textual: bool = False
-    notes: tuple[str, ...] = ()
+
+    def __len__(self) -> int:
+        return len(self.lines)
 
     def error(self, row: int, problem: str) -> HistoryError:
         """Return the error for a row."""
         return HistoryError(problem, where=f"{self.path}:{self.lines[row]}")
 
+    def take(self, rows: Ints | Mask) -> LogTable:
+        """Return the table of some rows."""
+        return replace(
+            self, columns={name: cells[rows] for name, cells in self.columns.items()}, lines=self.lines[rows]
+        )
 
-def read_table(path: Path, chosen: Chosen) -> LogTable:
+
+class TableBuilder:
+    """Collects blocks of columns. A column may be missing in some blocks."""
+
+    def __init__(self, path: Path, chosen: Chosen, *, textual: bool = False) -> None:
+        self._path, self._chosen, self._textual = path, chosen, textual
+        self._lines: list[Ints] = []
+        self._blocks: dict[str, dict[int, Cells]] = {}
+        self._shared: dict[str, dict[str | None, str | None]] = {}
+
+    def add(self, lines: Sequence[int], columns: Iterable[tuple[str, Sequence[Any]]]) -> None:
+        """Add rows."""
+        for name, items in columns:
+            self._blocks.setdefault(name, {})[len(self._lines)] = self._cells(name, items)
+        self._lines.append(
+            np.arange(lines.start, lines.stop) if isinstance(lines, range) else np.array(lines, dtype=int)
+        )
+
+    def _cells(self, name: str, items: Sequence[Any]) -> Cells:
+        if self._is_time(name) and (self._textual or {int, str}.issuperset(map(type, items))):
+            with suppress(ValueError, OverflowError):  # as objects, times would take most of the memory
+                return np.fromiter(map(int, items), dtype=np.int64, count=len(items))
+        shared = self._shared.setdefault(name, {"": None} if self._textual else {})
+        if len(shared) < SHARED_MAX and (self._textual or _TEXTS.issuperset(map(type, items))):
+            return np.fromiter(map(shared.setdefault, items, items), dtype=object, count=len(items))
+        cells = np.fromiter(items, dtype=object, count=len(items))
+        if self._textual and not all(items):
+            cells[~cells.astype(bool)] = None
+        return cells
+
+    def _is_time(self, name: str) -> bool:
+        parts = {part for part, places in self._chosen.places.items() if any(name == each.path for each in places)}
+        return all(part in ("start", "end") for part in parts or [part_of(name)])
+
+    def finish(self) -> LogTable:
+        """Return the table."""
+        columns: dict[str, Cells] = {}
+        for name in list(self._blocks):
+            blocks = self._blocks.pop(name)
+            parts = [blocks[at] if at in blocks else empty_cells(len(lines)) for at, lines in enumerate(self._lines)]
+            columns[name] = np.concatenate(parts)
+        return LogTable(self._path, columns, np.concatenate([np.zeros(0, dtype=int), *self._lines]), self._textual)
+
+
+def read_table(path: Path, chosen: Chosen, omitted: Omissions) -> LogTable:
     """Return the table in a file of JSON objects or of text with separators. Raises HistoryError."""
-    with open_text(path) as file:
-        first = file.read(64).lstrip()[:1]
-    return _read_objects(path) if first in (b"[", b"{") else _read_cells(path, chosen)
-
-
-def _read_objects(path: Path) -> LogTable:
-    """Return the table of JSON objects. Raises HistoryError for other values."""
-    values = list(json_values(path))
-    lines, records = [line for line, _ in values], [record for _, record in values]
-    for line, record in zip(lines, records, strict=True):
-        if type(record) is not dict:
+    if kind_of(path, chosen) != "json":
+        text, builder = Delimited(path, chosen, omitted), TableBuilder(path, chosen, textual=True)
+        for lines, columns in text.blocks():
+            builder.add(lines, zip(text.names, columns, strict=True))
+        return builder.finish()
+    builder = TableBuilder(path, chosen)
+    for lines, records in json_blocks(path, chosen, omitted):
+        if set(map(type, records)) != {dict}:
+            line, record = next(pair for pair in zip(lines, records, strict=True) if type(pair[1]) is not dict)
             problem = f"{str(record)[:40]!r} is no object; expected one for each operation"
             raise HistoryError(problem, where=f"{path}:{line}")
-    nested = {name for record in records[:1] for name, item in record.items() if type(item) is dict and _is_part(name)}
-    if nested or any(type(item) is dict and _is_part(name) for record in records for name, item in record.items()):
-        records = [dict(_flat(record)) for record in records]
-    names = dict.fromkeys(name for shape in dict.fromkeys(map(tuple, records)) for name in shape)
-    return LogTable(path, {name: [record.get(name) for record in records] for name in names}, lines)
+        builder.add(lines, columns_of(records))
+    return builder.finish()
 
 
-def _is_part(name: str) -> bool:
-    """Return whether a field is the request or the answer, as in Porcupine's `Operation`."""
-    return name.lower() in ("input", "output", "request", "response")
+def columns_of(records: Sequence[dict[str, Any]]) -> Iterator[tuple[str, Sequence[Any]]]:
+    """Yield the fields of records, and those of their `Input` and `Output`. In Go, "" stands for an absent value."""
+    for name, items in _fields(records):
+        if str(name).lower() not in ("input", "output", "request", "response"):
+            yield name, items
+            continue
+        if any(type(item) is not dict for item in items if item is not None):
+            yield name, [None if item == "" or type(item) is dict else item for item in items]
+        for inner, values in _fields([item if type(item) is dict else {} for item in items]):
+            yield f"{name}.{inner}", [None if value == "" else value for value in values]
 
 
-def _flat(record: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
-    """Yield the fields of a record and of its `Input` and `Output`. In Go, "" stands for an absent value."""
-    for name, item in record.items():
-        if isinstance(item, dict) and _is_part(name):
-            fields: dict[str, Any] = item
-            for inner, value in fields.items():
-                yield f"{name}.{inner}", None if value == "" else value
-        else:
-            yield name, None if item == "" and _is_part(name) else item
+def _fields(records: Sequence[dict[str, Any]]) -> Iterator[tuple[str, list[Any]]]:
+    for name in dict.fromkeys(chain.from_iterable(dict.fromkeys(map(tuple, records)))):
+        yield name, list(map(dict.get, records, repeat(name)))
 
 
-def _read_cells(path: Path, chosen: Chosen) -> LogTable:
-    """Return the table of a text with separators. Raises HistoryError for rows of another length."""
-    data = read_text(path)
-    try:
-        text = data.decode()
-        blanks = None
-    except UnicodeDecodeError:  # an old code page: which one does not matter, because cells are only compared
-        text, blanks = data.decode("latin-1"), " \t"  # in others, 0xa0 is a part of letters
-    if " \n" in text or " \r\n" in text:
-        text = _TRAILING.sub("", text)
-    header = _header(text.split("\n", TITLES_MAX)[:TITLES_MAX], chosen)
-    if header is None:
-        problem = "no line with the names of the columns; expected client, op, key, value, result, start and end"
-        raise HistoryError(problem, where=f"{path}:1")
-    number, separator = header
-    names, rows, lines = list[str](), list[list[str]](), list[int]()
-    csv.field_size_limit(LINE_BYTES_MAX)
-    reader = csv.reader(io.StringIO(text, newline=""), delimiter=separator, skipinitialspace=True, strict=True)
-    try:
-        for row in reader:
-            cells = [cell.strip(blanks) for cell in row]
-            cells = [cell[2:-1] if cell[:2] == '="' and cell[-1] == '"' else cell for cell in cells]
-            if reader.line_num <= number or not any(cells):
-                continue
-            if not names:
-                names = cells[: max(at for at, cell in enumerate(cells, 1) if cell)]
-                continue
-            if len(cells) < len(names) or any(cells[len(names) :]):
-                problem = f"{len(cells)} cells; expected {len(names)}, as in the header"
-                raise HistoryError(problem, where=f"{path}:{reader.line_num}")
-            rows.append(cells[: len(names)])
-            lines.append(reader.line_num)
-    except csv.Error as reason:
-        problem = f"no table: {reason}; expected cells with separators"
-        raise HistoryError(problem, where=f"{path}:{reader.line_num}") from None
-    if len(set(names)) < len(names):
-        twice = next(name for name in names if names.count(name) > 1)
-        raise HistoryError(f"two columns are called {twice!r}; expected one", where=f"{path}:{number + 1}")
-    columns = zip(*rows, strict=True) if rows else [() for _ in names]
-    notes = (NOT_UTF8,) if blanks else ()
-    return LogTable(path, dict(zip(names, columns, strict=True)), lines, textual=True, notes=notes)
-
-
-def looks_like_table(head: bytes, chosen: Chosen, *, known_names: bool) -> bool:
-    """Return whether a file that begins with `head` has a line with the names of columns for operations."""
-    lines = head.decode("latin-1").split("\n", TITLES_MAX)[:TITLES_MAX]
-    return _header(lines, chosen, known_names=known_names) is not None
-
-
-def _header(lines: Sequence[str], chosen: Chosen, *, known_names: bool = False) -> tuple[int, str] | None:
-    """Return the number of the line with the names of the columns, from 0, and the separator; None without one.
-
-    If they need not be `known_names`, any names above numbers are some.
-    """
-    from capsize.history.formats.operation_fields import is_header
-
-    for number, line in enumerate(lines):
-        for separator in SEPARATORS:
-            if is_header(names_in(line, separator), chosen):
-                return number, separator
-    for number, (line, row) in enumerate([] if known_names else pairwise(lines)):
-        for separator in SEPARATORS:
-            names, cells = names_in(line, separator), names_in(row, separator)
-            if len(names) == len(cells) > 3 and all(map(_NAME.match, names)) and not all(map(_NAME.match, cells)):
-                return number, separator
-    return None
-
-
-def names_in(line: str, separator: str) -> list[str]:
-    """Return the names of the columns in a line."""
-    return [name.strip().strip('"').strip() for name in line.split(separator)]
+def table_of(path: Path, records: Sequence[tuple[int, dict[str, Any]]]) -> LogTable:
+    """Return the table of some records, each given with its line."""
+    columns = {name: cells_of(items) for name, items in columns_of([record for _, record in records])}
+    return LogTable(path, columns, np.array([line for line, _ in records], dtype=int))

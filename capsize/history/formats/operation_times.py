@@ -6,22 +6,30 @@ anomaly but never invent one.
 
 from __future__ import annotations
 
+import math
 import re
+import sys
 from collections.abc import Sequence
-from dataclasses import replace
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from fractions import Fraction
 from typing import Any
 
+import numpy as np
+import numpy.typing as npt
+
 from capsize.history.file_times import FileTimes
-from capsize.history.formats.chosen import Chosen, option
-from capsize.history.formats.operation_fields import Parts, unit_of
+from capsize.history.formats.cells import Cells, Ints, Mask, among, cells_of, empty_cells, filled, first, numbered, only
+from capsize.history.formats.chosen import Chosen, blank, option
+from capsize.history.formats.field_names import unit_of
+from capsize.history.formats.operation_fields import Parts
 from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_values import lost_digits
-from capsize.history.formats.vocabulary import UNITS, Part
+from capsize.history.formats.vocabulary import NULLS, UNITS, Part
 
 _INTEGER = re.compile(r"[+-]?\d+$")
-_DECIMAL = re.compile(r"[+-]?\d+[.,]\d*(?:[eE][+-]?\d+)?$|[+-]?\d+[eE][+-]?\d+$")
+_NUMBER = re.compile(r"[+-]?\d+(?:[.,]\d*)?(?:[eE][+-]?\d+)?$")
 _ISO = re.compile(
     r"(\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(?::?\d\d)?)(?:[.,](\d+))?\s?(Z|[+-]\d\d(?::?\d\d)?)?$", re.IGNORECASE
 )
@@ -30,6 +38,7 @@ _WHOLE = re.compile(r"[+-]?\d+(?:[.,]0*)?$")
 _THOUSANDS = re.compile(r"[1-9]\d{0,2}(?:[.,]\d{3})+$")
 _DURATION = re.compile(r"(\d{1,18}(?:[.,]\d+)?(?:[eE][+-]?\d\d?)?)\s*([^\W\d]*)$")
 _EXPECTED = "expected an integer, a decimal number or ISO 8601, in one form for all"
+_OPEN_UNIT = blank("s", "ms", "us", "ns")
 _LONGEST = 10**18
 """More passes in no run, whatever the unit."""
 _EPOCH = 10**9
@@ -39,57 +48,92 @@ _YEAR_NS = 365 * 24 * 3600 * 10**9
 """Later times count from another beginning than that of the run."""
 
 TIMES: tuple[Part, ...] = ("start", "end", "duration")
-Time = int | None
+NEVER = 1 << 62
+"""The end of an operation without an answer."""
+_LARGEST = (2**31 - 1, 2**32 - 1, 2**53 - 1, 2**63 - 1, 2**63, 2**64 - 1, 2**64, sys.float_info.max, math.inf)
+_NO_END = frozenset({
+    *NULLS, "-", "Infinity", "inf", "Inf", "+Inf", "-1", "-1.0", -1, *_LARGEST, *map(str, _LARGEST),
+    *(str(float(number)) for number in _LARGEST), "9223372036854776000",
+})  # fmt: skip
+"""What programs write as the end of a call that has no answer."""
+_NO_DATES = ("0001-01-01", "1970-01-01T00:00:00Z", "9999-12-31")
+"""The same for dates: the zero of Go and of Unix, and the last day."""
+_ZONE = re.compile(r"\s?(?:Z|[+-]\d\d:?\d\d)$|$")
+_PLAIN_ISO = re.compile(r"(?:(?:19|2[01])\d\d-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d{1,9})?\n)*+")
+PEEKED = 2000
+"""So many cells show how a file writes its times."""
+
+Numbers = npt.NDArray[Any]
+"""Integers or floats."""
 
 
-def read_times(
-    table: LogTable, parts: Parts, names: dict[Part, str], chosen: Chosen
-) -> tuple[list[int], list[Time], str, FileTimes]:
-    """Return the starts and ends in nanoseconds, None for an empty end, the unit if it was assumed, and their form.
+@dataclass(frozen=True, slots=True)
+class Times:
+    """The starts and ends of operations in nanoseconds, the unit if it was assumed, and how the file writes them."""
 
-    Beside a duration, one of both is enough. Times since 1970 count from the first one, others as they are.
+    start: Ints
+    end: Ints
+    assumed_unit: str
+    form: FileTimes
+
+
+def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Chosen) -> Times:
+    """Return the times of a table's operations.
+
+    Beside a duration, a start or an end is enough. Times since 1970 count from the first one, others as they are.
     Raises HistoryError.
     """
-    units = {part: unit_of(name, chosen.places.get(part)) for part, name in names.items() if part in TIMES}
+    units = {
+        part: unit_of(name, (*chosen.places.get(part, ()), None)[0]) for part, name in names.items() if part in TIMES
+    }
     one: Part = "start" if "start" in parts else "end"
-    starts, ends = parts[one], parts["end"] if one == "start" and "end" in parts else [None] * len(parts[one])
-    for row, cell in enumerate(starts):
-        if cell is None or cell == "":
-            raise table.error(row, "an operation without a start; expected the time of its call")
-    given = [row for row, cell in enumerate(ends) if cell is not None and cell != ""]
-    cells = [*starts, *(ends[row] for row in given)]
-    times = _parsed(table, list(map(str, cells)), [*range(len(starts)), *given])
-    if not times:
-        return [], [], "", FileTimes()
-    known = [units.get(one, 0), units.get("end", 0) if given else 0]
-    if known[0] != known[1] and 0 not in known:
-        times = [time * known[at >= len(starts)] for at, time in enumerate(times)]
-        known = [1, 1]
-    _refuse_units(table, times, len(starts))
-    first, last = min(times), max(times)
-    if last - first > _LONGEST:
-        raise table.error(0, f"times from {first} to {last}; expected those of one run")
-    certain = max(known) or (1 if _ISO.match(str(cells[0])) else 0)
-    factor = certain or _nanoseconds(first, last)
-    began = first if first < 0 or first * factor > _YEAR_NS else 0
-    passed = [int((time - began) * factor) for time in times]
-    form = _form(list(map(str, cells)), began, factor, named=bool(certain))
-    finished: list[Time] = [None] * len(starts)
-    if "duration" in parts:
-        if not certain and first < _EPOCH:
-            raise table.error(0, f"{names[one]!r} names no unit; add {option(one, names[one])}:ms, or :us, :ns or :s")
+    starts, count = parts[one], len(table)
+    ends = parts["end"] if one == "start" and "end" in parts else empty_cells(count)
+    if not (known := filled(starts) & ~among(starts, {""})).all():
+        raise table.error(first(~known), f"an operation without its {one}; expected a time in {names.get(one)!r}")
+    given = np.flatnonzero(_have_ends(ends))
+    cells = np.concatenate([starts, ends[given]]) if len(given) else starts
+    times = (
+        cells if cells.dtype != object else _parsed(table, cells.tolist(), np.concatenate([np.arange(count), given]))
+    )
+    if (zero := (times[count:] == 0) & (times[given] > 0)).any():  # Go's zero
+        given, times = given[~zero], np.concatenate([times[:count], times[count:][~zero]])
+    unit, end_unit = units.get(one, 0), units.get("end", 0) if len(given) else 0
+    if unit != end_unit and unit and end_unit:
+        times = np.concatenate([times[:count].astype(object) * unit, times[count:].astype(object) * end_unit])
+        unit = end_unit = 1
+    _refuse_units(table, times, count)
+    earliest, latest = times[[times.argmin(), times.argmax()]].tolist()
+    certain = max(unit, end_unit) or (1 if _ISO.match(str(cells[0])) else 0)
+    factor = certain or _nanoseconds(earliest, latest)
+    if not (latest - earliest) * factor <= _LONGEST:
+        raise table.error(0, f"times from {earliest} to {latest}; expected those of one run")
+    began = earliest if earliest < 0 or earliest * factor > _YEAR_NS else 0
+    passed = ((times - began) * factor).astype(np.int64)
+    form = _form(list(map(str, cells[:: len(cells) // PEEKED + 1])), began, factor, named=bool(certain))
+    if "duration" in parts and "duration" in names:
+        if not certain and earliest < _EPOCH:
+            raise table.error(0, f"{names[one]!r} names no unit; add {option(one, names[one])}:{_OPEN_UNIT}")
         took = _durations(table, parts["duration"], names["duration"], units["duration"])
-        while any(each and each * 10**form.decimals % form.unit_ns for each in took):
+        while form.unit_ns > 10**form.decimals and np.any(took[took >= 0] % (form.unit_ns // 10**form.decimals)):
             form = replace(form, decimals=form.decimals + 1)
-        if one == "end":
-            return [end - (each or 0) for end, each in zip(passed, took, strict=True)], list(passed), "", form
-        finished = [None if each is None else start + each for start, each in zip(passed, took, strict=True)]
-        return passed, finished, "", form
-    for row, time in zip(given, passed[len(starts) :], strict=True):
-        finished[row] = time
-        if time < passed[row]:
-            raise table.error(row, f"ends at {ends[row]}, before its start at {starts[row]}; expected a later time")
-    return passed[: len(starts)], finished, "" if certain else _SHOWN_UNITS[factor], form
+        if one == "start":
+            return Times(passed, np.where(took < 0, NEVER, passed + took), "", form)
+        return Times(np.where(took < 0, passed.min() - took.max(), passed - took), passed, "", form)
+    finished = np.full(count, NEVER)
+    finished[given] = passed[count:]
+    if (early := finished < passed[:count]).any():
+        row = first(early)
+        raise table.error(row, f"ends at {ends[row]}, before its start at {starts[row]}; expected a later time")
+    return Times(passed[:count], finished, "" if certain else _SHOWN_UNITS[factor], form)
+
+
+def _have_ends(ends: Cells) -> Mask:
+    """Return which cells are times, not a program's way to say that no answer came."""
+    rows = filled(ends) & ~among(ends, _NO_END)
+    if rows.any() and _ISO.match(str(ends[first(rows)])):
+        rows[rows] = [not str(cell).startswith(_NO_DATES) for cell in ends[rows]]
+    return rows
 
 
 def _form(cells: Sequence[str], began: float, unit_ns: int, *, named: bool) -> FileTimes:
@@ -102,20 +146,20 @@ def _form(cells: Sequence[str], began: float, unit_ns: int, *, named: bool) -> F
     return FileTimes(int(Fraction(began) * unit_ns), unit_ns, _SHOWN_UNITS.get(unit_ns, "") if named else "", decimals)
 
 
-def _durations(table: LogTable, column: Sequence[Any], name: str, unit: int) -> list[Time]:
-    """Return durations in nanoseconds; None for an empty one. Raises HistoryError if one has no unit."""
-    took: list[Time] = []
-    for row, cell in enumerate(column):
+def _durations(table: LogTable, column: Cells, name: str, unit: int) -> Ints:
+    """Return durations in nanoseconds; -1 without an answer. Raises HistoryError if one has no unit."""
+    codes, cells = numbered(only(column, _have_ends(column)))
+    took: list[int] = []
+    for code, cell in enumerate(cells):
         match = _DURATION.match(str(cell))
-        if cell in (None, ""):
-            took.append(None)
-        elif match is None or not (each := UNITS.get(match[2].lower(), unit)):
-            raise table.error(
-                row, f"duration {cell!r} has no unit; add {option('duration', name)}:ms, or :us, :ns or :s"
-            )
+        if cell is None:
+            took.append(-1)
+        elif match is None or not (each := UNITS.get(match[2].lower()) if match[2] else unit):
+            advice = f"add {option('duration', name)}:{_OPEN_UNIT}"
+            raise table.error(first(codes == code), f"duration {cell!r} has no unit; {advice}")
         else:
-            took.append(int(float(match[1].replace(",", ".")) * each))
-    return took
+            took.append(min(int(float(match[1].replace(",", ".")) * each), _LONGEST))
+    return np.array(took, dtype=np.int64)[codes]
 
 
 def _nanoseconds(first: float, last: float) -> int:
@@ -125,46 +169,61 @@ def _nanoseconds(first: float, last: float) -> int:
     return 10**6 if last < 10**6 else 1  # a run takes longer than a millisecond
 
 
-def _refuse_units(table: LogTable, times: Sequence[float], starts: int) -> None:
+def _refuse_units(table: LogTable, times: Numbers, starts: int) -> None:
     """Raise HistoryError if starts and ends are times since 1970 in different units."""
-    if starts == len(times) or min(times) < _EPOCH:
+    if starts == len(times) or times.min() < _EPOCH:
         return
-    one, other = max(times[:starts]), max(times[starts:])
+    one, other = times[:starts].max(), times[starts:].max()
     if not 0.01 < one / other < 100:
         raise table.error(0, f"starts up to {one}, ends up to {other}; expected one unit for both")
 
 
-def _parsed(table: LogTable, cells: Sequence[str], rows: Sequence[int]) -> list[int] | list[float]:
-    """Return the times in texts. Raises HistoryError unless all have the same form."""
-    if all(map(_INTEGER.match, cells)):
-        return list(map(int, cells))
-    plain = [cell for cell in cells if _INTEGER.match(cell)]
-    grouped = next((cell for cell in cells if "." in cell or "," in cell), "")
+def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
+    """Return the times in cells. Raises HistoryError unless all have the same form."""
+    kinds = set(map(type, items))
+    if kinds <= {int, str}:
+        with suppress(ValueError, OverflowError):
+            return np.fromiter(items if kinds == {int} else map(int, items), dtype=np.int64, count=len(items))
+    if kinds <= {int, float} and np.any((floats := np.array(items, dtype=float)) != np.floor(floats)):
+        return floats
+    cells: list[str] = items if kinds == {str} else list(map(str, items))
+    if _ISO.match(cells[0]) and not _INTEGER.match(cells[0]):
+        return _instants(table, cells, rows)
+    if all(map(_WHOLE.match, cells)) and not any(map(_THOUSANDS.match, cells)):  # as tables of floats write them: 10.0
+        return cells_of(int(cell.replace(",", ".").partition(".")[0]) for cell in cells)
+    plain = next(filter(_INTEGER.match, cells), None)
     if plain and all(_INTEGER.match(cell) or _THOUSANDS.match(cell) for cell in cells):
-        problem = f"times like {plain[0]} and {grouped}"
+        problem = f"times like {plain} and {next(filter(_THOUSANDS.match, cells))}"
         raise table.error(0, f"{problem}: thousands or decimals? Expected numbers without separators")
-    if all(map(_WHOLE.match, cells)):  # as tables of floats write them: 10.0
-        return [int(cell.replace(",", ".").partition(".")[0]) for cell in cells]
-    if all(_INTEGER.match(cell) or _DECIMAL.match(cell) for cell in cells):
-        for row, cell in zip(rows, cells, strict=True):
-            if lost_digits(cell):
-                raise table.error(row, f"time {cell}, shortened by a spreadsheet; expected all digits")
-        return [float(cell.replace(",", ".")) for cell in cells]
-    return _instants(table, cells, rows)
+    if all(map(_NUMBER.match, cells)):
+        if shortened := next((cell for cell in cells if "E" in cell and lost_digits(cell)), None):
+            raise table.error(
+                rows[cells.index(shortened)], f"time {shortened}, shortened by a spreadsheet; expected all digits"
+            )
+        return np.array([float(cell.replace(",", ".")) for cell in cells])
+    odd = next(at for at, cell in enumerate(cells) if not _NUMBER.match(cell))
+    raise table.error(rows[odd], f"time {cells[odd]!r}; {_EXPECTED}")
 
 
-def _instants(table: LogTable, cells: Sequence[str], rows: Sequence[int]) -> list[int]:
+def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
     """Return ISO 8601 times in nanoseconds since 1970. All must have a zone, or none."""
+    zone = match[0] if (match := _ZONE.search(cells[0])) else ""
+    text = "\n".join([*cells, ""])
+    if text.count(f"{zone}\n") == len(cells) and _PLAIN_ISO.fullmatch(text := text.replace(f"{zone}\n", "\n")):
+        with suppress(ValueError):  # the usual form, in one zone
+            offset = datetime.fromisoformat(f"2000-01-01T00:00{zone.strip()}").utcoffset() or timedelta()
+            local = np.array(text.splitlines(), dtype="datetime64[ns]").astype(np.int64)
+            return local - int(offset.total_seconds()) * 10**9
     times: list[int] = []
     zoned: set[bool] = set()
-    for row, cell in zip(rows, cells, strict=True):
-        instant, fraction, zone = match.groups() if (match := _ISO.match(cell)) else ("", None, None)
-        zoned.add(zone is not None)
+    for row, cell in zip(rows.tolist(), cells, strict=True):
+        instant, fraction, own_zone = match.groups() if (match := _ISO.match(cell)) else ("", None, None)
+        zoned.add(own_zone is not None)
         try:
-            moment = datetime.fromisoformat(f"{instant}{zone or 'Z'}".upper())
+            moment = datetime.fromisoformat(f"{instant}{own_zone or 'Z'}".upper())
         except ValueError:
             moment = None
         if moment is None or len(zoned) > 1:
             raise table.error(row, f"time {cell!r}; {_EXPECTED}")
         times.append(int(moment.timestamp()) * 10**9 + int((fraction or "")[:9].ljust(9, "0")))
-    return times
+    return cells_of(times)

@@ -14,10 +14,15 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
+import numpy as np
+
+from capsize.history.formats.cells import Cells, cells_of, filled
 from capsize.history.formats.vocabulary import NULLS
 
 _WHOLE = re.compile(r"-?(?:0|[1-9]\d*)(?:[.,]0+)?$")
 """An integer, also as tables of floats write it: `5.0`."""
+_INTEGERS = re.compile(r"(?:(?:0|-?[1-9][0-9]{0,99})\n)*+")
+_NESTED = re.compile(r"""[\[({]|b['"]""")
 _NUMBER = re.compile(r"[+-]?\d+(?:[.,]\d+)?$")
 _PADDED = re.compile(r"[+-]?0\d|\+")
 """The beginning of texts like `007`."""
@@ -35,33 +40,44 @@ def lost_digits(number: str) -> bool:
     return match is not None and int(match[2]) > len(match[1] or "")
 
 
-def with_types(columns: Sequence[Sequence[Any]], *, joined: bool) -> list[list[Any]]:
-    """Return columns of texts as numbers if all of them are numbers, else as texts; empty cells are None.
+def with_types(columns: Sequence[Cells], *, joined: bool) -> list[Cells]:
+    """Return columns of texts as numbers if all of them are numbers, else as texts; words for null are None.
 
     JSON and Python's lists inside cells are read. `joined`: texts are appended to each other, so `1` and `2` make `12`.
     Raises ValueError if two texts may be the same number.
     """
-    cells = set[str]().union(*columns)
-    parsed: dict[str, Any] = {cell: _parsed(cell) for cell in cells}
-    leaves: set[str] = set()
-    for value in parsed.values():
+    cells = np.concatenate(columns)
+    rows = filled(cells)
+    texts: list[str] = cells[rows].tolist()
+    if not joined and _INTEGERS.fullmatch(lines := "\n".join([*texts, ""])) and lines.count("\n") == len(texts):
+        cells[rows] = cells_of(map(int, texts))
+    else:
+        cells[rows] = cells_of(map(_typed(set(texts), joined=joined).__getitem__, texts))
+    return np.split(cells, len(columns))
+
+
+def _typed(cells: set[str], *, joined: bool) -> dict[str, Any]:
+    """Return the value of each text."""
+    nested = {cell: _parsed(cell) for cell in (*(cells & NULLS), *filter(_NESTED.match, cells))}
+    single = cells - nested.keys()
+    leaves = set(single)
+    for value in nested.values():
         _changed(value, leaves.add)
-    arrays = any(isinstance(value, list) for value in parsed.values())
+    arrays = any(isinstance(value, list) for value in nested.values())
     as_type = _text if joined and not arrays else _type_of(leaves)
-    values = {cell: _changed(value, as_type) for cell, value in parsed.items()}
-    return [list(map(values.__getitem__, column)) for column in columns]
+    values = dict(zip(single, map(as_type, single), strict=True))
+    return values | {cell: _changed(value, as_type) for cell, value in nested.items()}
 
 
-def unified(arguments: list[Any], answers: list[Any], *, joined: bool) -> tuple[list[Any], list[Any]]:
-    """Return JSON values with equal types if the arguments are numbers and the answers their texts, or vice versa."""
-    kinds = [set(map(type, column)) - {type(None)} for column in (arguments, answers)]
-    if kinds not in ([{int}, {str}], [{str}, {int}]):
-        return arguments, answers
-    texts = [["" if item is None else str(item) for item in column] for column in (arguments, answers)]
+def unified(columns: Sequence[Cells], *, joined: bool) -> list[Cells]:
+    """Return JSON values with equal types if some columns have only numbers and the others their texts."""
+    kinds = {frozenset(map(type, column.tolist())) - {type(None)} for column in columns} - {frozenset[type]()}
+    if kinds != {frozenset({int}), frozenset({str})}:
+        return list(columns)
+    texts = [cells_of(None if item in (None, "") else str(item) for item in column) for column in columns]
     if not all(_WHOLE.match(item) for column in texts for item in column if item):
-        return arguments, answers
-    one, other = with_types(texts, joined=joined)
-    return one, other
+        return list(columns)
+    return with_types(texts, joined=joined)
 
 
 def as_truth(answer: Any) -> Any:
@@ -69,14 +85,18 @@ def as_truth(answer: Any) -> Any:
     return _BOOLEANS.get(answer.lower(), answer) if isinstance(answer, str) else answer
 
 
+def is_unordered(cell: Any) -> bool:
+    """Return whether a cell is an object or a set, also as text."""
+    return isinstance(cell, dict | set | frozenset) or (isinstance(cell, str) and cell.startswith("{"))
+
+
 def _parsed(cell: str) -> Any:
     """Return a cell as text, null, or an array or object whose numbers are texts."""
     if cell in NULLS:
         return None
-    if cell[0] in "[({" or cell[:2] in ("b'", 'b"'):
-        for parse in (partial(json.loads, parse_int=str, parse_float=str), ast.literal_eval):
-            with suppress(ValueError, SyntaxError, RecursionError, MemoryError):
-                return _changed(parse(cell), _as_text)
+    for parse in (partial(json.loads, parse_int=str, parse_float=str), ast.literal_eval):
+        with suppress(ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+            return _changed(parse(cell), _as_text)
     return cell
 
 
@@ -104,7 +124,7 @@ def _type_of(leaves: set[str]) -> Callable[[str], Any]:
         return _integer
     if all(leaf.lower() in _BOOLEANS for leaf in leaves):
         return as_truth
-    shortened = next(filter(lost_digits, leaves), None)
+    shortened = next(filter(lost_digits, filter(_EXPONENT.match, leaves)), None)
     if shortened is not None:
         raise ValueError(f"{shortened}, shortened by a spreadsheet; expected all digits")
     if not all(map(_NUMBER.match, leaves)):
@@ -126,7 +146,7 @@ def _text(text: str) -> str:
 
 
 def _integer(text: str) -> int:
-    return int(re.split("[.,]", text)[0])
+    return int(text if text.isdecimal() else re.split("[.,]", text)[0])
 
 
 def _decimal(text: str) -> float:

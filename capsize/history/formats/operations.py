@@ -1,88 +1,221 @@
 """Read operations that stand on one line each, with their start and end: JSON objects, CSV or text with tabs.
 
-`operation_fields.py` has the names of the columns. The rows may be in any order, because the times order them.
+`vocabulary.py` has the names of the columns. The rows may be in any order, because the times order them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from operator import itemgetter
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from capsize.errors import HistoryError
-from capsize.history.columns import History
-from capsize.history.formats.blocks import in_blocks
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
-from capsize.history.formats.operation_answers import Answers, read_words
-from capsize.history.formats.operation_clients import by_start, processes_of
-from capsize.history.formats.operation_fields import calls_in, find_parts, refuse_lacking
-from capsize.history.formats.operation_pairs import with_calls_joined
-from capsize.history.formats.operation_table import read_table
-from capsize.history.formats.operation_times import Time, read_times
+from capsize.history.columns import Columns, History
+from capsize.history.extras import Extras
+from capsize.history.formats.cells import Cells, Ints, cells_of, empty_cells, filled, mapped, numbered
+from capsize.history.formats.chosen import NOTHING_CHOSEN, READS, Chosen
+from capsize.history.formats.field_names import part_of
+from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.operation_answers import Answers
+from capsize.history.formats.operation_clients import processes_of
+from capsize.history.formats.operation_fields import (
+    Layout,
+    Parts,
+    layout_of,
+    markers,
+    parts_of,
+    refuse_lacking,
+    unread_parts,
+)
+from capsize.history.formats.operation_outcomes import LOCKED, Operations, Outcomes
+from capsize.history.formats.operation_pairs import of_answers, with_calls_joined
+from capsize.history.formats.operation_table import LogTable, read_table
+from capsize.history.formats.operation_times import NEVER, read_times
 from capsize.history.formats.operation_values import with_types
-from capsize.history.operation import INFO, OUTCOMES
-from capsize.history.pairing import Events, Pairing
+from capsize.history.interning import ValueTable
+from capsize.history.operation import INFO
 
 
 def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     """Return the history in `path`. Raises HistoryError with the line of a wrong operation."""
-    table = read_table(path, chosen)
-    if not table.lines:
-        raise HistoryError("no operation; expected one a line", where=f"{path}:1")
-    parts, names = find_parts(table, chosen)
-    if calls_in(table, chosen):
-        table, parts = with_calls_joined(table, parts, chosen)
-    else:
-        refuse_lacking(table, chosen, parts["op"])
-    f = read_words(table, parts["op"], chosen)
-    start, end, unit, file_times = read_times(table, parts, names, chosen)
-    answers = Answers(table, parts, names, f, chosen)
-    answers.read(end)
-    outcome, value, result = answers.outcome, answers.value, answers.result
-    key = parts.get("key", [None] * len(f))
-    if table.textual and "key" in parts:
-        with suppress(ValueError):  # 7 and 007 are two keys
-            (key,) = with_types([key], joined=False)
-    known = {*start, *(time for time, code in zip(end, outcome, strict=True) if code != INFO)}
-    if len(f) > 1 and len(known) == 1:
+    omitted = Omissions()
+    table = without_markers(read_table(path, chosen, omitted), chosen, omitted)
+    layout = layout_of(table, chosen)
+    parts = parts_of(table, layout, chosen)
+    inner = unread_parts(table, chosen)
+    omitted.fields = dict.fromkeys([*layout.unread, *inner])
+    own = {
+        name: cells.astype(object, copy=False)
+        for name, cells in table.columns.items()
+        if name and name not in layout.names.values()
+    }
+    own |= {name: cells_of(map(values.get, range(len(table)))) for name, values in inner.items()}
+    last_lines = table.lines
+    beside = {name: values for name, values in inner.items() if name.startswith(f"{layout.names.get('result')}.")}
+    if layout.calls:
+        calls, answers, parts = with_calls_joined(table, parts, layout, chosen)
+        own = {
+            name: np.where(filled(cells[calls]), cells[calls], of_answers(cells, answers))
+            for name, cells in own.items()
+        }
+        beside = {
+            name: {at: values[row] for at, row in enumerate(answers.tolist()) if row in values}
+            for name, values in beside.items()
+        }
+        last_lines = table.lines[np.maximum(calls, answers)]
+        table = replace(table, columns={}, lines=table.lines[calls])
+    elif "result" in chosen.places:
+        refuse_lacking(table, chosen, Operations(table, parts["op"], chosen).are(READS))
+    table = replace(table, columns={})
+    return history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own=own, beside=beside)
+
+
+def without_markers(table: LogTable, chosen: Chosen, omitted: Omissions) -> LogTable:
+    """Return the rows that have operations, and their columns. Raises HistoryError if there is none."""
+    if len(table):
+        layout = layout_of(table, chosen)
+        skipped = markers(table, layout)
+        omitted.skipped += table.lines[skipped].tolist()
+        if "op" in layout.names and "ignore" in chosen.operations.values():
+            skipped |= mapped(table.columns[layout.names["op"]], chosen.operation) == "ignore"
+        if skipped.any():
+            only_there = {name for name, cells in table.columns.items() if not filled(cells[~skipped]).any()}
+            names = [name for name in table.columns if name in layout.names.values() or name not in only_there]
+            table = replace(table, columns={name: table.columns[name] for name in names}).take(~skipped)
+    if not len(table):
+        raise HistoryError("no operation; expected one a line", where=f"{table.path}:1")
+    return table
+
+
+def history_of(
+    table: LogTable,
+    parts: Parts,
+    layout: Layout,
+    chosen: Chosen,
+    omitted: Omissions,
+    *,
+    last_lines: Ints,
+    own: Mapping[str, Cells],
+    beside: Mapping[str, Mapping[int, Any]],
+) -> History:
+    """Return the history of operations with these `parts`, which it uses up. Raises HistoryError.
+
+    `own`: the columns that are not read. `beside`: the unread fields of the answers, by row.
+    """
+    names = layout.names
+    times = read_times(table, parts, names, chosen)
+    for part in ("start", "end", "duration"):
+        parts.pop(part, None)  # their texts take most of the memory
+    f = Operations(table, parts["op"], chosen)
+    ends = Outcomes(table, parts, names, f, chosen, omitted)
+    ends.read(times.end != NEVER)
+    answers = Answers(ends)
+    answers.read({name: own[name] for name in layout.unread if part_of(name) == "value"}, beside)
+    order = np.lexsort((times.end, times.start))
+    outcome, start, end = ends.outcome[order], times.start[order], times.end[order]
+    table = replace(table, lines=table.lines[order])
+    clients = parts.get("client", empty_cells(len(order)))[order]
+    process, named = processes_of(table, clients, start, end, outcome == INFO, locks=bool(f.are(LOCKED).any()))
+    values = ValueTable()
+    node, nodes = _nodes(parts["node"][order]) if "node" in parts else (np.full(len(order), -1), ())
+    positions, tied = _positions(table, start, np.where(end == NEVER, start, end), outcome != INFO)
+    columns = Columns.of(
+        process=process,
+        f=f.codes[order],
+        key=_keys(table, values, parts["key"][order]) if "key" in parts else np.zeros(len(order)),
+        value=_codes(table, values, answers.value[order]),
+        result=_codes(table, values, answers.result[order]),
+        outcome=outcome,
+        node=node,
+        **positions,
+    )
+    gave_up = np.flatnonzero((outcome == INFO) & (end != NEVER))
+    return History(
+        columns,
+        words=f.words,
+        nodes=nodes,
+        table=values,
+        extras=_errors(ends.error[order]),
+        tied=tied,
+        gave_up=dict(zip(gave_up.tolist(), end[gave_up].tolist(), strict=True)),
+        source=str(table.path),
+        first_lines=table.lines,
+        last_lines=last_lines[order],
+        lines=table.lines.data,
+        reading=omitted.notes(),
+        answer_field=names.get("result", names.get("value", "result")),
+        unread=tuple(omitted.fields),
+        clients=named,
+        assumed_unit=times.assumed_unit,
+        file_times=times.form,
+        own_fields=_own_fields(own, order),
+        unordered_line=0 if answers.unordered is None else int(last_lines[answers.unordered]),
+    )
+
+
+def _positions(table: LogTable, start: Ints, end: Ints, returned: Any) -> tuple[dict[str, Ints], bool]:
+    """Return the times and positions of calls and returns, and whether times tie; at equal times, calls come first."""
+    times = np.concatenate([start, end[returned]])
+    order = np.argsort(times, kind="stable")
+    steps = np.diff(times[order])
+    if len(start) > 1 and not steps.any():
         raise table.error(0, "all operations have the same time; expected times that order them")
-    order = by_start(start, end)
-    process = processes_of(table, parts.get("client"), f, outcome, start, end, order)
-    pairing = Pairing(str(table.path))
-    nothing = [None] * len(f)
-    node, error = (list(map(_text, parts[part])) if part in parts else nothing for part in ("node", "error"))
-    by_row: dict[str, Sequence[Any]] = {
-        "line": table.lines, "process": process, "f": f, "word": f, "key": key, "value": value, "result": result,
-        "error": error, "node": node, "meta": nothing, "final": nothing,
-    }  # fmt: skip
-    for block in in_blocks(_events(order, start, end, outcome)):
-        times, rows, types = map(list, zip(*block, strict=True))
-        columns = {name: [column[row] for row in rows] for name, column in by_row.items()}
-        pairing.add(Events(time_ns=times, type=types, **columns))
-    history = pairing.finish()
-    history.reading = tuple(answers.notes)
-    history.answer_field = names.get("result", names.get("value", "result"))
-    history.unread = tuple(name for name in table.columns if name and name not in names.values())
-    history.assumed_unit, history.file_times = unit, file_times
-    history.lines = [table.lines[row] for row in order]
-    clients = zip(process, parts.get("client", ()), strict=False)
-    history.clients = {number: str(name) for number, name in clients if str(name) not in ("", "None", str(number))}
-    return history
+    positions = np.empty_like(order)
+    positions[order] = np.arange(len(order))
+    ret = np.full(len(start), -1)
+    ret[returned] = positions[len(start) :]
+    columns = {"call": positions[: len(start)], "ret": ret, "call_ns": start, "return_ns": np.where(returned, end, -1)}
+    return columns, not steps.all()
 
 
-def _events(
-    order: Sequence[int], start: Sequence[int], end: Sequence[Time], outcome: Sequence[int]
-) -> list[tuple[int, int, str]]:  # fmt: skip
-    """Return the calls and answers of all rows by their times: (time, row, type)."""
-    events: list[tuple[int, int, str]] = []
-    for row in order:
-        events.append((start[row], row, "invoke"))
-        if (time := end[row]) is not None or outcome[row] != INFO:
-            events.append((start[row] if time is None else time, row, OUTCOMES[outcome[row]]))
-    return sorted(events, key=itemgetter(0))  # stable: the events of one client keep their order
+def _codes(table: LogTable, values: ValueTable, cells: Cells) -> Ints:
+    """Return the code of each cell. Raises HistoryError for one that cannot be the value of an operation."""
+    rows = np.flatnonzero(filled(cells))
+    codes = np.zeros(len(cells), dtype=np.int64)
+    try:
+        codes[rows] = values.codes(cells[rows].tolist())
+    except TypeError:
+        for row in rows.tolist():
+            try:
+                values.code(cells[row])
+            except TypeError as reason:
+                raise table.error(row, str(reason)) from None
+    return codes
 
 
-def _text(item: Any) -> str | None:
-    return None if item in (None, "") else str(item)
+def _keys(table: LogTable, values: ValueTable, cells: Cells) -> Ints:
+    """Return the code of each key."""
+    if not table.textual:
+        return _codes(table, values, cells)
+    numbers, keys = numbered(cells)
+    with suppress(ValueError):  # 7 and 007 are two keys
+        keys = with_types([cells_of(keys)], joined=False)[0].tolist()
+    return np.array(values.codes(keys), dtype=np.int64)[numbers]
+
+
+def _nodes(cells: Cells) -> tuple[Ints, tuple[str, ...]]:
+    """Return the number of each operation's node, -1 without one, and their names."""
+    numbers, names = numbered(
+        np.concatenate([empty_cells(1), mapped(cells, lambda item: None if item in (None, "") else str(item))])
+    )
+    return numbers[1:] - 1, tuple(names[1:])
+
+
+def _errors(cells: Cells) -> Extras:
+    extras = Extras()
+    for row in np.flatnonzero(filled(cells)).tolist():
+        extras.set(row, cells[row], {})
+    return extras
+
+
+def _own_fields(columns: Mapping[str, Cells], order: Ints) -> Callable[[int], dict[str, Any]] | None:
+    """Return the function that gives the unread cells of an operation; None without such columns."""
+
+    def fields(row: int) -> dict[str, Any]:
+        return {name: item for name, cells in columns.items() if (item := cells[order[row]]) is not None}
+
+    return fields if columns else None

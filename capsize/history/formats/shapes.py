@@ -1,6 +1,6 @@
 """Refuse a history whose answers have another shape than what was written: `{"value": 5, "version": 3}` beside `5`.
 
-Then no read can be right, whatever the system did. The refusal shows one of each and the option that maps them.
+Then no read can be right, whatever the system did. The refusal shows one of each and the option to fill in.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.errors import HistoryError
 from capsize.history.columns import History
-from capsize.history.formats.chosen import Place, option
+from capsize.history.formats.chosen import Place, blank, open_word
 
 WRITES = frozenset({"write", "put", "enqueue", "cas", "w"})
 READS = frozenset({"read", "get", "dequeue", "r"})
@@ -36,16 +36,15 @@ def refuse_other_shapes(history: History) -> None:
         _refuse_batches(history, written, answers)
         return
     shapes = {_shape(value) for value in written}
+    field = shlex.quote(history.answer_field)
     if shapes.isdisjoint(map(_shape, answers)):
         expected = _question(history, written, answers)
-    elif pattern := wrapping({str(value) for value in written if isinstance(value, str | int)}, answers):
-        expected = option("result", f"{history.answer_field}:{pattern}")
+    elif _are_wrapped({str(value) for value in written if isinstance(value, str | int)}, answers):
+        expected = f"say which part was written: --field result={field}:{blank('base64', 'BEFORE*AFTER')}"
     elif sentence := _sentence(written, answers):
         problem = f"a read was answered {sentence!r}, which no client wrote"
-        nothing, error = (f"--word {shlex.quote(f'{sentence}={word}')}" for word in ("nothing", "info"))
-        raise HistoryError(
-            f"{problem}; if nothing was there, add {nothing}; if it is an error, {error}", where=history.source
-        )
+        advice = open_word(sentence, "nothing", "fail", "info")
+        raise HistoryError(f"{problem}; if it is no value, add {advice}", where=history.source)
     else:
         return
     problem = f"answers look different from what was written: {_shown(answers[0])} and {_shown(written[0])}"
@@ -83,30 +82,57 @@ def _shape(value: Any) -> str:
 
 def _is_object(value: Any) -> bool:
     """Return whether a value is an object, which a history keeps as its sorted (name, value) pairs."""
-    return isinstance(value, tuple) and bool(value) and all(
-        isinstance(item, tuple) and len(item) == 2 and isinstance(item[0], str) for item in value
-    )  # fmt: skip
+    return _is_pairs(value) and all(isinstance(name, str) for name, _ in value)
 
 
 def _question(history: History, written: Sequence[Any], answers: Sequence[Any]) -> str:
     """Return what to do about answers that are objects or arrays."""
     known = set(written)
     if not any(len(known.intersection(answer)) > 1 for answer in answers if isinstance(answer, tuple)):
-        return f"name the part that was written, as in {option('result', f'{history.answer_field}.NAME')}"
+        return (
+            f"name the part that was written, as in --field result={shlex.quote(history.answer_field)}.{blank('NAME')}"
+        )
     if "txn" in history.asked:
         return "reads return everything that was written, as a set does, but w replaces a value; no model has both"
     write = min(history.asked & WRITES, default="write")
-    return f"if reads return everything that was written, it is a set: --word {write}=add"
+    return f"if reads return everything that was written, it is a set or a list: {open_word(write, 'add', 'append')}"
 
 
-def wrapping(written: Set[str], answers: Sequence[Any]) -> str:
-    """Return what all answers have around written texts, as `Some(*)`, or `base64`; "" if some answer has no such."""
+def _are_wrapped(written: Set[str], answers: Sequence[Any]) -> bool:
+    """Return whether all answers are written texts with the same signs around them, as `Some(*)`, or in base64."""
     if not answers or not all(isinstance(answer, str) and answer not in written for answer in answers):
-        return ""
+        return False
     around = {answers[0].replace(text, "*", 1) for text in written if text and text in answers[0]}
-    signs = sorted((each for each in around if not each.replace("*", "").isalnum()), key=len, reverse=True)
-    ways = (Place("", pattern) for pattern in ("base64", *signs))
-    return next((way.pattern for way in ways if all(way.of(answer, ()) in written for answer in answers)), "")
+    ways = (
+        Place("", pattern)
+        for pattern in ("base64", *around)
+        if pattern == "base64" or not pattern.replace("*", "").isalnum()
+    )
+    return any(all(way.of(answer, ()) in written for answer in answers) for way in ways)
+
+
+def refuse_unordered(history: History, *, in_order: bool) -> None:
+    """Raise HistoryError if a read was answered with a set or an object, where a list of elements is expected.
+
+    Unless the elements are `in_order`, a set will do.
+    """
+    if not history.unordered_line:
+        return
+    where = f"{history.source}:{history.unordered_line}"
+    if in_order:
+        problem = "a read was answered with a set or an object, which has no order"
+        raise HistoryError(f"{problem}; expected a list of the elements in their order", where=where)
+    added = set(history.arguments("add"))
+    for answer in history.answers("read"):
+        if _is_pairs(answer) and not any(isinstance(element, tuple) for element in added):
+            problem = f"a read was answered with the object {_shown(answer)}"
+            raise HistoryError(f"{problem}; expected a list or a set of the elements", where=where)
+
+
+def _is_pairs(value: Any) -> bool:
+    return (
+        isinstance(value, tuple) and bool(value) and all(isinstance(item, tuple) and len(item) == 2 for item in value)
+    )
 
 
 def _sentence(written: Sequence[Any], answers: Sequence[Any]) -> str:

@@ -1,51 +1,65 @@
-"""List the fields of a history that capsize did not read: one of them may explain a verdict that is not valid."""
+"""The fields of a log that capsize did not read: the verdict names them, and the report shows them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Callable, Mapping
+from functools import cache
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from capsize.history.columns import History
-from capsize.history.formats.blocks import blocks_of_lines
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen, option
-from capsize.history.formats.edn_text import EdnReader
-from capsize.history.formats.event_fields import OWN, other_name
-from capsize.history.formats.json_text import json_values
+from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen, open_part
+from capsize.history.formats.event_fields import NEMESES, OWN, may_matter
+from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.records import Kind, kind_of, records_of
 
 PEEKED = 200
-"""So many events show which fields there are."""
-NEMESES = ("nemesis", ":nemesis")
+"""So many events of capsize's own format show which fields there are."""
 SHOWN = 8
 
 
-def unread_fields(history: History, path: Path, format: str, chosen: Chosen | None) -> str:
-    """Return a line about the fields of clients' events that were not read, with the option to read one; else ""."""
-    chosen = chosen or NOTHING_CHOSEN
-    names = dict.fromkeys(history.unread)
-    if format in ("capsize", "json", "edn"):
-        used = {place.path.partition(".")[0] for place in chosen.places.values()} | chosen.ignored
-        for event in islice(events_of(path, format), PEEKED):
-            names |= dict.fromkeys(name for name in event if name not in OWN | used and not other_name(name))
+def with_omissions(history: History, path: Path, kind: Kind, chosen: Chosen, omitted: Omissions) -> History:
+    """Return a history of events that knows what its reader left out."""
+    history.reading, history.unread = omitted.notes(), tuple(omitted.fields)
+    own = {name.partition(".")[0] for name in (*omitted.fields, *chosen.ignored)}
+    if own and kind_of(path, chosen) == kind:
+        history.own_fields = fields_by_line(history, path, kind, chosen, own.__contains__)
+    return history
+
+
+def fields_by_line(
+    history: History, path: Path, kind: Kind, chosen: Chosen, wanted: Callable[[str], bool]
+) -> Callable[[int], Mapping[str, Any]]:
+    """Return the function that gives the `wanted` fields of an operation. Its first call reads the file again."""
+    first_lines, last_lines = history.first_lines, history.last_lines
+
+    @cache
+    def records() -> dict[int, dict[str, Any]]:
+        found, times = dict[int, dict[str, Any]](), Counter[int]()
+        for line, record in records_of(path, kind, chosen):
+            fields: dict[str, Any] = record if isinstance(record, dict) else {"record": record}
+            found[line] = {name: item for name, item in fields.items() if wanted(name) and item not in (None, "")}
+            times[line] += 1
+        return {line: fields for line, fields in found.items() if times[line] == 1}
+
+    return lambda row: records().get(int(last_lines[row]), {}) | records().get(int(first_lines[row]), {})
+
+
+def unread_note(names: tuple[str, ...]) -> str:
+    """Return the note on unread fields that may change a verdict, with the option to read one; "" without any."""
+    names = tuple(filter(may_matter, names))
     if not names:
         return ""
-    missing = "key" if history.keys() == (None,) else "result"
-    listed = ", ".join(map(repr, list(names)[:SHOWN]))
-    return f"not read: {listed}; if one of them {_MEANS[missing]}, add {option(missing, next(iter(names)))}"
+    listed = ", ".join(map(repr, names[:SHOWN]))
+    return (
+        f"not judged: the field{'s' if len(names) > 1 else ''} {listed}; read one with {open_part(names[0])} or --read"
+    )
 
 
-_MEANS = {"key": "names the object", "result": "is the answer"}
-
-
-def events_of(path: Path, format: str) -> Iterator[dict[str, Any]]:
-    """Yield the events of clients with all their fields."""
-    if format != "edn":
-        events = (event for _, event in json_values(path) if isinstance(event, dict))
-    else:
-        reader = EdnReader(all_keys=True)
-        lines = (line for _, block in blocks_of_lines(path) for line in block.decode("utf-8", "replace").split("\n"))
-        events = (event for line in lines for _, event in reader.feed(line, 1))
-    for event in events:
-        if event.get("process", event.get(":process")) not in NEMESES:
-            yield {name.removeprefix(":"): value for name, value in event.items()}
+def unknown_keys(path: Path) -> tuple[str, ...]:
+    """Return the unknown keys of the first events in capsize's own format."""
+    events = (event for _, event in islice(records_of(path, "json", NOTHING_CHOSEN), 1, PEEKED))
+    of_clients = (event for event in events if event.get("process") not in NEMESES)
+    return tuple(dict.fromkeys(name for event in of_clients for name in event if name not in OWN))

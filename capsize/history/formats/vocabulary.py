@@ -13,7 +13,7 @@ from capsize.history.operation import FAIL, INFO, OK
 
 Part = Literal[
     "client", "op", "key", "old", "value", "result", "start", "end", "duration", "outcome", "error", "node", "found",
-    "ignore",
+    "previous", "ignore",
 ]  # fmt: skip
 
 FIELDS: dict[Part, tuple[str, ...]] = {
@@ -24,6 +24,7 @@ FIELDS: dict[Part, tuple[str, ...]] = {
     "old": ("old", "expected", "old value"),
     "result": ("result", "output", "answer", "reply", "response", "returned value", "seen"),
     "found": ("found", "exists", "applied", "swapped"),
+    "previous": (),
     "start": (
         "start", "started", "call", "called", "invoke", "invoked", "invocation", "begin", "began", "request time",
         "asked", "sent"
@@ -85,8 +86,19 @@ PARTS: dict[str, Part] = {plain(name): part for part, names in FIELDS.items() fo
 OUTCOMES = {
     plain(word): code for kind, code in (("info", INFO), ("fail", FAIL), ("ok", OK)) for word in WORDS[kind]
 } | {"": INFO}  # fmt: skip
-NO_ERROR = frozenset(map(plain, (*NULLS, *WORDS["no error"], *WORDS["ok"]))) - {"1"}
+NO_ERROR = frozenset(map(plain, (*NULLS, *WORDS["no error"], *WORDS["ok"]))) - {"1", "true", "yes"}
 NOTHING = frozenset(map(plain, WORDS["nothing"]))
+UNANSWERED = frozenset({
+    "info", "unknown", "timeout", "timedout", "pending", "canceled", "cancelled", "500", "502", "503", "504",
+})  # fmt: skip
+"""The words for `info` that cannot be an answer. `false` or `rejected` can: no such key, or another value."""
+TRUTHS = {word: True for word, code in OUTCOMES.items() if code == OK} | {"false": False, "no": False, "0": False}
+"""What a cas may answer, and a field that says whether a read found something."""
+VERSIONS = frozenset({"version", "revision"})
+"""Names of ignored fields that a write may depend on."""
+MOMENTS = ("time", "timestamp", "ts", "at")
+"""Names of times where calls and answers have lines of their own."""
+SYNONYMS = {"r": "read", "w": "write", "del": "delete", "set": "put"}
 _THING = "(?:key|value|row|record|item|element|document)"
 _NOTHING_THERE = re.compile(
     rf"{_THING}(?: is | was | )?(?:not ?found|missing|doesn.t exist|does not exist)|no ?such ?{_THING}|err ?no ?key|"

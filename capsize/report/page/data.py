@@ -19,7 +19,7 @@ from capsize.report.page.accounts import bank_value_text
 from capsize.report.page.bands import bands
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.faults import FaultRow
-from capsize.report.page.imported import file_columns, file_data, is_imported
+from capsize.report.page.imported import file_columns, file_data, is_imported, own_fields
 from capsize.report.page.lanes import lay_out
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.witness import ShownAnomaly
@@ -173,17 +173,17 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
     columns |= file_columns(history, rows, end_ns)
     if history.files:
         columns["file"] = [words.code(visible(history.files[int(row)], 60)) for row in rows]
-    evidence = [_evidence(history.evidence(row), words) for row in rows.tolist()]
+    evidence = [_evidence(history.evidence(row), own_fields(history, row), words) for row in rows.tolist()]
     return columns | {name: [line[place] for line in evidence] for place, name in enumerate(EVIDENCE)}
 
 
-def _evidence(extra: dict[str, Any], words: Codebook) -> tuple[int, ...]:
-    """Return an operation's error and the meta data of its answer, in the order of `EVIDENCE`."""
+def _evidence(extra: dict[str, Any], own: str, words: Codebook) -> tuple[int, ...]:
+    """Return an operation's error, the meta data of its answer and its `own` fields, in the order of `EVIDENCE`."""
     meta: dict[str, Any] = extra.get("meta", {})
     final = meta.pop("final", False) is True
     term, log_index = _number(meta.pop("term", None)), _number(meta.pop("log_index", None))
     served_by = words.code(_text(meta.pop("served_by", None)))
-    rest = words.code(value_text(meta)) if meta else -1
+    rest = words.code(" · ".join(filter(None, (value_text(meta) if meta else "", own)))) if meta or own else -1
     return words.code(_text(extra.get("error"))), term, log_index, served_by, rest, int(final)
 
 

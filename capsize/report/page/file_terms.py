@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from capsize.checker.explain.story.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.report.page.drawings import Drawings
-from capsize.report.page.imported import has_lines, is_imported, own_times, place_text, time_text
+from capsize.report.page.imported import has_lines, is_imported, own_fields, own_times, place_text, time_text
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.report.plain import seconds
 
@@ -28,6 +28,7 @@ def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings
         drawn.reasons = [(kind, in_file_times(why, history, [anomaly])) for kind, why in drawn.reasons]
         for bar in anomaly.bars:
             bar.line = "" if bar.row is None else place_text(history, bar.row)
+            bar.own_fields = "" if bar.row is None else own_fields(history, bar.row)
         named: set[str] = set()
         timed = (_with_times(sentence, anomaly.bars, history) for sentence in anomaly.sentences)
         anomaly.sentences = [list(_with_lines(sentence, history, named)) for sentence in timed]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import lru_cache
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -10,9 +11,12 @@ import numpy as np
 
 from capsize.history.columns import History, Ints
 from capsize.history.file_times import FileTimes
+from capsize.history.formats.omissions import shown
 from capsize.history.store import HISTORY
 from capsize.report.plain import duration, seconds, visible
 
+FIELDS_SHOWN = 12
+LONGEST_FIELD = 120
 SHORTEST_IN_SECONDS_NS = 10**9
 """Nanoseconds read better as seconds, unless the history is shorter than this."""
 SHORTEST_IN_MILLISECONDS_NS = 10**5
@@ -35,6 +39,16 @@ def place_text(history: History, row: int, *, answer: bool = False) -> str:
     """Return where an operation's call or answer stands: "line 5", with the file if there are several; else ""."""
     line = f"line {(history.last_lines if answer else history.first_lines)[row]}" if has_lines(history) else ""
     return " of ".join(filter(None, (line, visible(history.files[row], 60) if history.files else "")))
+
+
+def own_fields(history: History, row: int) -> str:
+    """Return the fields of an imported operation that capsize does not read, as "request_id 7, zone eu"."""
+    fields = {} if history.own_fields is None else history.own_fields(row)
+    texts = (
+        f"{visible(str(name), 30)} {visible(shown(item, LONGEST_FIELD), LONGEST_FIELD)}"
+        for name, item in fields.items()
+    )
+    return ", ".join(islice(texts, FIELDS_SHOWN))
 
 
 def own_times(history: History) -> FileTimes | None:

@@ -48,6 +48,9 @@ MEANINGS: dict[str, tuple[str, str]] = {
     "released-unheld": ("broken lock", "The service accepted a release from a client that did not hold the lock."),
     "diverged-reads": ("", "Two answers to the same question differ, and not because one is older."),
     "not-linearizable": ("not linearizable", "No order of the operations explains all answers."),
+    "not-sequential": (
+        "not sequentially consistent", "No order explains all answers and keeps each client's own order."
+    ),
     # what nodes reported when they were polled, or held on disk
     "diverged-replicas": (DIVERGED, "Nodes that applied the same entries hold different data."),
     "replica-left-behind": (

@@ -39,6 +39,8 @@ class Bar:
     op: Operation
     line: str = ""
     """Where an imported file has it."""
+    own_fields: str = ""
+    """Its fields in that file that capsize does not read."""
     x: float = 0.0
     width: float = 0.0
     wrong: bool = False
@@ -73,7 +75,8 @@ class Bar:
         meta = self.op.meta
         facts = [] if meta.get("served_by") is None else [f"served by {visible(str(meta['served_by']), 40)}"]
         facts += [f"{w.replace('_', ' ')} {value_text(meta[w], 40)}" for w in ("term", "log_index") if meta.get(w)]
-        return " · ".join(filter(None, (self.line, self.op.outcome, ", ".join(facts), visible(self.op.error or ""))))
+        parts = (self.line, self.op.outcome, ", ".join(facts), visible(self.op.error or ""), self.own_fields)
+        return " · ".join(filter(None, parts))
 
     @property
     def times(self) -> list[int]:

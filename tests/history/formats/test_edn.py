@@ -36,7 +36,7 @@ def read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Read:
         path.write_text(events[0] if len(events) == 1 else lines(*events))
         quick = read_history(path, "edn")
         with monkeypatch.context() as patch:
-            patch.setattr(edn, "read_columns", lambda _: None)
+            patch.setattr(edn, "read_columns", lambda *_: None)
             slow = read_history(path, "edn")
         assert list(quick) == list(slow)
         assert list(quick.faults) == list(slow.faults)

@@ -164,8 +164,8 @@ def edn_pairs(f: str, *values: str) -> str:
 @pytest.mark.parametrize(
     ("contents", "said"),
     [
-        (b'[{"process": 0, "type": "invoke"}]', "expected one line for each operation"),
-        (b'{\n  "process": 0\n}\n', "expected one line for each operation"),
+        (b'[{"process": 0, "type": "invoke"}]', "no 'op'.* add --field op=<NAME>"),
+        (b'{\n  "process": 0\n}\n', "no 'op'.* add --field op=<NAME>"),
         (b"\x1f\x8b\x08\x00", "the file is compressed"),
     ],
 )

@@ -161,7 +161,7 @@ def verdicts(path: Path, operations: list[Drawn], times: list[int], monkeypatch:
         path.write_text(in_edn(operations, times, style))
         judge(style, read_history(path, "edn"))
         with monkeypatch.context() as patch:
-            patch.setattr(edn, "read_columns", lambda _: None)
+            patch.setattr(edn, "read_columns", lambda *_: None)
             judge(f"{style}, line by line", read_history(path, "edn"))
     return found
 

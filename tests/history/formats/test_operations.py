@@ -271,11 +271,11 @@ def test_operations_within_one_tick_of_a_clock_have_no_order(tmp_path: Path) -> 
 REFUSED = {
     "unknown column 'account'": "client,op,account,value,result,start,end\n0,write,x,1,,1,2\n1,read,y,,1,3,4\n",
     "'client' and 'process' both mean the client": "client,process,op,value,start,end\n0,1,write,1,1,2\n",
-    "'start' names no unit; add --field start=start:ms": "op,value,start,latency\nwrite,1,1,2\n",
+    "'start' names no unit; add --field start=start:<s|ms|us|ns>": "op,value,start,latency\nwrite,1,1,2\n",
     "duration '2' has no unit": "op,value,start_ms,latency\nwrite,1,1,2\n",
     "no read has an answer": "client,op,key,value,start,end\n0,write,x,1,1,2\n1,read,x,,3,4\n",
     "read has a value but no result": f"{HEADER}0,write,x,1,,1,2\n1,read,x,5,,3,4\n",
-    "outcome 'maybe'; expected one of ok, fail, info": "op,value,start,end,outcome\nwrite,1,1,2,maybe\n",
+    "unknown outcome 'maybe'; add --word maybe=<ok|": "op,value,start,end,outcome\nwrite,1,1,2,maybe\n",
     "write answered 'ERR 7': did it happen": f"{HEADER}0,write,x,2,ERR 7,3,4\n1,read,x,,1,5,6\n",
     "get has the value 'x' and the answer '1'": "op,arg,result,start,end\nput,x 1,,1,2\nget,x,1,3,4\n",
     "times from 1.0 to inf": f"{HEADER}0,write,x,1,,1.0,1e999\n",
@@ -325,16 +325,16 @@ def test_a_large_table_is_read_like_a_small_one(tmp_path: Path) -> None:
 
 
 def test_the_example_of_the_manual_is_valid(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[3] / "docs" / "history-format.md").read_text()
+    page = (Path(__file__).parents[3] / "docs" / "own-logs.md").read_text()
     (example,) = (block for block in page.split("```\n") if block.startswith("client,op,"))
     assert verdict(tmp_path, example) == 0
 
 
 def test_the_manual_has_the_names_and_words_that_are_understood() -> None:
-    page = (Path(__file__).parents[3] / "docs" / "history-format.md").read_text()
+    page = (Path(__file__).parents[3] / "docs" / "own-logs.md").read_text()
     for title, known in (("| part | names | |", FIELDS), ("| meaning | words | |", WORDS)):
         rows = [line.split("|") for line in page.partition(title)[2].partition("\n\n")[0].splitlines()[2:]]
-        assert {row[1].strip(" `"): tuple(row[2].strip().split(", ")) for row in rows} == known
+        assert {row[1].strip(" `"): tuple(filter(None, row[2].strip().split(", "))) for row in rows} == known
 
 
 @pytest.mark.parametrize(

@@ -126,7 +126,7 @@ def both(module: Any, path: Path, monkeypatch: pytest.MonkeyPatch, dice: random.
         patch.setattr(module, "blocks_of_lines", few)
         quick = told(lambda: reader(path))
         patch.setattr(module, "blocks_of_lines", functools.partial(blocks_of_lines, block_bytes=1))
-        patch.setattr(edn, "read_columns", lambda _: None)
+        patch.setattr(edn, "read_columns", lambda *_: None)
         return quick, told(lambda: reader(path))
 
 

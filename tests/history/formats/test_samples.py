@@ -39,7 +39,7 @@ def test_a_sample_gets_its_verdict(name: str) -> None:
 @pytest.mark.parametrize("name", names("refused"))
 def test_what_cannot_be_read_is_refused_with_its_cause(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["check", str(SAMPLES / name)]) == 255
-    (line,) = capsys.readouterr().err.splitlines()
+    (line,) = (line for line in capsys.readouterr().err.splitlines() if not line.startswith("  "))
     assert line.startswith(f"capsize: {SAMPLES / name}")
     assert REFUSED[Path(name).name] in line
 

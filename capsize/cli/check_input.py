@@ -1,0 +1,95 @@
+"""Prepare what `capsize check` reads: pipes, and the user's function for the records of a log."""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path, PosixPath
+from typing import Any
+
+from capsize.errors import UsageError, in_words, line_of
+
+STDIN = "-"
+
+
+class Piped(PosixPath):
+    """The name of a pipe. Readers open a file several times, so its content is in the file `copy`."""
+
+    copy: Path | None = None
+
+    def open(self, *args: Any, **kwargs: Any) -> Any:
+        """Open the copy."""
+        return (self.copy or Path(self)).open(*args, **kwargs)
+
+    def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
+        """Return the status of the copy."""
+        return (self.copy or Path(self)).stat(follow_symlinks=follow_symlinks)
+
+    def exists(self, **_: Any) -> bool:
+        """Return True if there is a copy."""
+        return (self.copy or Path(self)).exists()
+
+    def is_file(self, **_: Any) -> bool:
+        """Return True if there is a copy."""
+        return (self.copy or Path(self)).is_file()
+
+
+@contextmanager
+def with_pipes_copied(paths: Sequence[Path]) -> Generator[list[Path], None, None]:
+    """Yield `paths` such that `-` and other pipes can be read like files. Raises UsageError."""
+    if [str(path) for path in paths].count(STDIN) > 1:
+        raise UsageError("-: stdin can be read only once")
+    with ExitStack() as stack:
+        yield [_copied(path, stack) if _is_pipe(path) else path for path in paths]
+
+
+def _is_pipe(path: Path) -> bool:
+    try:
+        return str(path) == STDIN or stat.S_ISFIFO(mode := path.stat().st_mode) or stat.S_ISSOCK(mode)
+    except OSError:
+        return False
+
+
+def _copied(path: Path, stack: ExitStack) -> Piped:
+    import shutil
+    import tempfile
+
+    if str(path) == STDIN and sys.stdin.isatty():
+        raise UsageError("-: stdin is a terminal; send a history through a pipe, or name a file")
+    try:
+        copy = stack.enter_context(tempfile.NamedTemporaryFile(prefix="capsize-pipe-"))  # noqa: SIM115
+        shutil.copyfileobj(sys.stdin.buffer if str(path) == STDIN else stack.enter_context(path.open("rb")), copy)
+        copy.flush()
+    except OSError as error:
+        raise UsageError(f"{path}: cannot be copied into a temporary file: {error.strerror}") from None
+    piped = Piped(path)
+    piped.copy = Path(copy.name)
+    return piped
+
+
+def load_function(word: str) -> Callable[[Any], Any]:
+    """Return the function that `--read FILE.py:NAME` or `--read module:NAME` names. Raises CapsizeError."""
+    from importlib.util import module_from_spec, spec_from_file_location
+
+    file, _, name = word.rpartition(":") if ":" in word else (word, "", "convert")
+    if not file.lower().endswith(".py"):
+        from capsize.class_loader import load_object
+
+        function: Any = load_object(f"{file}:{name}", flag="--read", what="function")
+        return function  # type: ignore[no-any-return]
+    spec = spec_from_file_location(f"capsize_reader_{Path(file).stem}", file)
+    if not Path(file).is_file() or spec is None:
+        raise UsageError(f"--read: there is no file {file}; `capsize init --reader LOG` writes one")
+    module = sys.modules[spec.name] = module_from_spec(spec)
+    sys.path.insert(0, str(Path(file).resolve().parent))
+    try:  # without a cache, which would hide an edit within the same second
+        exec(compile(Path(file).read_bytes(), file, "exec", dont_inherit=True), vars(module))
+    except Exception as error:  # the user's code may raise anything
+        raise UsageError(f"--read: {file} cannot be loaded: {in_words(error)}{line_of(error, file)}") from None
+    function = getattr(module, name, None)
+    if not callable(function):
+        raise UsageError(f"--read: {file} has no function {name!r}")
+    return function  # type: ignore[no-any-return]

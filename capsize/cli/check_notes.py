@@ -1,0 +1,81 @@
+"""The notes under the verdict on a file: what it leaves out, and hints for reading it."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from capsize.checker.models import MODELS
+from capsize.checker.models.model import plain
+from capsize.history.columns import History
+from capsize.history.interning import NONE
+from capsize.history.verdict import Verdict
+from capsize.report.text import ANOMALIES_SHOWN
+
+if TYPE_CHECKING:
+    from capsize.run.criterion import Criterion
+
+COARSE = "many events have equal times and count as concurrent, which can hide anomalies"
+ONLY_ORDER = "; if the lines are in order, leave the times out"
+"""Advice for formats that do not need times."""
+
+SILENT = frozenset({"append", "delete", "enqueue"})
+"""Operations that a history may have answers for, which the built-in models do not compare."""
+
+
+def notes_on(path: Path, format: str, history: History, criterion: Criterion, verdict: Verdict) -> Iterator[str]:
+    """Yield what the verdict leaves out, and hints for reading it; some are empty."""
+    from capsize.run.beginning import first_value
+    from capsize.run.empty_reads import hint_for_nil_reads
+
+    yield from history.reading
+    if format != "capsize" and type(criterion.model) in MODELS.values():
+        yield _unjudged_answers(history)
+    if history.unread or verdict.valid is not True:
+        from capsize.history.formats.unread import unknown_keys, unread_note
+
+        yield unread_note(history.unread or (unknown_keys(path) if format == "capsize" and not history.options else ()))
+    if verdict.valid is not True:
+        from capsize.cli.origins import origins
+
+        yield origins(history, (text for anomaly in verdict.anomalies[:ANOMALIES_SHOWN] for text in anomaly.because))
+    if verdict.valid is not False:
+        if _has_coarse_times(history):
+            yield COARSE + ("; log finer times" if format == "operations" else ONLY_ORDER)
+    elif criterion.model is not None and (first := first_value(history, criterion.model)):
+        option = shlex.quote(f"{criterion.model.name}={first}")
+        usual = "empty" if criterion.model.init() is None else plain(criterion.model.init())
+        yield f"if keys start as {first}, not {usual}, use --model {option}"
+    unwritten = (op.result for each in verdict.anomalies if each.name == "garbage-read" for op in each.operations)
+    if format in ("operations", "json") and (text := next((each for each in unwritten if isinstance(each, str)), "")):
+        from capsize.history.formats.chosen import open_word
+
+        yield f"if {text[:60]!r} is no value but a word of your program, add {open_word(text[:200], 'nothing', 'info')}"
+    yield hint_for_nil_reads(verdict, criterion.model, format)
+
+
+def _unjudged_answers(history: History) -> str:
+    """Return the note on answers that no built-in model compares, such as the number of keys that were deleted."""
+    if history.asked.isdisjoint(SILENT):
+        return ""
+    from capsize.history.formats.omissions import unjudged_answers
+
+    columns = history.columns
+    confirms = (
+        (columns.result == NONE) | (columns.result == columns.value) | (columns.result == history.table.find(True))
+    )
+    answered = history.take(history.has_f(SILENT) & ~confirms)
+    counts = Counter(history.words[code] for code in answered.columns.f.tolist())
+    return unjudged_answers(counts, answered[0].result) if counts else ""
+
+
+def _has_coarse_times(history: History) -> bool:
+    """Return whether a fifth of the first events have the same time as others, so that anomalies may be hidden."""
+    if not (history.timed and history.tied) or history.backwards:
+        return False
+    first = history[:1000].columns
+    times = [int(time) for column in (first.call_ns, first.return_ns) for time in column if time >= 0]
+    return len(set(times)) < len(times) * 0.8
