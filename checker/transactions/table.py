@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import chain, compress
+from operator import ne
 from typing import Any, NoReturn
 
 import numpy as np
@@ -97,7 +98,7 @@ def _answered_otherwise(op: Operation) -> bool:
     """Return whether the answer has other micro-operations, or other writes, than the request."""
     if op.outcome != "ok" or not isinstance(op.value, tuple) or not isinstance(op.result, tuple):
         return False
-    return _without_reads(op.value) != _without_reads(op.result)
+    return bool(op.value) and _without_reads(op.value) != _without_reads(op.result)
 
 
 def _without_reads(operations: tuple[Value, ...]) -> list[Value]:
@@ -118,6 +119,10 @@ def _transactions(history: History, rows: Ints, otherwise: tuple[int, ...] = ())
         _are_tuples(steps) and {*map(len, steps)} <= {3} and all(map(_KINDS.__contains__, [step[0] for step in steps]))
     ):
         _refuse(parts, columns.row[rows])
+    if _may_differ([table[value] or part for value, part in zip(asked, parts, strict=True)], steps):
+        found = tuple(row for row in rows.tolist() if row not in otherwise and _answered_otherwise(history[row]))
+        if found:
+            return _transactions(history, rows, (*otherwise, *found))
     sizes = np.fromiter(map(len, parts), dtype=np.int64, count=len(parts))
     reader = _Reader(steps, np.repeat(outcomes == OK, sizes), np.repeat(np.array(answered, dtype=bool), sizes))
     if len(reader.written) < np.count_nonzero(reader.kind):
@@ -129,6 +134,18 @@ def _transactions(history: History, rows: Ints, otherwise: tuple[int, ...] = ())
         ret=np.where((outcomes == INFO) | (ret < 0), NEVER, ret), outcome=outcomes, timed=not history.sessions_only,
         last_reads=_last_reads(history), revision=_revisions(history, rows), answered_otherwise=otherwise,
     )  # fmt: skip
+
+
+def _may_differ(requests: list[Any], steps: list[Any]) -> bool:
+    """Return whether the micro-operations of all answers are not those of the `requests`; quicker than one by one."""
+    asked: list[Any] = list(chain.from_iterable(requests)) if _are_tuples(requests) else []
+    try:
+        return len(asked) != len(steps) or any(
+            one[0] != other[0] or one[1] != other[1] or one[0] not in READS
+            for one, other in compress(zip(asked, steps, strict=True), map(ne, asked, steps))
+        )
+    except (TypeError, IndexError):  # a request is no list of micro-operations
+        return True
 
 
 def _are_tuples(values: list[Any]) -> bool:
