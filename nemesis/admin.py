@@ -17,7 +17,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus
-from capsize.errors import CapsizeError, DefiniteError, in_words
+from capsize.errors import AdapterError, CapsizeError, DefiniteError
 from capsize.raft.client import NotDone
 
 log = logging.getLogger(__name__)
@@ -198,7 +198,8 @@ class ClusterAdmin:
         except Exception:
             if refusals and refusals[-1][0] - refusals[0][0] >= MIN_REFUSED_S:
                 answer = refusals[-1][1]
-                raise MemberRefused(in_words(answer)) from answer
+                wrapped = answer.__cause__ if isinstance(answer, AdapterError) else None
+                raise MemberRefused(str(wrapped or answer)) from answer
             raise
         self._cluster.emptied.discard(name)
 

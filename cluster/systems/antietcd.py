@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, post_json
 from capsize.cluster.protocols.revisions import change
@@ -44,6 +45,15 @@ class Antietcd(System):
         "cas": "revision: compare the key's revision, or value: compare its value",
     }
     drawn = {"refusals": ("off", "on"), "cas": ("revision", "value")}  # noqa: RUF012
+    known_bugs = (
+        KnownBug(
+            "antietcd-dies",
+            "a server can exit when the leader changes",
+            "docs/findings/antietcd.md#a-change-of-leader-can-crash-a-server",
+            ("crashed",),
+            output=r"BUG: revision \d+ not locked",
+        ),
+    )
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)

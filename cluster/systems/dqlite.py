@@ -14,6 +14,7 @@ from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.packages import from_debian, libraries_from_debian
 from capsize.cluster.protocols.revisions import Versioned, change
@@ -58,6 +59,16 @@ class Dqlite(System):
         "version": "the required version of Debian's package, e.g. 1.11; default: any",
         "reads": "linearizable: each read follows a write by the same client, or leader: its local data, maybe stale",
     }
+    known_bugs = (
+        KnownBug(
+            "dqlite-leader-reads",
+            "a leader that was paused and is then cut off answers reads with old values",
+            "https://github.com/canonical/go-dqlite/issues/207",
+            ("stale-read",),
+            faults=("pause-process",),
+            options={"reads": "leader"},
+        ),
+    )
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.cluster.protocols.revisions import Versioned, change
@@ -54,6 +55,15 @@ class OpenBao(System):
     }
     moments = ("Installed remote snapshot", "snapshot complete up to", "election won", "added peer")
     drawn = {"store": ("kv", "users"), "trailing_logs": ("10000", "50")}  # noqa: RUF012
+    known_bugs = (
+        KnownBug(
+            "openbao-standby-reads",
+            "standbys answer reads from their own copy",
+            "https://github.com/openbao/openbao/issues/3877",
+            ("stale-read",),
+            options={"reads": "standby"},
+        ),
+    )
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.packages import from_place, from_pypi
 from capsize.cluster.protocols.json_lines import JsonLinesClient
@@ -40,6 +41,15 @@ class PySyncObj(System):
     }
     drawn = {"batch": ("off", "on"), "compaction": ("5000", "150")}  # noqa: RUF012
     left_out = dict.fromkeys(("members", "add_member", "remove_member"), MEMBERS)
+    known_bugs = (
+        KnownBug(
+            "pysyncobj-power-loss",
+            "a power loss can take acknowledged writes, because the journal is not synced",
+            "https://github.com/bakwc/PySyncObj/issues/84",
+            ("lost-write", "lost-element", "commit-went-back"),
+            faults=("power",),
+        ),
+    )
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)

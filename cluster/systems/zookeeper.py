@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.sources import fetched
@@ -48,6 +49,16 @@ class ZooKeeper(System):
     }
     drawn = {"properties": ("", "snapCount=100")}  # noqa: RUF012
     left_out = {"members": RECONFIG, "add_member": RECONFIG, "remove_member": RECONFIG}  # noqa: RUF012
+    known_bugs = (
+        KnownBug(
+            "zookeeper-sync-reads",
+            "reads after a sync are stale on a leader that was paused",
+            "https://issues.apache.org/jira/browse/ZOOKEEPER-1675",
+            ("stale-read",),
+            faults=("pause-process",),
+            options={"reads": "sync"},
+        ),
+    )
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)

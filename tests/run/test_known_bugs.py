@@ -15,19 +15,22 @@ from fake_cluster import FakeSystem, World, cluster_of
 from capsize.checker.timeline import Timeline
 from capsize.cli.run import as_text
 from capsize.cluster.known_bugs import KnownBug
-from capsize.cluster.loading.find import load
+from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.node import Node
 from capsize.config import RunConfig
 from capsize.history.operation import Operation
 from capsize.history.store import write_json
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict
+from capsize.nemesis.faults import FAULTS
 from capsize.report.issue import write_issue
 from capsize.report.page.html import render
+from capsize.report.page.meaning import meaning_of
 from capsize.report.text import problems
 from capsize.run.judge import judge
 from capsize.run.known_bugs import with_known_bugs
 from capsize.run.plan import Place, RunPlan
 from capsize.run.runner import run as carry_out
+from capsize.run.untested import traits_of
 
 S = 10**9
 BUG = KnownBug("old-reads", "an old leader reads", "https://bugs.example/7", ("stale-read",))
@@ -93,6 +96,16 @@ def test_the_servers_own_release_counts_and_else_the_requested_one() -> None:
 def test_a_fact_that_cannot_be_used_is_refused(facts: dict[str, Any], problem: str) -> None:
     with pytest.raises(ValueError, match=problem):
         replace(BUG, **facts)
+
+
+def test_the_bugs_of_built_in_systems_name_anomalies_faults_and_options_that_exist() -> None:
+    traits = {trait for word in FAULTS for trait in traits_of(word)}
+    bugs = [(system, bug) for system in map(load, system_words()) for bug in system.known_bugs]
+    assert len({bug.name for _, bug in bugs}) == len(bugs) > 0
+    for system, bug in bugs:
+        assert [name for name in bug.anomalies if not meaning_of(name, {}).sentence] == []
+        assert set(bug.faults) <= traits
+        assert bug.options.keys() <= system.options.keys()
 
 
 def stored(folder: Path, link: str) -> Verdict:
