@@ -55,7 +55,7 @@ from capsize.run.missing_hooks import is_users_own, missing_hooks, needs_changed
 from capsize.run.observe import StatusPoller
 from capsize.run.plan import OpenPlace, RunPlan, as_it_runs, fit, open_real
 from capsize.run.progress import ProgressListener, RunProgress
-from capsize.run.provenance import origin, product, users_program
+from capsize.run.provenance import origin, product, tested_program, users_program
 from capsize.run.rare_states import possible_states, unreached
 from capsize.run.requirements import refused_while_running
 from capsize.run.service import ServiceWatch
@@ -160,6 +160,7 @@ class ClusterSession:
             "not_collected": None,
             "possible": list(possible(self.plan, cluster.backend)),
             "library": simulation(self.plan),
+            "program": tested_program(self.plan.system),
             "attributes": stored_attributes(self.plan.system),
         }
         if self.plan.needs & {"network", "shape"} and (warning := open_ports(self.plan.system, cluster.backend.name)):

@@ -8,8 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.executables import why_unfit
-from capsize.cluster.platforms import Platform
+from capsize.cluster.platforms import Platform, nodes_platform
+from capsize.cluster.systems.etcd import Etcd
+from capsize.errors import AdapterError
+from capsize.run.plan import prepare_system
 
 
 def elf(machine: int) -> bytes:
@@ -43,3 +47,12 @@ def test_a_program_needs_the_newest_glibc_that_objdump_lists_for_it() -> None:
     arch = subprocess.run(["dpkg", "--print-architecture"], capture_output=True, text=True, check=True).stdout.strip()
     assert why_unfit(Path("/bin/ls"), Platform("linux", arch, (2, minor))) == ""
     assert why_unfit(Path("/bin/ls"), Platform("linux", arch, (2, minor - 1))) == f"needs glibc 2.{minor}"
+
+
+def test_a_binary_that_cannot_run_on_the_nodes_is_refused_before_they_exist(tmp_path: Path, own_cache: Path) -> None:
+    (tmp_path / "etcd").write_bytes(elf(62))
+    backend = LocalBackend("test-unfit")
+    backend.platform = Platform("linux", "arm64", (2, 36))
+    with pytest.raises(AdapterError, match=r"etcd is for linux-amd64, but the nodes are linux-arm64 with glibc 2\.36"):
+        prepare_system(Etcd(version=str(tmp_path / "etcd")), backend)
+    assert nodes_platform() == backend.platform
