@@ -61,11 +61,17 @@ junit = click.option("--junit", type=PATH, help="Write JUnit XML to this file.")
 summary = click.option(
     "--summary", type=PATH, help="Write a Markdown summary to this file. $GITHUB_STEP_SUMMARY gets one anyway."
 )
+
+
+def _split_names(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(name for text in texts for name in text.replace(",", " ").split())
+
+
 ignore = click.option(
     "--ignore",
     multiple=True,
     metavar="FINDING",
-    callback=lambda _context, _option, texts: tuple(word for text in texts for word in text.replace(",", " ").split()),
+    callback=_split_names,
     help="Name of an anomaly, a finding or a known bug that is no failure; repeatable.",
 )
 as_json = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
