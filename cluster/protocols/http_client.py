@@ -16,7 +16,6 @@ from typing import Any
 from urllib.parse import urljoin, urlsplit
 
 from capsize.cluster.protocols.http_connection import HttpConnection
-from capsize.cluster.protocols.routes import routed
 from capsize.errors import DefiniteError
 
 REDIRECTS = (301, 302, 307, 308)
@@ -59,10 +58,8 @@ class HttpClient:
     def open(self) -> None:
         """Connect; raises DefiniteError if that fails or times out."""
         host, port = self.address
-        name = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-        address = routed(self.address)
         try:
-            self._connection = HttpConnection(address, name, self.timeout_s)
+            self._connection = HttpConnection(self.address, self.timeout_s)
         except OSError as error:
             raise DefiniteError(f"cannot connect to {host}:{port}: {error}") from error
 

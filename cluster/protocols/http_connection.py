@@ -63,13 +63,14 @@ class Response:
 
 
 class HttpConnection:
-    """A connection to `address`; `host` is the server's own name for it. Raises OSError if it cannot connect."""
+    """A connection to `address`. Raises OSError if it cannot connect."""
 
-    def __init__(self, address: tuple[str, int], host: str, timeout_s: float) -> None:
+    def __init__(self, address: tuple[str, int], timeout_s: float) -> None:
         self._socket = socket.create_connection(address, timeout_s)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._timeout_s = timeout_s
-        self._host = host
+        host, port = address
+        self._host = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
     def request(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes | None, deadline: float

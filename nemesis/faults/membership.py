@@ -95,13 +95,13 @@ def _readmit_all(active: ActiveFaults) -> Errors:
             else:
                 again = [other for other in failed if isinstance(failed[other], MemberRefused) or other in again]
     errors: Errors = {}
-    for name, error in failed.items():
-        if not isinstance(error, MemberRefused):
-            errors[name] = in_words(error)
+    for name, failure in failed.items():
+        if not isinstance(failure, MemberRefused):
+            errors[name] = in_words(failure)
         elif before := _in_the_way(name, failed, notes):
-            errors[name] = f"the system refused it while {before} had not finished joining: {error}"
+            errors[name] = f"the system refused it while {before} had not finished joining: {failure}"
         else:
-            notes.refused[name] = str(error)
+            notes.refused[name] = str(failure)
     return errors
 
 
