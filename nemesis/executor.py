@@ -69,7 +69,7 @@ class Nemesis:
 
     @property
     def late(self) -> bool:
-        """Whether the first fault of a kind still waits for its turn or a target, or is late and not over yet."""
+        """Whether the load should go on, because the first fault of a kind is late, or a stall holds a fault."""
         return bool(self._shared.late)
 
     @property

@@ -19,13 +19,15 @@ from capsize.nemesis.fault import Plan, Probe, Situation
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.target import no_match
 from capsize.nemesis.targeting import TARGET_POLL_S, Targeting
-from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Trigger
+from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Serving, Trigger
 from capsize.seed import stream
 
 log = logging.getLogger(__name__)
 
 HEAL_TRIES = 3
 HEAL_AGAIN_S = 0.5
+OVERDUE_S = 4.0
+"""If a fault has waited so long for the majority to serve, the load goes on, so that a stall can be proven."""
 REASONS_MOST = 3
 ASKED = 4
 """How often a declined request is sent again: another change may be in progress."""
@@ -124,10 +126,13 @@ class Injection(Targeting):
         trigger, clock = self.step.until, self.shared.clock
         look = trigger.watch(self.shared.active, self.shared.steps)
         came_ns: list[int] = []
+        began_ns = clock.now_ns()
 
         def over() -> bool:
             if not came_ns and look() is not None:
                 came_ns.append(clock.now_ns())
+            if isinstance(trigger, Serving) and clock.now_ns() > began_ns + (trigger.for_s + OVERDUE_S) * 1e9:
+                self.shared.late.add(self.number)
             return bool(came_ns) and clock.now_ns() >= came_ns[0] + int(trigger.delay_ms * 1e6)
 
         return over

@@ -53,7 +53,7 @@ class Shared:
     planning: threading.Lock
     under_way: dict[int, str]
     late: set[int] = field(default_factory=set[int])
-    """The numbers of first faults of a kind that wait for their turn or a target, until they are over."""
+    """The faults for which the load goes on: the first of a kind if it had to wait, and those held by a stall."""
     had_turn: set[str] = field(default_factory=set[str])
     """The kinds of faults that have looked for a target."""
     aimed_at: dict[int, tuple[str, ...]] = field(default_factory=dict[int, tuple[str, ...]])

@@ -1,6 +1,7 @@
 """Queued faults take turns, end when the majority serves, and stay while it does not."""
 
 import threading
+from dataclasses import replace
 
 import pytest
 from fake_cluster import FakeSystem, World, nodes_of
@@ -99,3 +100,15 @@ def test_optional_faults_do_not_begin_at_the_end_of_the_load():
     assert wait_until(lambda: not queued.nemesis.late, 60)
     queued.nemesis.stop()
     assert {number for number, _ in queued.lines} == {1}
+
+
+def test_the_load_goes_on_for_an_optional_fault_that_a_stall_holds(monkeypatch):
+    monkeypatch.setattr("capsize.nemesis.injection.OVERDUE_S", 0.0)
+    queued = Queued()
+    step = replace(queued.nemesis.schedule.steps[1], optional=True)
+    queued.nemesis.schedule = Schedule((step,), 7)
+    queued.nemesis.start()
+    assert wait_until(lambda: queued.nemesis.late, 60)
+    queued.serves.set()
+    assert wait_until(lambda: not queued.nemesis.late, 60)
+    queued.nemesis.stop()
