@@ -81,6 +81,8 @@ def _untrue_step(link: str, text: str, at: str, facts: str, its: Sequence[TraceE
         op = run.history[int(row[1])]
         if (op.node, f"{op.call_ns / 1e9:.3f}") != (its[0].node, at) or f"p{op.process} · {op.outcome}" not in facts:
             yield f"#{row[1]} is {op}"
+    elif text in ("acknowledges its last write", "still takes no write", "is still behind", "runs"):
+        yield from _untrue_stall(text, float(at), facts, its, run)
     elif fell := re.fullmatch(r"its commit index falls from (\d+) to (\d+)", text):
         changes = [(a.state.commit, b.state.commit) for a, b in pairwise(its) if f"{b.mono / 1e9:.3f}" == at]
         yield from [f"{text} at {at}: {changes}"] * ((int(fell[1]), int(fell[2])) not in changes)
@@ -93,6 +95,17 @@ def _untrue_step(link: str, text: str, at: str, facts: str, its: Sequence[TraceE
             yield from _untrue_command(text, facts, then, its, run)
     elif not text.startswith(("has ", "must not count", "cannot start", "is ended and started")):
         yield f"not understood: {text}"
+
+
+def _untrue_stall(text: str, at_s: float, facts: str, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
+    writes = (op for op in run.history if op.node == its[0].node and op.f != "read" and op.outcome == "ok")
+    last_s = max(((op.return_ns or 0) / 1e9 for op in writes), default=0.0)
+    if text == "acknowledges its last write" and abs(last_s - at_s) > 0.001:
+        yield f"{text} at {at_s}, but that was at {last_s}"
+    if text == "still takes no write" and last_s > at_s - 29:
+        yield f"{text} at {at_s}, but took one at {last_s}"
+    if (applied := re.search(r"applied (\d+)", facts)) and int(applied[1]) != its[-1].state.applied:
+        yield f"{facts}, but it was {its[-1].state.applied}"
 
 
 def _untrue_command(
