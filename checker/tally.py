@@ -12,6 +12,8 @@ FORWARD, REFUSE = "forward", "refuse"
 """What the followers of a system were seen to do with writes."""
 MIN_WRITES = 20
 """So many writes show that."""
+SERVING_NS = 200_000_000
+"""The cluster serves if a request succeeded within this time."""
 
 
 def is_excused(followers: str, outcome: str, error: str) -> bool:
@@ -35,6 +37,7 @@ class ServiceTally:
         """The outcome and error of each node's last write, if it did not succeed."""
         self._counts = Counter[str]()
         self._last_node = ""
+        self._forwards = False
 
     def add(self, node: str, outcome: Outcome, error: str, now_ns: int) -> None:
         """Count a completed request."""
@@ -43,21 +46,30 @@ class ServiceTally:
             self._counts["switches"] += node != self._last_node
             self.acknowledged_ns[node], self._last_node = now_ns, node
             self.failed.pop(node, None)
+            self._forwards = self._forwards or self._looks_like_forwarding()
             return
         self.failed[node] = outcome, error
         if outcome == "info":
             self._counts["unanswered"] += 1
         elif _is_an_answer(error):
             self._counts["refused"] += 1
+            if now_ns - self.acknowledged_ns.get(self._last_node, -SERVING_NS) < SERVING_NS:
+                self._counts["refused while serving"] += 1
+
+    def _looks_like_forwarding(self) -> bool:
+        """Return whether successes come from changing nodes, which refuse little.
+
+        With one leader that alone serves, two successes in a row seldom come from different nodes. With a leader for
+        each key they do, but most requests are refused.
+        """
+        ok, switches = self._counts["ok"], self._counts["switches"]
+        return switches >= max(MIN_WRITES, ok / 4) and self._counts["refused while serving"] < 0.6 * ok
 
     @property
     def followers(self) -> str:
-        """Whether followers forward writes or refuse them; "" if neither was seen.
-
-        If only leaders acknowledge writes, two successes in a row seldom come from different nodes.
-        """
+        """Whether followers forward writes or refuse them; "" if neither was seen."""
         counts = self._counts
-        if counts["switches"] >= max(MIN_WRITES, counts["ok"] / 4):
+        if self._forwards:
             return FORWARD
         return REFUSE if counts["refused"] >= max(MIN_WRITES, counts["unanswered"]) else ""
 

@@ -23,7 +23,7 @@ from capsize.nemesis.faults.hand_over import HandOver, left_behind
 from capsize.nemesis.faults.partition import Partition, split
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import DAY_S, Schedule, Step, parse
-from capsize.nemesis.trigger import Failpoint, LogMatches, Look, StepsDone, Trigger
+from capsize.nemesis.trigger import Failpoint, LogMatches, Look, Serving, StepsDone, Trigger
 from capsize.raft.weather import Weather
 from capsize.seed import stream
 from capsize.simulator import node as nodes
@@ -92,6 +92,8 @@ def why_not(step: Step, places: Sequence[str] = ()) -> str:
         return f"the simulator supports only {', '.join(FAULTS)}"
     if isinstance(step.when, LogMatches) or isinstance(step.until, LogMatches):
         return "it waits for a log line; simulated nodes write no logs"
+    if step.queue or any(isinstance(trigger, Serving) for trigger in step.triggers):
+        return "the simulator has no queues and no trigger serving"
     if isinstance(step.when, Failpoint) and step.when.place not in (*PLACES, *places):
         return f"the simulator has no failpoint {step.when.place}, only {', '.join((*PLACES, *places))}"
     if step.quorum:

@@ -126,6 +126,15 @@ def test_a_former_leader_owes_nothing_where_followers_refuse() -> None:
     assert tally.owes("n1")
 
 
+def test_nodes_that_each_lead_some_keys_are_not_taken_to_forward() -> None:
+    tally = ServiceTally()
+    for node in NODES * 30:
+        tally.add(node, "ok", "", 0)
+        tally.add(node, "fail", "MOVED", 0)
+        tally.add(node, "fail", "MOVED", 0)
+    assert (tally.followers, tally.owes("n1")) == (REFUSE, False)
+
+
 def test_an_election_time_is_declared_even_if_it_equals_the_default() -> None:
     from capsize.cluster.system import System
 
