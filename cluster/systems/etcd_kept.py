@@ -26,6 +26,8 @@ RENEWALS = 4
 """Renewals in the time of a lease."""
 ASKED_WITHIN_S = 3.0
 """Everything is given up when nobody has asked for so long: the run is over."""
+ARRIVED_S = 0.0003
+"""The watch takes the changes that have arrived, and does not wake up for each further one."""
 NO_SERVICE = (OSError, HTTPException, HttpStatusError, DefiniteError)
 """The errors of a node that a fault keeps from serving."""
 
@@ -128,6 +130,7 @@ class KeptWatch(Kept):
     """A watch that continues after the last revision that it showed."""
 
     check = "that watches repeat no change"
+    pause_s = 0.1
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -136,7 +139,7 @@ class KeptWatch(Kept):
 
     def go_on(self) -> None:
         try:
-            reply = self._watch.changes(max(1, self._watch.next), 1.0)
+            reply = self._watch.changes(max(1, self._watch.next), 1.0, more_s=ARRIVED_S)
         except BaseException:
             self._watch.close()
             raise

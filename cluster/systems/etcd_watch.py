@@ -37,10 +37,11 @@ class EtcdWatch:
         """The first revision that `changes` has not covered yet."""
         self._stream: Stream | None = None
 
-    def changes(self, start: int, timeout_s: float) -> Reply:
+    def changes(self, start: int, timeout_s: float, *, more_s: float = MORE_S) -> Reply:
         """Return the changes since revision `start`; `meta["from"]` is later if etcd has compacted the first ones.
 
         `meta["ended"]` is the compacted revision if etcd ended the watch although `start` is not before it.
+        `more_s` is how long to wait for each change after the first.
         """
         meta: dict[str, Value] = {}
         if self._stream is None or start != self.next:
@@ -70,7 +71,7 @@ class EtcdWatch:
             for revision, group in groupby(others, key=lambda event: int(event["kv"]["mod_revision"])):
                 changes.append((revision, tuple(map(_change, group))))
                 self.next = max(self.next, revision + 1)
-            wait_s = MORE_S
+            wait_s = more_s
         return Reply(tuple(changes), {"from": start, "next": self.next, **meta})
 
     def close(self) -> None:
