@@ -51,7 +51,7 @@ def refuse_initial_text(history: History, criterion: Criterion) -> None:
     first = first_value(history, criterion.model)
     if criterion.model is not None and first.startswith('"') and (text := json.loads(first)) not in _written(history):
         raise HistoryError(
-            f"keys are read as {first} before any write; if that is no value, add "
+            f"keys are read as {text[:60]!r} before any write; if that is no value, add "
             f"{open_word(text, 'nothing', 'info')}; "
             f"else name a model: --model {criterion.model.name}, or {criterion.model.name}={blank('INITIAL')}",
             where=history.source,

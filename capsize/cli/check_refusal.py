@@ -43,14 +43,17 @@ class Refusal:
         lines: list[str] = []
         if fields := self.seen.fields[:FIELDS_SHOWN]:
             width = max(len("field"), *(len(each.path) for each in fields))
-            lines.append(f"{'field':{width}}  {'read as':8}  samples")
+            lines.append(f"{'field':{width}}  {'read as':10}  samples")
             for each in fields:
                 samples = ", ".join(shown(sample, 32) for sample in each.samples)
-                lines.append(f"{each.path:{width}}  {self._read_as(each):8}  {samples}".rstrip())
+                lines.append(f"{each.path:{width}}  {self._read_as(each):10}  {samples}".rstrip())
             if len(self.seen.fields) > FIELDS_SHOWN:
                 lines.append(f"… and {len(self.seen.fields) - FIELDS_SHOWN} more fields")
         else:
-            lines += [f"record  {shown(record, 110)}" for record in self.seen.records]
+            lines += [
+                f"record  {record[:160] if isinstance(record, str) else shown(record, 160)}"
+                for record in self.seen.records
+            ]
         if self.options:
             lines += ["fill in what your log means:", *(f"  {option}" for option in self.options)]
         if any(blank("PART") in option for option in self.options):
@@ -72,6 +75,8 @@ class Refusal:
     def _read_as(self, field: SeenField) -> str:
         if field.part == "start" and self.seen.two_lines:
             return "time"
+        if field.inside:
+            return f"in {field.part}"
         return field.part or ("?" if field.open else "not read")
 
 
@@ -123,5 +128,7 @@ def _options(seen: Survey, chosen: Chosen, *, by_name: bool) -> Iterator[str]:
     outcomes = [
         item for item in seen.words.get("outcome", ()) if isinstance(item, str | int) and not chosen.answer(item)
     ]
-    unknown = [item for item in outcomes if plain(item) not in (*OUTCOMES, *NOTHING, "invoke")]
+    unknown = [
+        item for item in outcomes if (plain(item) or str(item).strip("-")) not in (*OUTCOMES, *NOTHING, "invoke")
+    ]
     yield from (open_word(item, *meanings) for item in unknown[:WORDS_SHOWN])

@@ -10,7 +10,8 @@ from pathlib import Path
 
 from capsize.cli.check_input import with_pipes_copied
 from capsize.cli.check_refusal import FIELDS_SHOWN, OPERATIONS
-from capsize.errors import UsageError
+from capsize.errors import HistoryError, UsageError
+from capsize.history.formats import recognise
 from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.omissions import shown
 from capsize.history.formats.operation_outcomes import operation_name
@@ -33,6 +34,7 @@ HINTS = {
     "result": "what was read, None for nothing; True or False for a cas",
     "start": "a number, a datetime or ISO 8601",
     "end": "None if no answer came",
+    "duration": 'instead of the start or the end, as "4ms"',
     "time": "optional: without times, the order of the records counts",
     "outcome": '"ok"; "fail" if it certainly did not happen; "info" if that is unknown',
     "error": 'without an outcome, an error means "info"',
@@ -47,7 +49,7 @@ def init_reader(log: Path, folder: Path) -> int:
             raise UsageError(f"--reader: {log} is no file; expected a log")
         chosen = Chosen(function=repr)  # the records as a function gets them
         kind = kind_of(path, chosen)
-        seen = survey(path, kind, chosen, events=kind == "edn")
+        seen = survey(path, kind, chosen, events=kind == "edn" and _has_events(path))
     if not seen.records:
         raise UsageError(f"--reader: {log} has no records")
     target = folder / f"read_{re.sub(r'[^a-z0-9]+', '_', log.stem.lower()).strip('_') or 'log'}.py"
@@ -59,8 +61,15 @@ def init_reader(log: Path, folder: Path) -> int:
             folder.mkdir(parents=True, exist_ok=True)
             target.write_text("\n".join([*_source(seen, command), ""]), encoding="utf-8", errors="backslashreplace")
         print(f"wrote  {target}")
-    print(f"\nnow    replace each {BLANK} in it, and check the rest\nthen   {command}")
+    print(f"\nnow    replace each {BLANK} in it, or delete its line if your log has no such part\nthen   {command}")
     return 0
+
+
+def _has_events(path: Path) -> bool:
+    try:
+        return recognise(path) == "edn"
+    except HistoryError:
+        return False
 
 
 def _source(seen: Survey, command: str) -> Iterator[str]:
@@ -73,7 +82,7 @@ def _source(seen: Survey, command: str) -> Iterator[str]:
     for each in seen.fields[: 2 * FIELDS_SHOWN]:
         yield f"#   {_one_line(each.path):{width}}  {', '.join(shown(sample, 32) for sample in each.samples)}".rstrip()
     for record in [] if seen.fields else seen.records:
-        yield f"#   {shown(record, 200)}"
+        yield f"#   {_one_line(record)[:200] if isinstance(record, str) else shown(record, 200)}"
     yield "#"
     yield "# It returns operation(…); or call(op, client=, id=, time=, key=, value=) and, for a later record,"
     yield "# answer(client=, id=, time=, result=, outcome=, error=); or a list of them; or None to skip the record."
@@ -119,7 +128,7 @@ def _body(seen: Survey, tables: set[str]) -> Iterator[str]:
     """Yield the return statements. Only the table of names fills in a field."""
     places: dict[Part, str] = {}
     for each in seen.fields:
-        if each.part and sum(other.part == each.part for other in seen.fields) == 1:
+        if each.part and not each.inside and sum(other.part == each.part for other in seen.fields) == 1:
             places[each.part] = _access(each.path, nested=seen.kind != "table")
     given: dict[str, str] = {str(part): code for part, code in places.items()}
     for table, part in (("OPERATIONS", "op"), ("OUTCOMES", "outcome")):
@@ -133,7 +142,8 @@ def _body(seen: Survey, tables: set[str]) -> Iterator[str]:
     else:
         ending = ["outcome", *(["error"] if "error" in given else [])]
     if not seen.two_lines:
-        yield from _returned("operation", ["op", "client", "key", "value", "result", "start", "end", *ending], given, 4)
+        span = "duration" if "duration" in given else "end"
+        yield from _returned("operation", ["op", "client", "key", "value", "result", "start", span, *ending], given, 4)
         return
     given["time"] = given.get("start", "None")
     calling = next((word for word in seen.words.get("outcome", ()) if plain(word) == "invoke"), "invoke")

@@ -33,13 +33,15 @@ class Entry(NamedTuple):
     outcome: Any
     error: Any
     node: Any
+    duration: Any
 
 
 def operation(
     op: str,
     *,
-    start: Any,
-    end: Any,
+    start: Any = None,
+    end: Any = None,
+    duration: Any = None,
     client: Any = None,
     key: Any = None,
     value: Any = None,
@@ -50,12 +52,13 @@ def operation(
 ) -> Entry:
     """Return a whole operation. Times are numbers, datetimes or their texts; `end` is None if no answer came.
 
+    A `duration` with its unit, as "4ms", may replace the start or the end.
     `value` is the argument, `(old, new)` for a cas. `result` is what was read, True or False for a cas.
     `outcome` is "ok", "fail" (it certainly did not happen) or "info" (unknown): by default "info" with an `error`.
     """
     if outcome is _BY_ERROR:
         outcome = "info" if error and plain(error) not in NO_ERROR else "ok"
-    return _new(Entry, ("operation", op, client, None, key, value, result, start, end, outcome, error, node))
+    return _new(Entry, ("operation", op, client, None, key, value, result, start, end, outcome, error, node, duration))
 
 
 def call(
@@ -72,7 +75,7 @@ def call(
 
     Without times, the order of the records counts.
     """
-    return _new(Entry, ("call", op, client, id, key, value, None, time, None, None, None, node))
+    return _new(Entry, ("call", op, client, id, key, value, None, time, None, None, None, node, None))
 
 
 def answer(
@@ -87,4 +90,4 @@ def answer(
     """Return the end of the operation that a `call` began; see `operation`."""
     if outcome is _BY_ERROR:
         outcome = "info" if error and plain(error) not in NO_ERROR else "ok"
-    return _new(Entry, ("answer", None, client, id, None, None, result, time, None, outcome, error, None))
+    return _new(Entry, ("answer", None, client, id, None, None, result, time, None, outcome, error, None, None))

@@ -44,6 +44,14 @@ def convert(line):
         return answer(client=match[1], result=match[2])
 """,
     ),
+    "lines with an end and a duration": (
+        "10:00:01 write red 5ms\n10:00:02 write blue 900us\n10:00:03 read red 0.5s\n",
+        """
+def convert(line):
+    end, op, value, took = line.split()
+    return operation(op, end=end, duration=took, value=value, result=value)
+""",
+    ),
     "EDN maps, joined by id": (
         '{:n 1 :ask {:put "red"}}\n{:n 2 :ask {:put "pink"}}\n{:n 1}\n{:n 2}\n{:n 3 :ask {:put "blue"}}\n{:n 3}\n'
         '{:n 4 :ask {:get nil}}\n{:n 4 :got "red"}\n',

@@ -141,6 +141,24 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
         1,
         "INVALID",
     ),
+    "beside a cas that swapped": (
+        events(*WRITTEN, ("cas", [5, 6], {"type": "fail"}), ("cas", [1, 2], {})),
+        "--word fail=false",
+        0,
+        "cas ok true",
+    ),
+    "the status is the answer of a cas": (
+        rows(put(1, **OK), cas(1, 2), cas(2, 3, status="CONFLICT")),
+        "--word CONFLICT=false",
+        1,
+        "cas ok true",
+    ),
+    "a flag tells calls from answers": (
+        "".join(json.dumps({"client": 0, "op": f, "back": back, "value": 1}) + "\n" for f in "wr" for back in (0, 1)),
+        "--word 0=invoke --word 1=ok",
+        0,
+        "result 1",
+    ),
     "a word that is not there": (
         rows(put(1), get(1)),
         "--word GONE=nothing",
@@ -222,6 +240,29 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "markers among events": ('{"type": "info", "f": "phase"}\n' + events(*WRITTEN), "", 0, "no operation: line 1"),
     "markers in EDN": ("{:phase :load}\n" + edn(*READ_EDN[:4]), "", 0, "no operation: line 1"),
+    "a table for people": (
+        "| op | value | start | end |\n|---|:--|---|---|\n"
+        "| write | 1 | 09:59:59.9 | n/a |\n| read | 1 | 10:00:00 | 10:00:01 |\n",
+        "",
+        0,
+        "2 operations",
+    ),
+    "times of day around midnight": ("op,value,start,end\nwrite,1,23:59:59,00:00:01\n", "", 255, "may pass midnight"),
+    "one EDN map for each operation": (
+        "{:op :write :value 1 :start 1 :end 2}\n{:op :read :value 3 :start 3 :end 4}\n",
+        "",
+        1,
+        "garbage-read",
+    ),
+    "names with dots": (
+        rows({"op": "put", "tags": {"db.value": 1}}, {"op": "get", "tags": {"db.value": 1}}),
+        "--field value=tags.db.value",
+        0,
+        "result 1",
+    ),
+    "an empty column of values": ("op,value,result,start,end\nput,,,1,2\nget,,5,3,4\n", "", 255, "without an argument"),
+    "outcomes as floats": ("op,value,start,end,status\nput,5,1,2,200.0\nget,5,3,4,200.0\n", "", 0, "VALID"),
+    "carriage returns alone": ("op,value,start,end\rput,5,1,2\r", "", 255, "carriage returns alone"),
     "operations to leave out": (rows(put(1), {"op": "ping"}, get(1)), "--word ping=ignore", 0, "2 operations"),
     "Jepsen's events with client": (
         events(

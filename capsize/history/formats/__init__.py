@@ -52,13 +52,15 @@ TWO_LINES = (
 """What to write if a program records histories itself: either of them."""
 
 _HEAD_BYTES = 4096
-_TITLES = rb'(?:(?:#|//|[-=*]{2}|[A-Za-z](?=[^\n{}"]*\n))[^\n]*\n\s*){0,10}?'
+_TITLES = rb'(?:(?:#|//|[-=*`]{2}|[A-Za-z](?=[^\n{}"]*\n))[^\n]*\n\s*){0,10}?'
 JSON_OBJECTS = re.compile(rb"\s*" + _TITLES + rb'[\s\[]*\{\s*"[^"\\]*"\s*:')
 """Matches the beginning of JSON objects, also inside arrays and below a few titles."""
 _ETCD = re.compile(rb'\s*\{\s*"ClientI[dD]"\s*:')
 _ETCD_INPUT = re.compile(rb'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(?:range|txn|lease|compact|defrag)')
 _STARTS = re.compile(rb'"(?:start|call|invoke|beg[ia]n)\w*"\s*:', re.IGNORECASE)
 """Matches the start of an operation that has its end in the same JSON object."""
+_EDN_STARTS = re.compile(rb":(?:start|call|invoke|beg[ia]n)[\w-]* [\d#\"]")
+_EDN_EVENT = re.compile(rb":type\s+:(?:invoke|info)")
 _EVENT = re.compile(rb':\s*":?invoke"|"type"\s*:\s*":?info"', re.IGNORECASE)
 _OF_EVENTS = [re.compile(rb'":?%b"\s*:' % name) for name in (b"process", b"type", b"f")]
 _DBCOP = re.compile(
@@ -138,7 +140,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     Tables may have names that capsize does not know: then their reader says how to name them. With `known_names`, they
     are no histories.
     """
-    from capsize.history.formats.blocks import open_text
+    from capsize.history.formats.blocks import ONLY_RETURNS, open_text
     from capsize.history.formats.chosen import NOTHING_CHOSEN
 
     with open_text(path) as file:
@@ -173,7 +175,8 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     if looks_like_dbcop_text(head):
         return "dbcop"
     if first.startswith((b"{:", b"[", b"(", b"#jepsen")) or first == b"{":
-        return "edn"
+        named = _EDN_STARTS.search(head) or (chosen is not None and "end" in chosen.places)
+        return "operations" if named and not _EDN_EVENT.search(head) else "edn"
     from capsize.history.formats.delimited import looks_like_table
 
     if looks_like_table(head, chosen or NOTHING_CHOSEN, known_names=known_names):
@@ -182,9 +185,11 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
 
     if looks_like_sessions(head):
         return "sessions"
+    if b"\r" in head.strip() and b"\n" not in head:
+        raise HistoryError(ONLY_RETURNS, where=f"{path}:1")
     problem = "the file is empty" if not head else f"starts with {first[:30]!r}"
     own = (
-        f", or a log of your own: {ONE_LINE}, or {TWO_LINES}"
+        ", or JSON, EDN or a table with a header (docs/own-logs.md)"
         if first.isascii() and first.decode().isprintable()
         else ""
     )

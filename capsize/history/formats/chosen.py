@@ -46,7 +46,7 @@ class Place:
 
     def of(self, item: Any, steps: Sequence[str]) -> Any:
         """Return the part of one value. A value without these steps stays as it is, unless it is an object."""
-        for step in steps:
+        for step in _regrouped(item, steps):
             inside = opened(item)
             if not isinstance(inside, dict | list | tuple):
                 break
@@ -55,7 +55,7 @@ class Place:
 
     def has(self, item: Any, steps: Sequence[str]) -> bool:
         """Return whether a value has all these steps, and a text that fits the pattern."""
-        for step in steps:
+        for step in _regrouped(item, steps):
             inside = opened(item)
             item = part_at(inside, step)
             if item is None and not (isinstance(inside, dict) and step in inside):
@@ -67,6 +67,7 @@ class Place:
 
         Fields whose paths are `read` as other parts are no reason for doubt.
         """
+        steps = _regrouped(item, steps)
         for count, step in enumerate(steps):
             inside = opened(item)
             if not isinstance(inside, dict):
@@ -87,6 +88,19 @@ class Place:
                 return text
         match = re.fullmatch("(.*)".join(map(re.escape, self.pattern.split("*"))), text, re.DOTALL)
         return match[1] if match else text
+
+
+def _regrouped(item: Any, steps: Sequence[str]) -> Sequence[str]:
+    """Return the steps into a value whose names may have dots themselves.
+
+    >>> _regrouped({"tags": {"db.key": 1}}, ["tags", "db", "key"])
+    ['tags', 'db.key']
+    """
+    if len(steps) < 2 or not isinstance(inside := opened(item), dict):
+        return steps
+    names = (".".join(steps[:count]) for count in range(1, len(steps) + 1))
+    name = next((name for name in names if name in inside), None)
+    return steps if name is None else [name, *_regrouped(part_at(inside, name), steps[name.count(".") + 1 :])]
 
 
 def opened(item: Any) -> Any:

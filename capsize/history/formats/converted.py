@@ -20,7 +20,7 @@ from capsize.history.formats.operation_table import LogTable, TableBuilder
 from capsize.history.formats.operations import history_of
 from capsize.history.formats.records import Kind, record_blocks
 from capsize.history.formats.unread import fields_by_line
-from capsize.history.formats.vocabulary import Part
+from capsize.history.formats.vocabulary import UNITS, Part
 from capsize.history.logs import Entry
 
 _OF_CALLS: tuple[Part, ...] = ("op", "client", "key", "value", "start", "node")
@@ -52,6 +52,9 @@ def read_converted(path: Path, kind: Kind, chosen: Chosen) -> History:
             f"the function returned nothing for {dropped:,} of {records:,} records, first at line {first_dropped}"
         )
     table, parts, last_lines = _operations(table)
+    for part, places in chosen.places.items():
+        if part in parts and places[0].path == part and places[0].pattern in UNITS:
+            chosen.match(places[0].option)
     layout = Layout({part: part for part in parts})
     history = history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own={}, beside={})
     history.own_fields = fields_by_line(history, path, kind, chosen, lambda _: True)
@@ -105,7 +108,14 @@ def _operations(table: LogTable) -> tuple[LogTable, Parts, Ints]:
     parts: Parts = {part: _column(table, part) for part in names}
     whole = table.columns["kind"] == "operation"
     if whole.all():
+        if "duration" in table.columns and not {"start", "end"} <= table.columns.keys():
+            del parts["end" if "start" in table.columns else "start"]
+            parts["duration"] = table.columns["duration"]
         return replace(table, columns={}), parts, table.lines
+    if "duration" in table.columns:
+        raise table.error(
+            first(filled(table.columns["duration"])), "a duration beside calls and answers; expected an end"
+        )
     is_call = table.columns["kind"] == "call"
     if "start" not in table.columns:
         parts["start"] = cells_of(range(1, len(table) + 1))

@@ -22,6 +22,8 @@ TITLES_MAX = 10
 """The names of the columns stand in one of this many first lines."""
 _NAME = re.compile(r"[^\W\d][\w .:/()-]*$")
 """What people call columns."""
+_RULE = re.compile(r"[-=:+]{6,}")
+"""The line under the header of a table that was printed for people."""
 _TRAILING = re.compile(r" +(?=\r?\n)")
 """Spaces at the end of lines: behind a quoted cell they would be an error."""
 
@@ -76,7 +78,7 @@ class Delimited:
     def _split(self, line: int, text: str) -> Block | None:
         """Return the rows of a block quickly; None unless each line is an ordinary row without quotes."""
         separator, width = self.separator, len(self.names)
-        if '"' in text or self._header in text:
+        if '"' in text or self._header in text or "---" in text:
             return None
         if "\r" in text:
             text = text.replace("\r\n", "\n")
@@ -106,7 +108,7 @@ class Delimited:
                     cells = [cell[2:-1] if cell[:2] == '="' and cell[-1] == '"' else cell for cell in cells]
                 number, used = line - 1 + reader.line_num, len(cells) - cells.count("")
                 fits = len(cells) == width or (len(cells) > width and not any(cells[width:]))
-                if used < 2 or (not fits and cells[0].startswith("#")):
+                if used < 2 or _RULE.fullmatch("".join(cells)) or (not fits and cells[0].startswith("#")):
                     self.omitted.skipped += [number] if used else []
                 elif not fits:
                     problem = f"{len(cells)} cells; expected {width}, as in the header"

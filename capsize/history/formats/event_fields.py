@@ -158,7 +158,7 @@ class EventNames:
                 named["result"] = named.pop("value")
         was_info = named.get("type") in ("info", ":info")
         self._settle(named, f, meaning, named.get("type"))
-        if named.get("type") in ("ok", ":ok"):
+        if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
             self._read_answer(named, f, found, line)
         self._settle(named, f, chosen.error(named.get("error")), None)
         if named.get("type") == "info" and not was_info:
@@ -186,7 +186,7 @@ class EventNames:
     def _read_answer(self, named: dict[str, Any], f: str, found: Any, line: int) -> None:
         """Read the words in the answer of an ok event, and the field that says whether it found something."""
         field = "result" if "result" in named or self.own else "value"
-        answer = named.get(field)
+        answer, has_field = named.get(field), found is not None or named.get("result") is not None
         meaning = None if answer is None else self.chosen.answer(answer)
         if meaning is not None and not (f in READS and meaning in TRUTHS):
             named[field] = TRUTHS[meaning] if meaning in TRUTHS and f not in _CONFIRMING else None
@@ -207,12 +207,11 @@ class EventNames:
             elif not TRUTHS.get(word):
                 self.omitted.add_answer(f, found)
         if f == "cas" and named["type"] in ("ok", ":ok") and self.chosen.error(named.get("error")) is None:
-            self._complete_cas(named, line)
+            self._complete_cas(named, line, answered=has_field)
 
-    def _complete_cas(self, named: dict[str, Any], line: int) -> None:
+    def _complete_cas(self, named: dict[str, Any], line: int, *, answered: bool) -> None:
         """Raise HistoryError if only some cas have a field with their answer, and `--word` does not say why."""
-        answered = named.get("result") is not None
-        if not answered and (meaning := self.chosen.answer(None)) in TRUTHS:
+        if named.get("result") is None and (meaning := self.chosen.answer(None)) in TRUTHS:
             self._answer_is(named, TRUTHS[str(meaning)])
         elif answered or not isinstance(named.get("value"), bool):
             self._cas_lines.setdefault(answered, line)

@@ -17,7 +17,7 @@ from capsize.history.formats.field_names import part_of
 from capsize.history.formats.omissions import Omissions
 
 _BLANK = re.compile(r"\s*")
-_MARKER = re.compile(r"(?:#|//|[-=*]{2}|[^\W\d][^\n{}\"]*$)[^\n]*", re.MULTILINE)
+_MARKER = re.compile(r"(?:#|//|[-=*`]{2}|[^\W\d][^\n{}\"]*$)[^\n]*", re.MULTILINE)
 """Matches a line of text between JSON lines: a comment, a rule or a title."""
 _DECODER = json.JSONDecoder(parse_constant=lambda word: refuse_constant(word) if word == "NaN" else float(word))
 """Python writes the end of a call without an answer as `Infinity`."""

@@ -76,7 +76,8 @@ class Answers:
 
     def _refuse_missing_arguments(self, displaced: Mapping[str, Cells]) -> None:
         lacking = self.f.are(NEED_VALUE) & ~filled(self.value)
-        if "value" not in self.parts and lacking.any():
+        is_blank = self.table.textual and "old" not in self.parts and not filled(self.value).any()
+        if ("value" not in self.parts or (is_blank and not self.ends.swaps.any())) and lacking.any():
             problem = f"{self.f[first(lacking)]} without an argument"
             raise self.table.error(first(lacking), f"{problem}; name its column with --field value={_NAME}")
         for name, column in displaced.items():
@@ -194,7 +195,9 @@ class Answers:
             advice = f"{open_word(answer, 'true', 'false', 'fail', 'info')}, or if it is the value that the cas found"
             raise table.error(first(rest), f"{problem}: {advice}, --field previous={_NAME}")
         elif unclear.any():
-            self.result[unclear] = self._without_answer(unclear, others=bool((done & ~unclear).any()))
+            self.result[unclear] = self._without_answer(
+                unclear, others=bool((done & ~unclear & ~ends.mismatched).any())
+            )
 
     def _clear_empty_old_values(self, rows: list[int]) -> None:
         """Let a cas that expects "" expect nothing, unless some client wrote that text."""
@@ -212,6 +215,8 @@ class Answers:
             raise self.table.error(
                 first(rows), f"this cas has no answer, but others have one; say what it means: {advice}"
             )
+        if ends.mismatched.any():
+            return True
         if "outcome" not in self.parts or any(
             part_of(name) in (None, "found", "result") for name in ends.omitted.fields if "." in name
         ):

@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from capsize.history.formats.cells import Cells, Mask, cells_of, filled, scalars
-from capsize.history.formats.chosen import Chosen, Place, blank, fields_beside, open_part, opened
+from capsize.history.formats.chosen import Chosen, Place, blank, fields_beside, open_part, opened, spellings
 from capsize.history.formats.field_names import RESPONSE, part_of
 from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.vocabulary import MOMENTS, UNITS, VERSIONS, Part, plain
@@ -21,7 +21,7 @@ Parts = dict[Part, Cells]
 
 _INVOKED = re.compile("inv|call|request")
 """Names of starts whose end is called response."""
-_CALLS = frozenset({"invoke", ":invoke", "INVOKE", "Invoke"})
+_CALLS = frozenset({"invoke", "INVOKE", "Invoke"})
 PEEKED = 2000
 """A table with lines for calls has one among its first rows."""
 
@@ -48,8 +48,9 @@ class Layout:
         """The parts that every operation needs, and that no column has."""
         needed: tuple[Part, ...] = ("op",) if self.calls else ("op", "start", "end")
         missing = [part for part in needed if part not in self.names]
-        times = [part for part in missing if part != "op"]
-        return [part for part in missing if part == "op" or len(times) > 1 or "duration" not in self.names]
+        if "duration" in self.names and (times := [part for part in missing if part != "op"]):
+            missing.remove(times[-1])
+        return missing
 
 
 def layout_of(table: LogTable, chosen: Chosen) -> Layout:
@@ -101,9 +102,9 @@ def _calls_in(table: LogTable, chosen: Chosen) -> str:
     """Return the column that says `invoke`, by the table of words or by `--word`; "" without one."""
     calling = _CALLS | {word for word, meaning in chosen.answers.items() if plain(meaning) == "invoke"}
     named = [place.path for place in chosen.places.get("outcome", ()) if place.path in table.columns]
-    for name in (*named, *table.columns):
-        texts = (str(item) for item in table.columns[name][:PEEKED])
-        if not calling.isdisjoint(texts):
+    free = [name for name in table.columns if name not in chosen.paths and part_of(name) in (None, "op", "outcome")]
+    for name in (*named, *free):
+        if any(not calling.isdisjoint(spellings(item)) for item in table.columns[name][:PEEKED].tolist()):
             return name
     return ""
 

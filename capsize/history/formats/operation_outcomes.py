@@ -99,6 +99,7 @@ class Outcomes:
     outcome     OK, FAIL or INFO
     result      the answers, without words that only say how it went
     truth       True or False if a word says whether a cas swapped; else None
+    mismatched  the cas whose outcome or error says that they found another value
     empty       the reads that found nothing, as a word says
     error       the errors, as text
     """
@@ -114,6 +115,7 @@ class Outcomes:
         self.outcome = np.full(size, OK, dtype=np.int8)
         self.truth, self.error = empty_cells(size), empty_cells(size)
         self.empty = np.zeros(size, dtype=bool)
+        self.mismatched = np.zeros(size, dtype=bool)
         self._explained = np.zeros(size, dtype=bool)
         """The rows whose outcome the user has settled with --word."""
         self._reason = empty_cells(size)
@@ -175,6 +177,7 @@ class Outcomes:
         elif meaning == "false":
             self.outcome[rows] = np.where(self.swaps[rows], OK, FAIL if plain(item) == "fail" else INFO)
             self.truth[rows[self.swaps[rows]]] = False
+            self.mismatched[rows] = self.swaps[rows]
         else:
             self.outcome[rows] = OUTCOMES.get(meaning, INFO)
 
@@ -187,7 +190,8 @@ class Outcomes:
         name = self.names.get("outcome", "")
         boolean = plain(name.rpartition(".")[2]) in ("", "ok", "success") or "outcome" in self.chosen.places
         for item, rows in groups(column, ended | filled(column)):
-            word = plain(item) or str(item or "").strip("-")  # `-` is empty, but `<-` is a word
+            text = "" if item is None else str(item).removesuffix(".0")  # as tables of floats write 200
+            word = plain(text) or text.strip("-")  # `-` is empty, but `<-` is a word
             if meaning := self.chosen.answer(item):
                 self._settle(rows, meaning, item)
             elif word in NOTHING:

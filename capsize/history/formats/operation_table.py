@@ -16,9 +16,8 @@ from capsize.history.formats.cells import Cells, Ints, Mask, cells_of, empty_cel
 from capsize.history.formats.chosen import Chosen
 from capsize.history.formats.delimited import Delimited
 from capsize.history.formats.field_names import part_of
-from capsize.history.formats.json_text import json_blocks
 from capsize.history.formats.omissions import Omissions
-from capsize.history.formats.records import kind_of
+from capsize.history.formats.records import kind_of, record_blocks
 
 _TEXTS = frozenset({str, type(None)})
 SHARED_MAX = 1 << 12
@@ -92,15 +91,15 @@ class TableBuilder:
 
 
 def read_table(path: Path, chosen: Chosen, omitted: Omissions) -> LogTable:
-    """Return the table in a file of JSON objects or of text with separators. Raises HistoryError."""
-    if kind_of(path, chosen) != "json":
+    """Return the table in a file of JSON objects, of EDN maps or of text with separators. Raises HistoryError."""
+    if (kind := kind_of(path, chosen)) not in ("json", "edn"):
         text, builder = Delimited(path, chosen, omitted), TableBuilder(path, chosen, textual=True)
         for lines, columns in text.blocks():
             builder.add(lines, zip(text.names, columns, strict=True))
         return builder.finish()
     builder = TableBuilder(path, chosen)
-    for lines, records in json_blocks(path, chosen, omitted):
-        if set(map(type, records)) != {dict}:
+    for lines, records in record_blocks(path, kind, chosen, omitted):
+        if set(map(type, records)) - {dict}:
             line, record = next(pair for pair in zip(lines, records, strict=True) if type(pair[1]) is not dict)
             problem = f"{str(record)[:40]!r} is no object; expected one for each operation"
             raise HistoryError(problem, where=f"{path}:{line}")

@@ -33,6 +33,9 @@ _NUMBER = re.compile(r"[+-]?\d+(?:[.,]\d*)?(?:[eE][+-]?\d+)?$")
 _ISO = re.compile(
     r"(\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(?::?\d\d)?)(?:[.,](\d+))?\s?(Z|[+-]\d\d(?::?\d\d)?)?$", re.IGNORECASE
 )
+_TIME_OF_DAY = re.compile(r"\d\d:\d\d:\d\d(?:[.,]\d+)?$")
+_SOME_DAY = "2000-01-01T"
+_HALF_A_DAY_NS = 12 * 3600 * 10**9
 _FRACTION = re.compile(r"[.,](\d+)")
 _WHOLE = re.compile(r"[+-]?\d+(?:[.,]0*)?$")
 _THOUSANDS = re.compile(r"[1-9]\d{0,2}(?:[.,]\d{3})+$")
@@ -52,7 +55,7 @@ NEVER = 1 << 62
 """The end of an operation without an answer."""
 _LARGEST = (2**31 - 1, 2**32 - 1, 2**53 - 1, 2**63 - 1, 2**63, 2**64 - 1, 2**64, sys.float_info.max, math.inf)
 _NO_END = frozenset({
-    *NULLS, "-", "Infinity", "inf", "Inf", "+Inf", "-1", "-1.0", -1, *_LARGEST, *map(str, _LARGEST),
+    *NULLS, "-", "?", "n/a", "N/A", "Infinity", "inf", "Inf", "+Inf", "-1", "-1.0", -1, *_LARGEST, *map(str, _LARGEST),
     *(str(float(number)) for number in _LARGEST), "9223372036854776000",
 })  # fmt: skip
 """What programs write as the end of a call that has no answer."""
@@ -104,7 +107,7 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
         unit = end_unit = 1
     _refuse_units(table, times, count)
     earliest, latest = times[[times.argmin(), times.argmax()]].tolist()
-    certain = max(unit, end_unit) or (1 if _ISO.match(str(cells[0])) else 0)
+    certain = max(unit, end_unit) or (1 if _ISO.match(str(cells[0])) or _TIME_OF_DAY.match(str(cells[0])) else 0)
     factor = certain or _nanoseconds(earliest, latest)
     if not (latest - earliest) * factor <= _LONGEST:
         raise table.error(0, f"times from {earliest} to {latest}; expected those of one run")
@@ -139,7 +142,7 @@ def _have_ends(ends: Cells) -> Mask:
 def _form(cells: Sequence[str], began: float, unit_ns: int, *, named: bool) -> FileTimes:
     """Return how the cells write their times. `began` is the time that became 0."""
     decimals = max((len(match[1]) for match in map(_FRACTION.search, cells) if match), default=0)
-    if match := _ISO.match(cells[0]):
+    if match := _ISO.match(cells[0]) or _ISO.match(f"{_SOME_DAY}{cells[0]}" if ":" in cells[0] else ""):
         offset = datetime.fromisoformat(f"{match[1]}{match[3] or 'Z'}".upper()).utcoffset() or timedelta()
         return FileTimes(int(began) + int(offset.total_seconds()) * 10**9, 10**9, "", min(decimals, 9), date=True)
     decimals = min(decimals, len(str(unit_ns)) - 1)
@@ -189,6 +192,11 @@ def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
     cells: list[str] = items if kinds == {str} else list(map(str, items))
     if _ISO.match(cells[0]) and not _INTEGER.match(cells[0]):
         return _instants(table, cells, rows)
+    if all(map(_TIME_OF_DAY.match, cells)):
+        times = _instants(table, [f"{_SOME_DAY}{cell}" for cell in cells], rows)
+        if times.max() - times.min() > _HALF_A_DAY_NS:
+            raise table.error(0, f"times from {min(cells)} to {max(cells)} may pass midnight; expected them with dates")
+        return times
     if all(map(_WHOLE.match, cells)) and not any(map(_THOUSANDS.match, cells)):  # as tables of floats write them: 10.0
         return cells_of(int(cell.replace(",", ".").partition(".")[0]) for cell in cells)
     plain = next(filter(_INTEGER.match, cells), None)

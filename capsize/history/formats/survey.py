@@ -37,6 +37,8 @@ class SeenField:
     part: Part | None
     samples: list[Any]
     open: bool = False
+    inside: bool = False
+    """It is read only as a piece of the object around it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +130,13 @@ def _fields(table: LogTable, layout: Layout, chosen: Chosen) -> Iterator[SeenFie
             part = parts.get(path) or ("ignore" if chosen.ignores(path) else parts.get(name))
             samples = list(islice({repr(item): item for item in items}.values(), SAMPLES))
             if samples or part:
-                yield SeenField(path, part, samples, open=part is None and name in layout.unknown)
+                yield SeenField(
+                    path,
+                    part,
+                    samples,
+                    open=part is None and name in layout.unknown,
+                    inside=part not in (None, "ignore") and path not in parts,
+                )
 
 
 def _flat(path: str, items: list[Any], named: dict[str, Part]) -> Iterator[tuple[str, list[Any]]]:
