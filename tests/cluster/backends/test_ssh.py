@@ -276,6 +276,22 @@ def test_ssh_without_a_nodes_file_or_with_a_missing_one_is_one_clear_error(tmp_p
 
 
 @pytest.mark.docker
+def test_a_host_is_reached_through_a_proxy_command_that_needs_a_shell(
+    hosts: Hosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / ".ssh").mkdir()
+    login = f"-F /dev/null -i {hosts.key} -o UserKnownHostsFile={hosts.known_hosts}"
+    (tmp_path / ".ssh" / "config").write_text(
+        f"Host inner\n  HostName {hosts.hosts[0].host}\n  ProxyCommand ssh $LOGIN -W %h:%p %r@%h 2>$HOME/%n.log\n"
+    )
+    for name, value in {"HOME": str(tmp_path), "LOGIN": login, "SHELL": "/bin/sh"}.items():
+        monkeypatch.setenv(name, value)
+    place = SshBackend(LABEL, hosts=[Host("inner", "root")], key=hosts.key, known_hosts=hosts.known_hosts)
+    assert place.platform.os == "linux"
+    assert (tmp_path / "inner.log").exists()
+
+
+@pytest.mark.docker
 def test_an_alias_is_reached_as_the_users_ssh_configuration_says_through_other_hosts(
     hosts: Hosts, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
