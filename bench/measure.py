@@ -361,7 +361,7 @@ def latencies_ms(folder: Path, *, relayed: bool) -> list[float]:
     return latencies
 
 
-def relay(folder: Path, *, rounds: int = 4) -> int:
+def relay(folder: Path, *, rounds: int = 2) -> int:
     """Compare the latency of direct clients and of clients behind the relay, in turns."""
     measured: dict[bool, list[float]] = {False: [], True: []}
     for number in range(rounds):
