@@ -36,7 +36,7 @@ def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
         raise no_such("backend", backend, BACKENDS, flag="--backend")
     if backend is not None and "faults" not in wanted:
         raise UsageError(f"--backend: {shelf} do not depend on it; only `capsize list faults` takes it")
-    shelves = {name: _faults(backend) if name == "faults" else _shelf(name, store) for name in wanted}
+    shelves = {name: _shelf(name, store, backend) for name in wanted}
     if as_json:
         print(json.dumps({"version": 1, "command": "list", **shelves}))
         return 0
@@ -73,9 +73,11 @@ def _reasons(rows: Iterable[dict[str, Any]]) -> dict[tuple[str, str], list[str]]
     return dict(sorted(reasons.items()))
 
 
-def _shelf(name: str, store: Path) -> list[dict[str, Any]]:
+def _shelf(name: str, store: Path, backend: str | None) -> list[dict[str, Any]]:
     if name == "runs":
         return _runs(store)
+    if name == "faults":
+        return _faults(backend)
     shelves = {"systems": _systems, "workloads": _workloads, "models": _models, "mutants": _mutants}
     return shelves[name]()
 
