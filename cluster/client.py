@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -82,7 +83,10 @@ class BoundedClient(Client):
 
 
 def in_background(name: str, call: Callable[[], T]) -> Future[T]:
-    """Run `call` in a daemon thread. Python waits for the threads of a pool when it exits, but not for this one."""
+    """Run `call` in a daemon thread. Python waits for the threads of a pool when it exits, but not for this one.
+
+    The thread sees the caller's context variables.
+    """
     answer = Future[T]()
 
     def run() -> None:
@@ -93,5 +97,5 @@ def in_background(name: str, call: Callable[[], T]) -> Future[T]:
         except BaseException as error:  # such as sys.exit(), which must not end this process
             answer.set_exception(AdapterError(f"the adapter raised {in_words(error)}"))
 
-    threading.Thread(target=run, name=name, daemon=True).start()
+    threading.Thread(target=contextvars.copy_context().run, args=(run,), name=name, daemon=True).start()
     return answer

@@ -17,6 +17,7 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.docker_engine import connect
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.loading.guard import guard
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import wait_for_port
 
@@ -39,7 +40,7 @@ def cluster() -> Iterator[Cluster]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("CAPSIZE_RELAY", "always")
         backend = DockerBackend(f"test-relay-{os.getpid()}", disk="plain")
-    made = Cluster(OneAddress(), backend, backend.create(2))
+    made = Cluster(guard(OneAddress()), backend, backend.create(2))
     try:
         made.start()
         made.wait_ready(30.0)
