@@ -142,7 +142,7 @@ def from_npm(package: str, version: str) -> Path:
         npm = find_member(node.parents[1], "npm/bin/npm-cli.js", f"Node.js {NODE}")
         quiet = ["--no-audit", "--no-fund", "--ignore-scripts", "--omit=dev", "--no-package-lock"]
         target = [f"--os={nodes.os}", f"--cpu={_x64_or_arm64(nodes)}"]  # for packages with a part for each platform
-        argv = [node, npm, "install", *quiet, *target, "--prefix", work, f"{package}@{version}"]
+        argv: list[str | Path] = [node, npm, "install", *quiet, *target, "--prefix", work, f"{package}@{version}"]
         fetch(argv, f"{package} {version} of npm")
 
     nodes = nodes_platform()

@@ -15,7 +15,7 @@ import pytest
 from shelf import Shelf, packed
 
 from capsize.cluster import sources, toolchains
-from capsize.cluster.cache import FetchError
+from capsize.cluster.cache import FetchError, once
 from capsize.cluster.downloads import mirrored
 from capsize.cluster.platforms import Platform, fetch_for
 from capsize.cluster.systems import releases
@@ -192,6 +192,14 @@ def test_the_hash_of_a_folder_is_that_of_its_files_sums(tmp_path: Path) -> None:
     (tmp_path / "jars/a.jar").write_bytes(PROGRAM)
     expected = hashlib.sha256(checksum_line("a.jar", PROGRAM)).hexdigest()
     assert sources.fetched(tmp_path / "jars", "1.0", "Maven").sha256() == expected
+
+
+def test_what_a_killed_process_left_is_not_taken_for_the_download(own_cache: Path) -> None:
+    code = "import os; from capsize.cluster.cache import once\n"
+    code += "once('url/x', lambda w: (w / 'half').touch() or os._exit(9))"
+    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 9
+    folder = once("url/x", lambda work: (work / "whole").touch())
+    assert sorted(own_cache.glob("url/**/*")) == [folder, folder / "whole"]
 
 
 def test_processes_that_need_the_same_release_at_once_fetch_it_once(shelf: Shelf) -> None:
