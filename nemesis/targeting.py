@@ -114,9 +114,7 @@ class Targeting:
         cost: dict[str, Any] = {}
         with shared.planning:
             plan = fault.plan(situation, rng, shared.active)
-            # A removed member comes back as a new one, so it may forget everything.
-            restarts = "restarts" in (fault.does or ()) and "remove_member" not in fault.hooks
-            if isinstance(plan, Plan) and restarts and shared.active.asks:
+            if isinstance(plan, Plan) and self._restarts_with_state() and shared.active.asks:
                 forgets = shared.active.admin.forgets(plan.targets)
                 plan = Skip(forgets) if forgets else plan
             if isinstance(plan, Plan) and self._disturbs(plan):
@@ -136,6 +134,13 @@ class Targeting:
         self._line["targets"] = list(plan.targets)
         self._intent = {"leader": situation.leader, "term": situation.term, **cost}
         return plan
+
+    def _restarts_with_state(self) -> bool:
+        """Return whether the fault restarts a node that must remember. A system in memory may replace a member."""
+        fault, active = self.step.fault, self.shared.active
+        if "remove_member" in fault.hooks and active.asks and "restarts" in active.admin.system.unfair:
+            return False
+        return "restarts" in (fault.does or ())
 
     def _disturbs(self, plan: Plan) -> bool:
         """Return whether a queued transfer would undo another fault, by moving leadership from or to its targets."""
