@@ -33,7 +33,7 @@ SLOW_FAULTS = (
     ("kill-after-snapshot", "power-loss", "kill-all"), ("late-return",),
 )  # fmt: skip
 """The same for systems whose elections take seconds, but that serve again at once when one is over."""
-USUAL = ",".join(words[0] for words in DEFAULT_FAULTS) + ", where possible"
+USUAL = "kills, pauses, partitions, paused disks, snapshots and transfers, where possible"
 """What the help says about "default"."""
 
 USUAL_RATE = 300.0
@@ -138,6 +138,7 @@ class SchedulePattern:
     mix: str = option(
         "overlap", "How faults follow each other: overlap, turns, brisk, storm, bursts or swarm (docs/schedules.md).",
         words=("overlap", "turns", "brisk", "storm", "bursts", "swarm"),
+        left_out="overlap; without --faults, brisk",
     )  # fmt: skip
     fault_interval: float = option(
         0.0, "Seconds between two faults of one kind; turns and brisk: of any kind; bursts: between two bursts.",

@@ -120,7 +120,8 @@ def _follow_schedule(session: ClusterSession) -> None:
         while (
             (left_s := time_left()) and not session.interruption.wait(min(LOOK_S, left_s)) and session.failure is None
         ):
-            session.show("load")
+            is_late = clock.now_ns() - began_ns > limit_s * 1e9
+            session.show("load", "faults that are late" if is_late else "")
             if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
                 session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
                 session.facts["stopped"] = anomaly.to_json()

@@ -67,7 +67,7 @@ def read_log(node: str, lines: Iterable[str]) -> list[Line]:
     """Return the lines about elections in the log of `node`."""
     found: list[Line] = []
     for number, text in enumerate(lines, 1):
-        match = LINE.search(text) if "aft" in text else None  # a word in each of them, found much faster
+        match = LINE.search(text) if "aft" in text or "INFO: " in text else None  # these are found much faster
         if match is not None:
             shown = {name: value for name, value in match.groupdict().items() if value is not None}
             term = int(shown.get("term") or shown.get("on_disk") or 0)

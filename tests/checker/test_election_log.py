@@ -153,3 +153,8 @@ def test_logs_of_different_clusters_are_not_compared() -> None:
 def test_the_librarys_own_logger_and_cut_lines_are_understood() -> None:
     texts = ["raft2026/01/02 03:04:05 INFO: 1 became leader at term 12\n", "… INFO: 1 became leader at term 1"]
     assert [found.term for found in read_log("n1", texts)] == [12]
+
+
+def test_lines_of_the_standard_logger_of_go_are_read() -> None:
+    (line,) = read_log("n1", ["2026/12/26 07:54:34.788141 INFO: 1 became leader at term 2\n"])
+    assert (line.id, line.shown["role"], line.term) == ("1", "leader", 2)
