@@ -62,8 +62,9 @@ def _candidates(config: dict[str, Any], member: str) -> list[str]:
     words: list[str] = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
     folder = config.get("WorkingDir") or "/"
     started = [posixpath.join(folder, word) for word in words if word.endswith(f"/{member}")]
-    variables = dict(str(pair).partition("=")[::2] for pair in config.get("Env") or ())
-    folders = [*variables.get("PATH", USUAL_PATH).split(":"), "/"]
+    variables: list[str] = config.get("Env") or []
+    path = next((pair.removeprefix("PATH=") for pair in variables if pair.startswith("PATH=")), USUAL_PATH)
+    folders = [*path.split(":"), "/"]
     return [*started, *(posixpath.join("/", each, member) for each in folders)]
 
 
