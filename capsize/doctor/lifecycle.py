@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from capsize.checker.invariants.election_log import read_log
 from capsize.cluster.loading.described import DescribedSystem
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
@@ -152,6 +153,9 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             sizes.append(size)
             if not size:
                 empty.append(node.name)
+        election_log = cluster.system.election_log
+        election_logs = [Path(folder) / node.name / election_log for node in cluster.nodes]
+        unread = election_log and not any(map(_has_elections, election_logs))
         missing = [
             f"{node.name}/{name}"
             for node in cluster.nodes
@@ -159,6 +163,12 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             if not (Path(folder) / node.name / name).is_file()
         ]
     cluster.restart_all()
+    if unread:
+        yield note(
+            "logs",
+            f"`election_log` names {election_log}, but no node has a line of etcd's Raft library about an election "
+            "there, so elections are not checked (docs/hooks.md has the formats)",
+        )
     if problems:
         yield bad("logs", "; ".join(problems))
     elif missing:
@@ -175,3 +185,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good("logs", f"logs are collected ({sum(sizes):,} bytes)")
         if cluster.system.traces(cluster.nodes[0]):
             yield note("logs", "event traces are collected: evidence level L3")
+
+
+def _has_elections(log: Path) -> bool:
+    return log.is_file() and bool(read_log(log.parent.name, log.read_text(errors="replace").splitlines(keepends=True)))

@@ -9,7 +9,7 @@ from capsize.cluster.loading.described import LEFT_OUT
 from capsize.cluster.system import OPTIONAL, System
 from capsize.nemesis.faults import FAULTS
 
-NEED_CHANGED_CODE = frozenset({"failpoints", "arm", "shape_messages"})
+NEED_CHANGED_CODE = frozenset({"failpoints", "arm"})
 """Hooks that most servers cannot offer without changes to their code."""
 
 
@@ -28,6 +28,8 @@ def is_users_own(word: str) -> bool:
 
 def can_add(system: System, hook: str) -> bool:
     """Return whether `system` lacks the hook, and gives no reason of its own for that."""
+    if hook == "shape_messages":  # it needs a router between the nodes, as Maelstrom programs have
+        return False
     return hook not in system.capabilities() and system.left_out.get(hook) in (None, LEFT_OUT.get(hook))
 
 

@@ -55,6 +55,11 @@ class DescribedSystem(System):
     def _programs(self) -> ProgramPool:
         return ProgramPool()
 
+    @cached_property
+    def _joined(self) -> set[str]:
+        """The nodes that were added again as new members."""
+        return set()
+
     def prepare(self) -> None:
         if build := self.description.get("build"):
             self._build(build)
@@ -89,13 +94,25 @@ class DescribedSystem(System):
         members = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
         peers = {name: arguments for name, arguments in members.items() if name != node.name}
         values |= {"members": ",".join(chain(*members.values())), "peers": ",".join(chain(*peers.values()))}
-        argv = [fill(word, values) for word in node_table["command"]]
-        if not any("{peers}" in word or "{members}" in word for word in node_table["command"]):
+        words = [*node_table["command"], *node_table.get("joining" if node.name in self._joined else "founding", [])]
+        argv = [fill(word, values) for word in words]
+        if not any("{peers}" in word or "{members}" in word for word in self._all_words()):
             argv += chain(*peers.values())
         env = {str(name): fill(str(value), values) for name, value in node_table.get("env", {}).items()}
         cwd = fill(node_table["cwd"], values) if "cwd" in node_table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(node_table.get("log", "node.log"))))
         return command.as_service() if node_table.get("service") else command
+
+    def _all_words(self) -> list[str]:
+        """Return the words of every form of the server's command."""
+        node_table = self.description["node"]
+        return [str(word) for key in ("command", "founding", "joining") for word in node_table.get(key, [])]
+
+    def add_joining_member(self, through: Node, node: Node) -> None:
+        """Request `add_member`. capsize adds a node that is down only after wiping it, so that one joins as new."""
+        if not node.process().alive:
+            self._joined.add(node.name)
+        self.hook_requests.call(REQUESTS["add_member"], (through, node))
 
     def commands(self) -> Iterable[Command]:
         """Return how the user starts the servers, with placeholders."""
@@ -107,7 +124,7 @@ class DescribedSystem(System):
 
     def _peer_arguments(self, peer: Node, node: Node, values: Mapping[str, str]) -> list[str]:
         """Return the arguments for `node` that `each_peer` makes from `peer`, which may be `node` itself."""
-        command = " ".join(self.description["node"]["command"])
+        command = " ".join(self._all_words())
         peer_values: dict[str, str] = {}
         for port in self._ports():
             # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
@@ -147,7 +164,7 @@ class DescribedSystem(System):
     def _proxied_ports(self) -> list[str]:
         """Return the ports for which the servers get an address of the proxy."""
         node_table = self.description["node"]
-        words = [*node_table["command"], *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
+        words = [*self._all_words(), *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
         used = set(PLACEHOLDER.findall(" ".join(map(str, words))))
         ports = [port for port in self._ports() if port not in self.direct_ports]
         return [port for port in ports if self.same_ports or used & {f"peer.{port}", f"reach.{port}"}]

@@ -55,6 +55,8 @@ TOP_KEYS: Mapping[str, Any] = {
 NODE_KEYS: Mapping[str, Any] = {
     "command": list[Any],
     "each_peer": list[Any],
+    "founding": list[Any],
+    "joining": list[Any],
     "env": dict[str, Any],
     "cwd": str,
     "log": str,
@@ -137,6 +139,8 @@ def _hooks(table: Mapping[str, Any]) -> dict[str, Callable[..., Any]]:
     hooks.pop("refuses", None)  # the base classes add it to what they find out themselves
     if has_program(table["client"]):
         hooks |= {name: requested(name) for key, name in HOOK_KEYS.items() if table["client"].get(key)}
+    if "add_member" in hooks and table.get("node", {}).keys() & {"founding", "joining"}:
+        hooks["add_member"] = DescribedSystem.add_joining_member
     if table.get("setup"):
         hooks["set_up_cluster"] = DescribedSystem.run_setup
     return hooks
@@ -213,6 +217,8 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
     on_controller = anywhere | ({"members"} if node else set())
     for where, words, known in (
         ("node.command", node.get("command", []), in_command),
+        ("node.founding", node.get("founding", []), in_command),
+        ("node.joining", node.get("joining", []), in_command),
         ("node.env", node.get("env", {}).values(), in_command),
         ("node.cwd", [node.get("cwd", "")], in_command),
         (

@@ -38,7 +38,7 @@ def test_each_missing_hook_is_named_with_its_faults_and_status_comes_first(tmp_p
 
 def test_what_the_adapter_has_or_rules_out_is_not_suggested(tmp_path: Path) -> None:
     lines = gains_of(tmp_path, 'durable = true\nleft_out = {snapshot = "it has none"}', "status = true")
-    assert not any(f"`{word}`" in lines for word in ("snapshot", "status", "durable"))
+    assert not any(f"`{word}`" in lines for word in ("snapshot", "status", "durable", "shape_messages"))
 
 
 def test_fields_that_no_status_has_are_named(tmp_path: Path) -> None:
@@ -90,3 +90,11 @@ def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Pat
 
     coverage = examine(lambda: guard(Wrapped()), plain, nodes=1, only=("start",)).coverage
     assert any(line.startswith("refused") and "clock-jump" in line for line in coverage)
+
+
+def test_an_election_log_without_elections_is_a_note() -> None:
+    class NotEtcd(ReferenceRaft):
+        election_log = "node.log"
+
+    results = examine(lambda: guard(NotEtcd()), plain, nodes=1, only=("logs",)).results
+    assert any(result.verdict == "note" and "`election_log` names node.log" in result.says for result in results)

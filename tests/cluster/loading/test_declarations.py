@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -215,3 +216,16 @@ def test_a_run_of_an_earlier_release_has_the_attributes_of_an_installed_system_o
     assert Evidence(tmp_path, {"config": {"system": "mine:Etcd"}}).system is System
     with pytest.raises(StoreError, match=r"run\.json: attributes\.alarms is 5; expected a table"):
         _ = Evidence(tmp_path, {"attributes": {"alarms": 5}}).system
+
+
+def test_a_node_that_is_added_while_it_is_down_starts_with_the_arguments_for_joining(tmp_path: Path) -> None:
+    nodes = described(tmp_path, client="add_member = true").nodes
+    file = tmp_path / "mine.toml"
+    file.write_text(file.read_text().replace("[node]", '[node]\nfounding = ["--new"]\njoining = ["--join={peers}"]'))
+    system = from_toml(file)()
+    system.nodes = nodes
+    for node, alive in zip(nodes[1:], (True, False), strict=True):
+        node.process = lambda alive=alive: SimpleNamespace(alive=alive)
+        system.add_member(nodes[0], node)
+    assert json.loads((tmp_path / "request.json").read_text()) == ["n1", "add_member", "n3"]
+    assert [system.command(node).argv[2:] for node in nodes] == [("--new",), ("--new",), ("--join=n1=h:11,n2=h:21",)]
