@@ -43,8 +43,8 @@ NAME = "progress"
 ELECTIONS = 3
 """A majority must serve after so many election times: the first elections may end in split votes."""
 MIN_LIMIT_S = 5.0
-FAILOVERS = 4
-"""The limit is also at least so many times the median failover of the run."""
+UNDECLARED_SPREAD = 2
+"""Without a declared election time, an election may take so many times the median failover of the run."""
 PROOF_S = 6.0
 """What a proof needs beyond the limit: the backoff after the fault before, and the timeout of the last probe."""
 MIN_PROBES = 2
@@ -126,10 +126,12 @@ class _Progress:
         self._writes = ~history.has_f(reads)
         self.election_s = terms.number("election_s") or 0.0
         self.failover_s = self._failover_s()
-        self.limit_s = round(max(limit_s(self.election_s), FAILOVERS * (self.failover_s or 0.0)), 1)
+        is_declared = terms.get("declared") is True
+        measured_s = (self.failover_s or 0.0) * (1 if is_declared else UNDECLARED_SPREAD)
+        self.limit_s = round(limit_s(max(self.election_s, measured_s)), 1)
         self._usual_limit_s = self.limit_s
         self._recovery_s = terms.number("recovery_s") or 0.0
-        if terms.get("declared") is not True and self.failover_s is None:  # nothing shows how fast this system is
+        if not is_declared and self.failover_s is None:  # nothing shows how fast this system is
             self.limit_s = max(self.limit_s, self._recovery_s)
         damaged = {node for fault in self.timeline.intended() if fault.may("damages") for node in fault.targets}
         self._exempt = damaged | refusals(self.timeline).keys()

@@ -65,6 +65,8 @@ class ZooKeeper(System):
         self.version = version_option(options, "3.9.6")
         self.reads = choice(options, "reads", ("linearizable", "sync", "local"))
         self.tick_ms = number(options, "tick_ms", 500, least=50, most=10_000)
+        # An election that fails costs initLimit, 20 ticks. Two of these must fit into three election times.
+        self.election_s = max(System.election_s, 16 * self.tick_ms / 1000)
         self.properties = [word for word in str(options.get("properties", "")).split(",") if word]
 
     def prepare(self) -> None:

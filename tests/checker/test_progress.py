@@ -170,6 +170,13 @@ def test_a_system_of_unknown_speed_is_judged_by_the_failovers_that_the_run_saw()
     assert judged(CUT, stalled(), first, line("leader", 14, leader="n2", term=2), declared=False).valid is True
 
 
+def test_a_slow_system_gets_more_time_if_it_declares_none() -> None:
+    """ZooKeeper fails over in 2.5 s, but an election that fails costs it 10 s more."""
+    elected = line("leader", 0, leader="n1", term=1) + line("leader", 7.5, leader="n2", term=2)
+    assert judged(CUT, stalled(), elected, declared=False).valid is True
+    assert judged(CUT, stalled(), elected).valid is False
+
+
 def beside_a_leader(**failure: Any) -> Events:
     return CUT + writes(["n2"], 0, 30) + writes(["n3"], 0, 5) + probes(["n3"], 7, 20, **failure)
 
