@@ -25,7 +25,7 @@ from capsize.history.verdict import Axis, Finding, Verdict
 Judge = Callable[[Budget, Callable[[Verdict], None]], Verdict]
 """Judges within a budget; it calls the function with the verdict before that is explained."""
 
-FIRST_STEPS = 20_000
+FIRST_STEPS = 1_000
 GROWTH = 16
 KEYS_SHOWN = 5
 NAME = "time-limit"

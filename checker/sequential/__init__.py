@@ -5,13 +5,15 @@ contradict each other together. Deciding it is NP-complete even with
 unique values. The stages, cheapest first:
 
 1. A linearizable history is sequentially consistent.
-2. `search`, briefly: most valid histories have an order near that of real time.
+2. `search`, briefly: in most valid histories only the reads lag behind real time.
 3. `precedence`: the orders that reads force. A cycle among them proves the anomaly.
-4. `search` with these orders, until the budget ends.
+4. `search` with these orders: the same again, then any order, until the budget ends.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -99,14 +101,20 @@ def _decide(history: History, initial: Value, steps: Steps) -> tuple[str, Anomal
     accesses = Accesses.of(history, initial)
     if (unwritten := accesses.unwritten()) is not None:
         return "precedence", unwritten_anomaly(history, accesses, unwritten)
-    try:
-        with steps.at_most(BRIEF_STEPS_EACH * len(accesses.all)):
-            if find_order(accesses, steps) is None:
-                return "search", None
-    except OutOfBudget:
-        steps.take(0)  # it may have been the whole budget
+    if _has_timely_order(accesses, steps, BRIEF_STEPS_EACH * len(accesses.all), {}):
+        return "search", None
     precedence = Precedence(accesses, steps)
     if cycle := precedence.saturate():
         return "precedence", cycle_anomaly(history, precedence, cycle)
+    if _has_timely_order(accesses, steps, (steps.limit - steps.used) // 2, precedence.before):
+        return "search", None
     stuck = find_order(accesses, steps, precedence.before)
     return "search", None if stuck is None else search_anomaly(history, accesses, steps)
+
+
+def _has_timely_order(accesses: Accesses, steps: Steps, limit: int, before: Mapping[int, Sequence[int]]) -> bool:
+    """Return whether at most `limit` steps find an order whose writes keep to real time."""
+    with suppress(OutOfBudget), steps.at_most(limit):
+        return find_order(accesses, steps, before, timely=True) is None
+    steps.take(0)  # it may have been the whole budget
+    return False

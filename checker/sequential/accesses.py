@@ -15,6 +15,7 @@ READS = frozenset({"read", "get"})
 WORDS = READS | {"write", "put", "cas", "delete"}
 NO = -1
 """In place of a value that an operation does not need, or does not write."""
+NEVER = 1 << 62
 UNSEEN = -2
 """An initial value that no operation mentions."""
 
@@ -58,7 +59,7 @@ class Access(NamedTuple):
     needs       the value that its key must have; for a cas that was answered false, `avoids` is one it must not have
     writes      the value that it leaves
     certain     it was answered; else it may not have happened
-    time        where a search tries it first, among those of other processes
+    call, end   the positions of its events; the end is NEVER without an answer
     """
 
     row: int
@@ -68,7 +69,8 @@ class Access(NamedTuple):
     avoids: int
     writes: int
     certain: bool
-    time: int
+    call: int
+    end: int
 
 
 class Accesses:
@@ -107,7 +109,9 @@ class Accesses:
                 avoids = pairs[value][0]
             else:
                 needs, writes = pairs[value]
-            accesses.append(Access(row, process, key, needs, avoids, writes, outcome == OK, max(call, ret)))
+            accesses.append(
+                Access(row, process, key, needs, avoids, writes, outcome == OK, call, ret if outcome == OK else NEVER)
+            )
         needed = {(access.key, access.needs) for access in accesses}
         avoided = {access.key for access in accesses if access.avoids != NO}
         useful = (each for each in accesses if each.certain or (each.key, each.writes) in needed or each.key in avoided)

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from capsize.checker.sequential.accesses import NO, Accesses, Steps
+from capsize.checker.sequential.accesses import NEVER, NO, Accesses, Steps
 
 STATE_BYTES = 150
 """A remembered state takes so many bytes, and 8 for each process and key."""
@@ -24,24 +24,28 @@ class Stuck:
 
 
 def find_order(
-    accesses: Accesses, steps: Steps, before: Mapping[int, Sequence[int]] | None = None, *, prune: bool = True
+    accesses: Accesses,
+    steps: Steps,
+    before: Mapping[int, Sequence[int]] | None = None,
+    *,
+    prune: bool = True,
+    timely: bool = False,
 ) -> Stuck | None:
     """Return None if an order exists. Raises OutOfBudget.
 
     `before` has operations that must precede others. Without `prune`, the search goes on until an answer is wrong.
+    With `timely`, no write precedes an operation that ended before its call, as in a system with one log of writes
+    whose reads may lag. Wrong choices then show soon, but `Stuck` proves nothing.
     """
-    return _Search(accesses, steps, before or {}, prune=prune).run()
+    return _Search(accesses, steps, before or {}, prune=prune, timely=timely).run()
 
 
 class _Search:
-    def __init__(self, accesses: Accesses, steps: Steps, before: Mapping[int, Sequence[int]], *, prune: bool) -> None:
-        self.all, self.programs, self.steps, self.before, self.prune = (
-            accesses.all,
-            accesses.programs,
-            steps,
-            before,
-            prune,
-        )
+    def __init__(
+        self, accesses: Accesses, steps: Steps, before: Mapping[int, Sequence[int]], *, prune: bool, timely: bool
+    ) -> None:
+        self.all, self.programs = accesses.all, accesses.programs
+        self.steps, self.before, self.prune, self.timely = steps, before, prune, timely
         self.slot = {key: slot for slot, key in enumerate(dict.fromkeys(each.key for each in self.all))}
         self.memory = [accesses.initial] * len(self.slot)
         self.position = [0] * len(self.programs)
@@ -91,21 +95,27 @@ class _Search:
         """Run all that writes nothing; return the programs whose next operation can write, the likeliest last."""
         while True:
             self.steps.take(1 + len(self.unfinished) // 4)
-            ready: list[tuple[int, int]] = []
+            ready: list[tuple[int, int, int]] = []
             depth = len(self.trail)
             for program in list(self.unfinished):
                 while program in self.unfinished and self._can_run(
                     number := self.programs[program][self.position[program]]
                 ):
                     if self.all[number].writes != NO:
-                        ready.append((self.all[number].time, program))
+                        ready.append((self.all[number].end, self.all[number].call, program))
                         break
                     self._apply(program)
             if len(self.trail) == depth:  # else a write may have waited for these reads
-                return [program for _, program in sorted(ready, reverse=True)]
+                latest = self._first_end() if self.timely else NEVER
+                return [program for _, call, program in sorted(ready, reverse=True) if call < latest]
+
+    def _first_end(self) -> int:
+        """Return the earliest end of the operations that have not run."""
+        waiting = (self.programs[program][self.position[program]] for program in self.unfinished)
+        return min((self.all[number].end for number in waiting), default=NEVER)
 
     def _can_run(self, number: int) -> bool:
-        _, _, key, needs, avoids, writes, certain, _ = self.all[number]
+        _, _, key, needs, avoids, writes, certain, _, _ = self.all[number]
         held = self.memory[self.slot[key]]
         if needs not in (NO, held) or avoids == held:
             return False

@@ -142,6 +142,15 @@ def test_a_long_history_with_reads_from_followers_is_valid(values: int) -> None:
     assert (check_linearizable(history, KeyValue()).valid, check_sequential(history).valid) == (False, True)
 
 
+def test_repeated_values_and_overlapping_writes_need_few_steps() -> None:
+    dice, operations, free = random.Random(1), with_followers(1500, 5), [0] * 6
+    for at, op in enumerate(operations):
+        following = next((later for later in range(at + 1, 1500) if operations[later].process == op.process), 1500)
+        call_ns, return_ns = dice.randint(free[op.process], 9 * at + 1), dice.randint(9 * at + 2, 9 * following)
+        operations[at], free[op.process] = replace(op, call_ns=call_ns, return_ns=return_ns), return_ns + 1
+    assert check_sequential(History.of(operations), budget=Budget(steps=300_000)).valid is True
+
+
 def test_one_old_read_in_a_long_history_has_a_small_witness() -> None:
     operations = with_followers(3000, 10**6)
     read = next(op for op in reversed(operations) if op.f == "read")
