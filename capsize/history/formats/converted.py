@@ -104,7 +104,7 @@ def _failure(path: Path, function: Any, error: Exception, line: int, record: Any
 
 def _operations(table: LogTable) -> tuple[LogTable, Parts, Ints]:
     """Return a table without columns, the parts of its operations, and their last lines. Raises HistoryError."""
-    names = [part for part in (*_OF_CALLS, *_OF_ANSWERS) if part in table.columns or part not in _OPTIONAL]
+    names: list[Part] = [part for part in (*_OF_CALLS, *_OF_ANSWERS) if part in table.columns or part not in _OPTIONAL]
     parts: Parts = {part: _column(table, part) for part in names}
     whole = table.columns["kind"] == "operation"
     if whole.all():
@@ -127,8 +127,10 @@ def _operations(table: LogTable) -> tuple[LogTable, Parts, Ints]:
     identities = scalars(np.where(filled(ids), ids, _column(table, "client")))
     rows = np.flatnonzero(whole | is_call)
     answers = np.where(whole, np.arange(len(table)), answer_rows(table, identities, is_call, ~whole & ~is_call))[rows]
-    parts["end"] = np.where(whole, parts["end"], parts["start"])
-    joined = {part: of_answers(cells, answers) if part in _OF_ANSWERS else cells[rows] for part, cells in parts.items()}
+    parts["end"] = np.where(whole, parts["end"].astype(object), parts["start"])
+    joined: Parts = {
+        part: of_answers(cells, answers) if part in _OF_ANSWERS else cells[rows] for part, cells in parts.items()
+    }
     return replace(table, columns={}, lines=table.lines[rows]), joined, table.lines[np.maximum(rows, answers)]
 
 

@@ -18,6 +18,8 @@ from capsize.history.formats.omissions import Omissions
 
 NOT_UTF8 = "the file is not UTF-8: letters other than a to z may look wrong here; they are compared correctly"
 SEPARATORS = (",", ";", "\t", "|")
+BLOCK_BYTES = 1 << 15
+"""The cells of a block, as objects, stay in the processor's cache."""
 TITLES_MAX = 10
 """The names of the columns stand in one of this many first lines."""
 _NAME = re.compile(r"[^\W\d][\w .:/()-]*$")
@@ -65,7 +67,7 @@ class Delimited:
         """Yield the text in blocks that do not end inside quotes, each with its first line."""
         waiting: list[bytes] = []
         quotes = first = 0
-        for line, block in blocks_of_lines(self.path):
+        for line, block in blocks_of_lines(self.path, block_bytes=BLOCK_BYTES):
             first = first if waiting else line
             waiting.append(block)
             quotes += block.count(b'"') if b'"' in block else 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 
 from capsize.history.formats.chosen import Chosen, Place
 from capsize.history.formats.vocabulary import FIELDS, PARTS, UNITS, Part, plain
@@ -21,6 +22,7 @@ _OUTPUT: dict[str, Part] = {"value": "result", "ok": "outcome", "success": "outc
 """Fields of an object `Output` that mean something else elsewhere."""
 
 
+@lru_cache(1024)
 def part_of(name: str) -> Part | None:
     """Return the part of an operation that a column has by its name; None if unknown.
 

@@ -24,7 +24,7 @@ from capsize.history.formats.field_names import part_of
 from capsize.history.formats.omissions import shown
 from capsize.history.formats.operation_outcomes import CONFIRMED, COUNTS, LOCKED, Outcomes
 from capsize.history.formats.operation_values import as_truth, is_unordered, unified, with_types
-from capsize.history.formats.vocabulary import NULLS
+from capsize.history.formats.vocabulary import NULLS, Part
 from capsize.history.operation import INFO, OK
 
 NEED_VALUE = CONFIRMED | {"append", "enqueue", "cas", "txn"}
@@ -159,7 +159,8 @@ class Answers:
 
     def _give_types(self) -> tuple[Cells | None, Cells | None]:
         """Give all values their types together; return the old values of cas, and those that writes replaced."""
-        more = [part for part in ("old", "previous") if part in self.parts]
+        optional: tuple[Part, ...] = ("old", "previous")
+        more: list[Part] = [part for part in optional if part in self.parts]
         columns, joined = [self.value, self.result, *(self.parts[part] for part in more)], "append" in self.f.words
         try:
             self.value, self.result, *rest = (with_types if self.table.textual else unified)(columns, joined=joined)

@@ -47,9 +47,9 @@ class Layout:
     def missing(self) -> list[Part]:
         """The parts that every operation needs, and that no column has."""
         needed: tuple[Part, ...] = ("op",) if self.calls else ("op", "start", "end")
-        missing = [part for part in needed if part not in self.names]
-        if "duration" in self.names and (times := [part for part in missing if part != "op"]):
-            missing.remove(times[-1])
+        missing: list[Part] = [part for part in needed if part not in self.names]
+        if "duration" in self.names and missing[-1:] in (["start"], ["end"]):
+            missing.pop()
         return missing
 
 
@@ -124,7 +124,7 @@ def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
     if layout.unknown:
         problem = f"unknown column{'s' if len(layout.unknown) > 1 else ''} {_listed(layout.unknown)}"
         raise table.error(0, f"{problem}; say what each is, as in {open_part(layout.unknown[0])}")
-    parts = {part: table.columns[name] for part, name in layout.names.items()}
+    parts: Parts = {part: table.columns[name] for part, name in layout.names.items()}
     for part, places in chosen.places.items():
         columns = [_cells_at(table, place, chosen) for place in places]
         if part in parts and not (part == "outcome" and layout.calls):

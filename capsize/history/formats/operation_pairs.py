@@ -35,7 +35,7 @@ def with_calls_joined(table: LogTable, parts: Parts, layout: Layout, chosen: Cho
     refuse_lacking(table, chosen, reads)
     times = parts["start"] if "start" in parts else cells_of(table.lines.tolist())
     given: Parts = {**parts, "start": times, "end": times}
-    joined = {
+    joined: Parts = {
         part: of_answers(cells, answers) if part in _OF_ANSWERS else cells[calls] for part, cells in given.items()
     }
     if "result" not in parts and "value" in parts:

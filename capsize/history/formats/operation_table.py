@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import chain, repeat
+from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import Any
 
@@ -54,7 +55,7 @@ class TableBuilder:
         self._path, self._chosen, self._textual = path, chosen, textual
         self._lines: list[Ints] = []
         self._blocks: dict[str, dict[int, Cells]] = {}
-        self._shared: dict[str, dict[str | None, str | None]] = {}
+        self._shared: dict[str, dict[str | None, str | None] | None] = {}
 
     def add(self, lines: Sequence[int], columns: Iterable[tuple[str, Sequence[Any]]]) -> None:
         """Add rows."""
@@ -65,20 +66,22 @@ class TableBuilder:
         )
 
     def _cells(self, name: str, items: Sequence[Any]) -> Cells:
-        if self._is_time(name) and (self._textual or {int, str}.issuperset(map(type, items))):
-            with suppress(ValueError, OverflowError):  # as objects, times would take most of the memory
-                return np.fromiter(map(int, items), dtype=np.int64, count=len(items))
+        parts = {part for part, places in self._chosen.places.items() if any(name == each.path for each in places)}
+        times = set(parts or [part_of(name)])
+        if times <= {"start", "end"} and (integers := _integers(items, are_ends=times == {"end"})) is not None:
+            return integers
         shared = self._shared.setdefault(name, {"": None} if self._textual else {})
-        if len(shared) < SHARED_MAX and (self._textual or _TEXTS.issuperset(map(type, items))):
-            return np.fromiter(map(shared.setdefault, items, items), dtype=object, count=len(items))
+        if shared is not None:
+            self._shared[name], known = None, len(shared)
+            with suppress(TypeError):  # an array or an object
+                cells = np.fromiter(map(shared.setdefault, items, items), dtype=object, count=len(items))
+                if _TEXTS.issuperset(map(type, islice(shared, known, None))):  # else true may have become 1
+                    self._shared[name] = shared if len(shared) < SHARED_MAX else None
+                    return cells
         cells = np.fromiter(items, dtype=object, count=len(items))
         if self._textual and not all(items):
             cells[~cells.astype(bool)] = None
         return cells
-
-    def _is_time(self, name: str) -> bool:
-        parts = {part for part, places in self._chosen.places.items() if any(name == each.path for each in places)}
-        return all(part in ("start", "end") for part in parts or [part_of(name)])
 
     def finish(self) -> LogTable:
         """Return the table."""
@@ -88,6 +91,19 @@ class TableBuilder:
             parts = [blocks[at] if at in blocks else empty_cells(len(lines)) for at, lines in enumerate(self._lines)]
             columns[name] = np.concatenate(parts)
         return LogTable(self._path, columns, np.concatenate([np.zeros(0, dtype=int), *self._lines]), self._textual)
+
+
+def _integers(items: Sequence[Any], *, are_ends: bool) -> Ints | None:
+    """Return whole times as numbers, with -1 for empty ends; None for others. Objects would take most of the memory."""
+    is_text = isinstance(next(filter(None, items), None), str)
+    if are_ends and not all(items):
+        items = [("-1" if is_text else -1) if item is None or item == "" else item for item in items]
+    try:
+        return (
+            np.fromiter(map(int, items, repeat(10)), np.int64, len(items)) if is_text else np.array(array("q", items))
+        )
+    except (TypeError, ValueError, OverflowError):
+        return None
 
 
 def read_table(path: Path, chosen: Chosen, omitted: Omissions) -> LogTable:

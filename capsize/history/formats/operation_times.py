@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from fractions import Fraction
+from itertools import repeat
 from typing import Any
 
 import numpy as np
@@ -135,7 +136,7 @@ def _have_ends(ends: Cells) -> Mask:
     """Return which cells are times, not a program's way to say that no answer came."""
     rows = filled(ends) & ~among(ends, _NO_END)
     if rows.any() and _ISO.match(str(ends[first(rows)])):
-        rows[rows] = [not str(cell).startswith(_NO_DATES) for cell in ends[rows]]
+        rows[rows] = ~np.fromiter(map(str.startswith, map(str, ends[rows].tolist()), repeat(_NO_DATES)), dtype=bool)
     return rows
 
 

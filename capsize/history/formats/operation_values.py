@@ -28,6 +28,7 @@ _PADDED = re.compile(r"[+-]?0\d|\+")
 """The beginning of texts like `007`."""
 _EXPONENT = re.compile(r"[+-]?\d(?:[.,](\d+))?E\+(\d+)$")
 _BOOLEANS = {"true": True, "false": False}
+_TRUTH_SPELLINGS = frozenset({"True", "TRUE", "False", "FALSE"})
 
 
 def lost_digits(number: str) -> bool:
@@ -51,20 +52,22 @@ def with_types(columns: Sequence[Cells], *, joined: bool) -> list[Cells]:
     texts: list[str] = cells[rows].tolist()
     if not joined and _INTEGERS.fullmatch(lines := "\n".join([*texts, ""])) and lines.count("\n") == len(texts):
         cells[rows] = cells_of(map(int, texts))
-    else:
-        cells[rows] = cells_of(map(_typed(set(texts), joined=joined).__getitem__, texts))
+    elif changed := _typed(set(texts), joined=joined):
+        cells[rows] = cells_of(map(changed.get, texts, texts))
     return np.split(cells, len(columns))
 
 
 def _typed(cells: set[str], *, joined: bool) -> dict[str, Any]:
-    """Return the value of each text."""
+    """Return the value of each text that does not stay as it is."""
     nested = {cell: _parsed(cell) for cell in (*(cells & NULLS), *filter(_NESTED.match, cells))}
-    single = cells - nested.keys()
-    leaves = set(single)
+    single = cells - nested.keys() if nested else cells
+    leaves = set(single) if nested else single
     for value in nested.values():
         _changed(value, leaves.add)
     arrays = any(isinstance(value, list) for value in nested.values())
     as_type = _text if joined and not arrays else _type_of(leaves)
+    if as_type is _text:
+        single = single & _TRUTH_SPELLINGS
     values = dict(zip(single, map(as_type, single), strict=True))
     return values | {cell: _changed(value, as_type) for cell, value in nested.items()}
 

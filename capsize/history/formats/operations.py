@@ -216,6 +216,6 @@ def _own_fields(columns: Mapping[str, Cells], order: Ints) -> Callable[[int], di
     """Return the function that gives the unread cells of an operation; None without such columns."""
 
     def fields(row: int) -> dict[str, Any]:
-        return {name: item for name, cells in columns.items() if (item := cells[order[row]]) is not None}
+        return {name: item for name, cells in columns.items() if (item := cells.item(order.item(row))) is not None}
 
     return fields if columns else None

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import repeat
+from operator import setitem
 from pathlib import Path
 from typing import Any, Literal
 
@@ -49,7 +51,15 @@ def record_blocks(path: Path, kind: Kind, chosen: Chosen, omitted: Omissions) ->
     else:
         table = Delimited(path, chosen, omitted)
         for lines, columns in table.blocks():
-            yield lines, list(map(dict, map(zip, repeat(table.names), zip(*columns, strict=True))))
+            yield lines, _rows(table.names, columns)
+
+
+def _rows(names: Sequence[str], columns: Sequence[Sequence[str]]) -> list[dict[str, str]]:
+    """Return a dictionary for each row. Filling copies by column is faster than `dict(zip(names, row))`."""
+    rows = list(map(dict.copy, repeat(dict.fromkeys(names, ""), len(columns[0]))))
+    for name, column in zip(names, columns, strict=True):
+        deque(map(setitem, rows, repeat(name), column), maxlen=0)
+    return rows
 
 
 def records_of(path: Path, kind: Kind, chosen: Chosen) -> Iterator[tuple[int, Any]]:

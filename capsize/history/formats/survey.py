@@ -123,11 +123,12 @@ def _cells_of(part: Any, table: LogTable, layout: Layout, chosen: Chosen) -> Cel
 
 
 def _fields(table: LogTable, layout: Layout, chosen: Chosen) -> Iterator[SeenField]:
-    named = {place.path: part for part, places in chosen.places.items() for place in places}
-    parts = {name: part for part, name in layout.names.items() if part not in chosen.places} | named
+    named: dict[str, Part] = {place.path: part for part, places in chosen.places.items() for place in places}
+    parts: dict[str, Part] = {name: part for part, name in layout.names.items() if part not in chosen.places}
+    parts |= named
     for name, cells in table.columns.items():
         for path, items in _flat(name, cells[filled(cells)].tolist(), named):
-            part = parts.get(path) or ("ignore" if chosen.ignores(path) else parts.get(name))
+            part: Part | None = parts.get(path) or ("ignore" if chosen.ignores(path) else parts.get(name))
             samples = list(islice({repr(item): item for item in items}.values(), SAMPLES))
             if samples or part:
                 yield SeenField(

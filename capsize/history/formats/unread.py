@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from itertools import islice
 from pathlib import Path
@@ -47,9 +47,9 @@ def fields_by_line(
     return lambda row: records().get(int(last_lines[row]), {}) | records().get(int(first_lines[row]), {})
 
 
-def unread_note(names: tuple[str, ...]) -> str:
+def unread_note(fields: Sequence[str]) -> str:
     """Return the note on unread fields that may change a verdict, with the option to read one; "" without any."""
-    names = tuple(filter(may_matter, names))
+    names = list(filter(may_matter, fields))
     if not names:
         return ""
     listed = ", ".join(map(repr, names[:SHOWN]))
