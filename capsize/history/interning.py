@@ -69,7 +69,12 @@ class ValueTable:
         listed = values if isinstance(values, list) else list(values)
         known = self._codes
         if _PLAIN.issuperset(map(type, listed)):
-            found: list[Any] = list(map(known.get, listed))
+            if len(known) == len(self._values):  # then the next code is the size of the dictionary: one look-up each
+                found: list[Any] = list(map(known.setdefault, listed, map(len, repeat(known))))
+                new: list[Any] = list(islice(reversed(known), len(known) - len(self._values)))
+                self._values += reversed(new)
+                return found
+            found = list(map(known.get, listed))
             if None in found:
                 missing: dict[Any, None] = dict.fromkeys(compress(listed, map(is_, found, repeat(None))))
                 known.update(zip(missing, count(len(self._values)), strict=False))

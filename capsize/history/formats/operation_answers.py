@@ -149,6 +149,8 @@ class Answers:
         """Move true and false out of the answers, so that the others can be numbers. A refused lock is not held."""
         ends = self.ends
         rows = ~ends.reads & filled(self.result)
+        if not rows.any():
+            return
         truths = empty_cells(len(rows))
         truths[rows] = mapped(
             self.result[rows], lambda item: each if isinstance(each := as_truth(item), bool) else None

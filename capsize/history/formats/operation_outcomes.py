@@ -146,10 +146,9 @@ class Outcomes:
     def _words_in_answers(self) -> Mask:
         """Return the rows whose answer may be a word: a text that no client wrote, or a word of the user."""
         answered = filled(self.result)
-        items = scalars(self.result[answered])
-        if not self.chosen.answers and _are_digits(items):
+        if not self.chosen.answers and _are_digits(self.result[answered].tolist()):
             return np.zeros(len(answered), dtype=bool)
-        answers = set(items)
+        answers = set(scalars(self.result[answered]))
         theirs = (
             {item for item in answers if not self.chosen.answers.keys().isdisjoint(spellings(item))}
             if self.chosen.answers
@@ -292,8 +291,10 @@ class Outcomes:
 
 def _are_digits(items: list[Any]) -> bool:
     """Return whether all answers are numbers; that is quick to see, and then none is a word."""
-    kinds = set(map(type, items))
-    return kinds <= {int} or (kinds == {str} and all(map(str.isdecimal, items)))
+    try:
+        return all(map(str.isdecimal, items))
+    except TypeError:
+        return {int}.issuperset(map(type, items))
 
 
 def _is_word(item: str | bool) -> bool:

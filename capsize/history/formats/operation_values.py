@@ -16,7 +16,7 @@ from typing import Any
 
 import numpy as np
 
-from capsize.history.formats.cells import Cells, cells_of, filled
+from capsize.history.formats.cells import Cells, cells_of, filled, first
 from capsize.history.formats.vocabulary import NULLS
 
 _WHOLE = re.compile(r"-?(?:0|[1-9]\d*)(?:[.,]0+)?$")
@@ -74,6 +74,9 @@ def _typed(cells: set[str], *, joined: bool) -> dict[str, Any]:
 
 def unified(columns: Sequence[Cells], *, joined: bool) -> list[Cells]:
     """Return JSON values with equal types if some columns have only numbers and the others their texts."""
+    firsts = {type(column[first(rows)]) for column in columns if (rows := filled(column)).any()}
+    if firsts != {int, str}:
+        return list(columns)
     kinds = {frozenset(map(type, column.tolist())) - {type(None)} for column in columns} - {frozenset[type]()}
     if kinds != {frozenset({int}), frozenset({str})}:
         return list(columns)
