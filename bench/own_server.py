@@ -1,0 +1,139 @@
+"""Measure what default runs find in a server that is plugged in as a user's own: examples/planted/raftkv.
+
+    python bench/own_server.py --figures FILE                 # up to three default runs for each bug
+    python bench/own_server.py --figures FILE --campaign      # and the rest of a default campaign
+    python bench/own_server.py --figures FILE --control 6     # six default runs of the server without a bug
+    python bench/own_server.py --figures FILE --table         # only print what FILE holds
+
+Each run adds a line to FILE, so the same command continues after an interruption. A bug counts as found if a run is
+invalid. A campaign begins with the first default run; its later runs are made only while it has found nothing.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from capsize.campaign.matrix import matrix
+from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
+from capsize.run.provenance import commit
+
+SERVER = Path(__file__).resolve().parent.parent / "examples" / "planted" / "raftkv"
+SYSTEM = str(SERVER / "system.toml")
+SEEDS = (1, 2, 3)
+NO_BUG = "none"
+RUN_TIMEOUT_S = 600
+
+
+def default_runs(bug: str, seeds: Sequence[int] = SEEDS) -> list[RunConfig]:
+    """Return the runs of `capsize run` with these seeds."""
+    return [RunConfig(seed=seed, system=SYSTEM, backend="local", options={"bug": bug}) for seed in seeds]
+
+
+def campaign_runs(bug: str) -> list[RunConfig]:
+    """Return the runs of `capsize campaign --seed 1`."""
+    base = default_runs(bug)[0]
+    free = {name for run in DEFAULT_RUNS.values() for name in run.load}
+    return matrix(
+        base, systems=[SYSTEM], workloads=[base.workload], faults=[(DEFAULT,)], runs=len(DEFAULT_RUNS), free=free
+    )
+
+
+class Figures:
+    """The recorded runs, one JSON object a line."""
+
+    def __init__(self, path: Path, store: Path) -> None:
+        self.path, self.store = path, store
+        self.runs: list[dict[str, Any]] = list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
+
+    def of(self, config: RunConfig) -> dict[str, Any] | None:
+        """Return the record of a run; None if it was not made."""
+        wanted = config.options["bug"], config.faults[0], config.seed
+        return next((run for run in self.runs if (run["bug"], run["faults"], run["seed"]) == wanted), None)
+
+    def make(self, config: RunConfig) -> dict[str, Any]:
+        """Return the record of a run, after making it if necessary."""
+        if known := self.of(config):
+            return known
+        argv = [
+            sys.executable, "-m", "capsize", "run", "--system", SYSTEM, "--backend", config.backend,
+            "--opt", f"bug={config.options['bug']}", "--faults", config.faults[0], "--workload", config.workload,
+            "--concurrency", str(config.concurrency), "--rate", str(config.rate), "--seed", str(config.seed),
+            "--name", config.options["bug"], "--store", str(self.store), "--json", "--quiet",
+        ]  # fmt: skip
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
+        answer = json.loads(done.stdout or "{}")
+        if "valid" not in answer:
+            raise SystemExit(f"{' '.join(argv)}: exit {done.returncode}: {done.stderr}")
+        run = {
+            "bug": config.options["bug"],
+            "faults": config.faults[0],
+            "seed": config.seed,
+            "valid": answer["valid"],
+            "anomalies": sorted({anomaly["name"] for anomaly in answer["anomalies"]}),
+            "commit": commit(),
+        }
+        self.runs.append(run)
+        with self.path.open("a") as lines:
+            lines.write(json.dumps(run) + "\n")
+        print(json.dumps(run), file=sys.stderr)
+        return run
+
+    def make_until_found(self, configs: Sequence[RunConfig]) -> None:
+        """Make one run after the other, until one is invalid."""
+        for config in configs:
+            if self.make(config)["valid"] is False:
+                return
+
+    def cell(self, configs: Sequence[RunConfig]) -> str:
+        """Return which of these runs found what."""
+        for number, config in enumerate(configs, start=1):
+            run = self.of(config)
+            if run is None:
+                return "not measured"
+            if run["valid"] is False:
+                return f"run {number}: {', '.join(run['anomalies'])}"
+        return "not found"
+
+
+def table(figures: Figures, bugs: Sequence[dict[str, str]]) -> Iterator[str]:
+    """Yield the lines of a Markdown table with each bug, and the sums."""
+    yield from ("| bug | kind | three default runs | default campaign |", "|---|---|---|---|")
+    cells = [[figures.cell(runs(bug["name"])) for runs in (default_runs, campaign_runs)] for bug in bugs]
+    for bug, (by_runs, by_campaign) in zip(bugs, cells, strict=True):
+        yield f"| `{bug['name']}` | {bug['kind']} | {by_runs} | {by_campaign} |"
+    by_runs, by_campaign = (sum(cell.startswith("run ") for cell in column) for column in zip(*cells, strict=True))
+    yield f"| found, of {len(bugs)} | | {by_runs} | {by_campaign} |"
+
+
+def main() -> int:
+    """Make the missing runs, and print the table."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
+    parser.add_argument("--campaign", action="store_true")
+    parser.add_argument("--control", type=int, default=0, metavar="RUNS")
+    parser.add_argument("--table", action="store_true")
+    parser.add_argument("--jobs", type=int, default=1, help="runs at the same time")
+    parser.add_argument("--store", type=Path, help="keep the runs in this folder")
+    asked = parser.parse_args()
+    bugs = json.loads((SERVER / "bugs.json").read_text())
+    series = [default_runs(bug["name"]) for bug in bugs]
+    series += [campaign_runs(bug["name"]) for bug in bugs if asked.campaign]
+    if asked.control:
+        series = [[config] for config in default_runs(NO_BUG, range(1, asked.control + 1))]
+    with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder, ThreadPoolExecutor(asked.jobs) as pool:
+        figures = Figures(asked.figures, asked.store or Path(folder))
+        list(pool.map(figures.make_until_found, [] if asked.table else series))
+    print("\n".join(table(figures, bugs)))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
