@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from capsize.cli import invoke
+from capsize.history.formats.json_text import json_values
 
 
 def rows(*operations: dict[str, Any]) -> str:
@@ -31,6 +32,12 @@ def events(*operations: tuple[str, Any, dict[str, Any]], process: str = "process
 def edn(*lines: str) -> str:
     """Return EDN for `type f value`, perhaps followed by other keys."""
     return "".join("{:process 0, :type :%s, :f :%s, :value %s}\n" % tuple(line.split(" ", 2)) for line in lines)  # noqa: UP031
+
+
+def test_a_list_inside_the_only_record_is_a_part_of_it(tmp_path: Path) -> None:
+    record = {"Input": {"Txn": {"Steps": [{"Type": "put"}]}}, "Output": {"KVs": [{"Key": "a", "Value": 1}]}}
+    (tmp_path / "log").write_text(json.dumps(record, indent=1))
+    assert list(json_values(tmp_path / "log")) == [(1, record)]
 
 
 def put(value: Any, **more: Any) -> dict[str, Any]:

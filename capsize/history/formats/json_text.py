@@ -130,9 +130,12 @@ class _Text:
         for name in names:
             chosen.match(option("records", name))
         if not names:
-            names = (
-                list(lists) if len(lists) == 1 else _of_operations({name: each for name, (_, each) in lists.items()})
-            )
+            operations = _of_operations({name: fields for name, (_, fields) in lists.items()})
+            if not any("op" in map(part_of, lists[name][1]) for name in operations):
+                # A list deep in the object may be a part of one record, such as the pairs that a read returned.
+                lists = {name: each for name, each in lists.items() if name in whole}
+                operations = [name for name in operations if name in lists]
+            names = list(lists) if len(lists) == 1 else operations
             if len(lists) > 1 and len(names) != 1:
                 if chosen.function is not None:
                     return []
