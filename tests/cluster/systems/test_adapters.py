@@ -66,7 +66,7 @@ def etcd() -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def nats() -> Iterator[Cluster]:
-    with running(WORKLOADS["set"](7, 2).fit(Nats(version="2.12.1"))) as cluster:
+    with running(WORKLOADS["set"](7, 2).fit(Nats())) as cluster:
         yield cluster
 
 

@@ -6,6 +6,7 @@ time. Pairs of half a minute or more run only if CAPSIZE_LONG=1.
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import re
@@ -23,6 +24,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
+from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.nats import Nats
 from capsize.history import load_history
 from capsize.history.columns import History
@@ -90,9 +92,14 @@ def found(told: dict[str, Any]) -> set[str]:
     return silent | {anomaly["name"] for anomaly in told["anomalies"]}
 
 
-def check_pair(name: str, store: Path, *more: str) -> None:
+def with_release(item: dict[str, Any], release: str) -> dict[str, Any]:
+    """Return a finding whose commands name another release: one that other tests build anyway."""
+    return dict(json.loads(re.sub(r'"version=[^"]*"', f'"version={release}"', json.dumps(item))))
+
+
+def check_pair(name: str, store: Path, *more: str, release: str | None = None) -> None:
     """The broken side is invalid with one of its anomalies within three seeds; the sound side, if any, never is."""
-    item = COMMANDS[name]
+    item = COMMANDS[name] if release is None else with_release(COMMANDS[name], release)
     for seed in SEEDS:
         with ThreadPoolExecutor(2) as pool:
             broken = pool.submit(carry_out, item, "broken", seed, store, *more)
@@ -128,13 +135,12 @@ def test_jetstream_loses_acknowledged_writes_with_the_default_sync_interval_and_
     early = tmp_path / "power-loss.json"
     early.write_text('{"steps": [{"at_s": 3, "duration_s": 1, "fault": {"fault": "power-loss", "target": "all"}}]}')
     more = ("--backend", "local", "--schedule", str(early), "--time-limit", "7", "--rate", "100")
-    more += ("--opt", f"version={Nats().version}")  # other tests have built it
-    check_pair("jetstream-default-sync", tmp_path, *more)
+    check_pair("jetstream-default-sync", tmp_path, *more, release=Nats().version)
 
 
 @pytest.mark.slow
 def test_etcd_carries_out_what_it_refused(tmp_path: Path) -> None:
-    item = COMMANDS["etcd-refused-writes"]
+    item = with_release(COMMANDS["etcd-refused-writes"], "3.5.7")
     for seed in SEEDS:
         told = carry_out(item, "broken", seed, tmp_path)
         if "dirty-read" in found(told):
@@ -157,6 +163,10 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
     told = carry_out(item, "sound", 1, tmp_path)
     assert not found(told), told["anomalies"]
     assert told["valid"] is not False
+    run = json.loads(Path(told["report"]).with_name("run.json").read_text())
+    assert run["program"]["sha256"] == hashlib.sha256(Etcd().binary().read_bytes()).hexdigest()
+    assert run["program"]["release"] == run["release"] == Etcd().version
+    assert run["program"]["source"]
 
 
 @LONG
