@@ -5,17 +5,13 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
-
-from capsize.checker.budget import Budget
 from capsize.checker.models import MODELS, AppendOnlyList, KeyValue, Queue, Set
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 
 if TYPE_CHECKING:
+    from capsize.history.formats.chosen import Chosen
     from capsize.run.criterion import Criterion
-
-FIELDS_TRIED = 4
 
 
 def refuse_unordered(history: History, criterion: Criterion) -> None:
@@ -43,17 +39,19 @@ def refuse_other_shapes(history: History, criterion: Criterion) -> None:
         shapes.refuse_other_shapes(history)
 
 
-def refuse_initial_text(history: History, criterion: Criterion) -> None:
+def refuse_initial_text(history: History, criterion: Criterion, chosen: Chosen | None) -> None:
     """Raise HistoryError if keys are read as one text before their first write: it may be a word for nothing."""
     from capsize.history.formats.chosen import blank, open_word
     from capsize.run.beginning import first_value
 
     first = first_value(history, criterion.model)
-    if criterion.model is not None and first.startswith('"') and (text := json.loads(first)) not in _written(history):
+    if criterion.model is None or not first.startswith('"'):
+        return
+    text = json.loads(first)
+    if text not in _written(history) and not (chosen and chosen.is_value(text)):
         raise HistoryError(
-            f"keys are read as {text[:60]!r} before any write; if that is no value, add "
-            f"{open_word(text, 'nothing', 'info')}; "
-            f"else name a model: --model {criterion.model.name}, or {criterion.model.name}={blank('INITIAL')}",
+            f"keys are read as {text[:60]!r} before any write; add {open_word(text, 'nothing', 'info', 'value')}, "
+            f"or if keys start with it, --model {criterion.model.name}={blank('INITIAL')}",
             where=history.source,
         )
 
@@ -61,20 +59,3 @@ def refuse_initial_text(history: History, criterion: Criterion) -> None:
 def _written(history: History) -> set[Any]:
     swapped = (pair[-1] for pair in history.arguments("cas") if isinstance(pair, tuple) and pair)
     return {*history.arguments("write"), *history.arguments("put"), *swapped}
-
-
-def refuse_unread_key(history: History, criterion: Criterion, budget: Budget | None) -> None:
-    """Raise HistoryError if an invalid log without keys is valid when an unread field names its objects."""
-    if criterion.model is None or history.own_fields is None or history.columns.key.any():
-        return
-    from capsize.history.formats.chosen import open_part
-    from capsize.history.formats.field_names import part_of
-
-    for name in [name for name in history.unread if "." in name and part_of(name) in (None, "key")][:FIELDS_TRIED]:
-        keys = [history.own_fields(row).get(name) for row in range(len(history))]
-        if None in keys:
-            continue
-        keyed = history.with_columns(key=np.array(history.table.codes(keys), dtype=np.int32))
-        if all(checker.check(keyed, budget or Budget()).valid is True for checker in criterion.checkers):
-            problem = f"the operations have no key, and the verdict depends on whether {name!r} is one"
-            raise HistoryError(f"{problem}; add {open_part(name, 'key', 'ignore')}", where=history.source)

@@ -33,7 +33,7 @@ def notes_on(path: Path, format: str, history: History, criterion: Criterion, ve
 
     yield from history.reading
     if format != "capsize" and type(criterion.model) in MODELS.values():
-        yield _unjudged_answers(history)
+        yield _unjudged_answers(history, of_events=format != "operations")
     if history.unread or verdict.valid is not True:
         from capsize.history.formats.unread import unknown_keys, unread_note
 
@@ -57,7 +57,7 @@ def notes_on(path: Path, format: str, history: History, criterion: Criterion, ve
     yield hint_for_nil_reads(verdict, criterion.model, format)
 
 
-def _unjudged_answers(history: History) -> str:
+def _unjudged_answers(history: History, *, of_events: bool) -> str:
     """Return the note on answers that no built-in model compares, such as the number of keys that were deleted."""
     if history.asked.isdisjoint(SILENT):
         return ""
@@ -69,7 +69,7 @@ def _unjudged_answers(history: History) -> str:
     )
     answered = history.take(history.has_f(SILENT) & ~confirms)
     counts = Counter(history.words[code] for code in answered.columns.f.tolist())
-    return unjudged_answers(counts, answered[0].result) if counts else ""
+    return unjudged_answers(counts, answered[0].result, of_events=of_events) if counts else ""
 
 
 def _has_coarse_times(history: History) -> bool:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.cli.check_doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered, refuse_unread_key
+from capsize.cli.check_doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
 from capsize.cli.check_notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.history.columns import History
@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from capsize.run.criterion import Criterion
 
 Progress = Callable[[int, int], None]
+STEPS_AFTER_TIME_LIMIT = 1_000_000
+"""The budget for checking other readings of an invalid log; no clock stops that search."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,6 +248,8 @@ def _judge_file(
     with redirect_stdout(sys.stderr):  # what the user's function prints is no part of the answer
         history = read_history(path, request.format or None, chosen=chosen)
     format = "operations" if chosen and chosen.function else request.format or recognise(path, chosen)
+    if chosen is not None:
+        chosen.match_values(history.table)
     if request.alone and (unmatched := unmatched_options(chosen, str(path))):
         raise unmatched
     read_s = time.perf_counter() - began
@@ -258,10 +262,8 @@ def _judge_file(
     def take(verdict: Verdict) -> None:
         if verdict.valid is not True:
             refuse_other_shapes(history, criterion)
-        if verdict.valid is False and format == "operations":
-            refuse_unread_key(history, criterion, request.budget)
-            if not request.model:
-                refuse_initial_text(history, criterion)
+        if verdict.valid is False and format in ("operations", "json", "edn"):
+            _refuse_if_in_doubt(path, request, format, history, criterion)
         keys = int(verdict.figures.get("keys") or len(history.keys()))
         seconds = (read_s, time.perf_counter() - began - read_s)
         on_verdict(Judgement(
@@ -278,6 +280,18 @@ def _judge_file(
             refuse_other_shapes(history, criterion)
         raise
     return verdict, list(filter(None, notes_on(path, format, history, criterion, verdict)))
+
+
+def _refuse_if_in_doubt(path: Path, request: Request, format: str, history: History, criterion: Criterion) -> None:
+    """Raise HistoryError if an invalid log may be valid in a reading that the user has not ruled out."""
+    from capsize.checker.budget import Budget
+    from capsize.cli.check_alternatives import InvalidLog
+
+    if format == "operations" and not request.model:
+        refuse_initial_text(history, criterion, request.chosen)
+    budget = request.budget or (Budget() if request.time_limit_s is None else Budget(steps=STEPS_AFTER_TIME_LIMIT))
+    log = InvalidLog(path, request.format or None, request.chosen, history, criterion, budget, format == "edn")
+    log.refuse_if_in_doubt()
 
 
 def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[Criterion]:

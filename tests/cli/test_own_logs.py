@@ -118,7 +118,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "keys that have to be named": (
         events('{"value": 1, "cell": "x"}', "", '{"value": 2, "cell": "y"}', "", '{"cell": "x"}', '{"value": 1}'),
-        "", 1, "not judged: the field 'cell'; read one with --field <PART>=cell",
+        "", 255, "--field <key|ignore>=cell",
     ),
     "keys that are named": (
         events('{"value": 1, "cell": "x"}', "", '{"value": 2, "cell": "y"}', "", '{"cell": "x"}', '{"value": 1}'),

@@ -81,7 +81,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
         255,
         "--field <key|ignore>=args.n",
     ),
-    "a word before the first write": (rows(get("VOID"), put("a"), get("a")), "", 255, "--word VOID=<nothing|info>"),
+    "a word before the first write": (rows(get("VOID"), put("a"), get("a")), "", 255, "VOID=<nothing|info|value>"),
     "a word after it": (rows(put("a"), get("VOID")), "", 1, "--word VOID=<nothing|info>"),
     "a late flag of an event": (events(*WRITTEN * 200, ("read", None, {"value": 1, "weak": 1})), "", 0, "'weak'"),
     "a late key in EDN": (edn(*READ_EDN[:4] * 200, READ_EDN[4], "ok read [3 1], :weak 1"), "", 0, "field 'weak'"),

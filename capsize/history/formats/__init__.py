@@ -106,7 +106,7 @@ def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
 def _read_recognised(path: Path, chosen: Chosen | None) -> History:
     """Return the history in `path`. Jepsen's events with another name for the process also look like a table."""
     format = recognise(path, chosen)
-    if format == "operations":
+    if format == "operations" and (chosen is None or chosen.places.keys().isdisjoint({"previous", "duration"})):
         from capsize.history.formats.chosen import NOTHING_CHOSEN
         from capsize.history.formats.json_events import are_jepsen_events
         from capsize.history.formats.records import kind_of

@@ -144,7 +144,7 @@ class Chosen:
     places      where each part stands; of several places, the first one with a value counts
     ignored     the fields that do not matter
     lists       the lists that have the records, if a JSON object has several
-    operations  the user's word -> the name of an operation, or "ignore"
+    operations  the user's word -> the name of an operation, "ignore", or "value" for an answer that is one
     answers     the user's word -> a word for an outcome or an answer, or "invoke"
     function    converts each record
     options     the command-line words that say all this
@@ -187,6 +187,16 @@ class Chosen:
         parts = (part for part in segments(item) if self.answers.get(part, "ok") != "ok")
         return self.answer(item) or next(map(self.answer, parts), None)
 
+    def is_value(self, item: Any) -> bool:
+        """Return whether the user said that an answer is a value, although no client wrote it."""
+        return any(self.operations.get(theirs) == "value" for theirs in spellings(item))
+
+    def match_values(self, values: Iterable[Any]) -> None:
+        """Note which `--word X=value` name one of the values of a history."""
+        if "value" in self.operations.values():
+            for item in filter(self.is_value, values):
+                self.operation(item)
+
     def ignores(self, path: str) -> bool:
         """Return whether the user said that a field, or the object around it, does not matter."""
         names = [name for name in self.ignored if f"{path}.".startswith(f"{name}.")]
@@ -213,6 +223,17 @@ def spellings(item: Any) -> tuple[str, ...]:
         return "", "null", "None"
     text = str(item)
     return (text.lower(), text) if isinstance(item, bool) else (text, text.removeprefix(":"), f":{text}")
+
+
+def scoped(*parts: Any) -> str | None:
+    """Return one key for its scopes and its own name; None if all are empty.
+
+    >>> scoped("users", 7), scoped("a/b", "c")
+    ('users/7', 'a%2Fb/c')
+    """
+    if all(part is None for part in parts):
+        return None
+    return "/".join("" if part is None else str(part).replace("%", "%25").replace("/", "%2F") for part in parts)
 
 
 def segments(error: Any) -> list[str]:

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.errors import HistoryError, UsageError
-from capsize.history.formats.chosen import READS, Chosen, blank, fields_beside, open_word, opened
+from capsize.history.formats.chosen import READS, Chosen, blank, fields_beside, open_word, opened, scoped
 from capsize.history.formats.field_names import part_of
 from capsize.history.formats.omissions import Omissions
-from capsize.history.formats.vocabulary import NOTHING, OUTCOMES, PARTS, TRUTHS, VERSIONS, Part, plain
+from capsize.history.formats.vocabulary import NO_ERROR, NOTHING, OUTCOMES, PARTS, TRUTHS, VERSIONS, Part, plain
 from capsize.history.operation import OUTCOME_CODES
 
 OWN = frozenset({
@@ -21,6 +21,11 @@ OWN = frozenset({
 })  # fmt: skip
 """The fields of events in capsize's own histories and in Jepsen's."""
 NEMESES = ("nemesis", ":nemesis")
+NOT_FOR_EVENTS: dict[Part, str] = {
+    "previous": "to judge what a write replaced, return it as a cas from a function of --read",
+    "duration": "their times or their order say how long it took, so leave this option out",
+}
+"""The parts that only tables have, and what to do instead."""
 _NAMES = {"client": "process", "op": "f", "outcome": "type", "start": "time", "end": "time"}
 _HEAD: tuple[Part, ...] = ("client", "op", "outcome")
 _ON_CALLS = frozenset({"key", "value", "old"})
@@ -58,7 +63,11 @@ class EventNames:
     """
 
     def __init__(self, path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> None:
+        for part, reason in NOT_FOR_EVENTS.items():
+            for place in chosen.places.get(part, ()):
+                raise UsageError(f"{place.option}: {path} has an event for each call and each answer; {reason}")
         self.path, self.chosen, self.omitted, self.own = path, chosen, omitted, own
+        omitted.of_events = True
         self._paths = chosen.paths
         self._nameless = False
         """Whether calls have no process, so that their answers have none either."""
@@ -138,8 +147,10 @@ class EventNames:
         """Complete an event of a client. `meaning` is what the user said about its type."""
         chosen, called = self.chosen, named.get("type") in ("invoke", ":invoke")
         for part in chosen.places:
-            if part not in (*_HEAD, "previous", "duration") and part not in (_ON_ANSWERS if called else _ON_CALLS):
+            if part not in (*_HEAD, "scope") and part not in (_ON_ANSWERS if called else _ON_CALLS):
                 self._take_chosen(named, event, part)
+        if "scope" in chosen.places:
+            self._add_scopes(named, event, called=called)
         f, old, found = str(named.get("f")).removeprefix(":"), named.pop("old", named), named.pop("found", None)
         process = named.get("process")
         if self._ended and (times := self._ended[str(process)]):
@@ -147,6 +158,8 @@ class EventNames:
         if called:
             if f == "cas" and old is not named:
                 named["value"] = [old, named.get("value")]
+            if f == "cas" and chosen.answers:
+                named["value"] = self._expecting_nothing(named.get("value"))
             return
         if ("value" in chosen.places and "result" in chosen.places) or (f == "cas" and old is not named):
             named.pop("value", None)
@@ -156,17 +169,45 @@ class EventNames:
                 self._take_chosen(named, event, "value")
             if self.own and "value" in named:
                 named["result"] = named.pop("value")
+        if f == "cas" and chosen.answers and "value" in named:
+            named["value"] = self._expecting_nothing(named["value"])
         was_info = named.get("type") in ("info", ":info")
         self._settle(named, f, meaning, named.get("type"))
         if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
             self._read_answer(named, f, found, line)
         self._settle(named, f, chosen.error(named.get("error")), None)
+        if "error" in chosen.places and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
+            self._refuse_open_error(named.get("error"), f, line)
         if named.get("type") == "info" and not was_info:
             self._ended[str(process)] += 1
         if not self.own and "result" in named:
             answer = named.pop("result")
             if named.get("type") in ("ok", ":ok") and f not in _CONFIRMING:
                 named["value"] = answer
+
+    def _refuse_open_error(self, error: Any, f: str, line: int) -> None:
+        """Raise HistoryError if the field that the user named as the error contradicts an ok event."""
+        if plain(error) not in NO_ERROR and self.chosen.error(error) is None:
+            problem = f"this {f} is ok, but has the error {str(error)[:60]!r}"
+            raise HistoryError(f"{problem}; add {open_word(error, 'ok', 'fail', 'info')}", where=f"{self.path}:{line}")
+
+    def _add_scopes(self, named: dict[str, Any], event: Mapping[str, Any], *, called: bool) -> None:
+        """Put the scopes before the key of a call. An answer belongs to the key of its call."""
+        key = [named.pop("key")] if "key" in named else []
+        scopes: list[Any] = []
+        for place in reversed(self.chosen.places["scope"]) if called else ():
+            name, steps = place.within(event) or ("", [])
+            if name and place.has(event[name], steps):
+                self.chosen.match(place.option)
+            scopes.append(place.of(event.get(name), steps))
+        if called:
+            named["key"] = scoped(*scopes, *key)
+
+    def _expecting_nothing(self, pair: Any) -> Any:
+        """Return the argument of a cas, with None for an old value that is the user's word for nothing."""
+        if isinstance(pair, list | tuple) and len(pair) == 2 and self.chosen.answer(pair[0]) == "nothing":
+            return None, pair[1]
+        return pair
 
     def _settle(self, named: dict[str, Any], f: str, meaning: str | None, kind: Any) -> None:
         """Apply the user's meaning of a completion's type, answer or error."""

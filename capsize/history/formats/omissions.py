@@ -23,6 +23,7 @@ class Omissions:
     empty       the text of an answer or error -> how often it counts as "nothing there"
     answers     operation -> how many of its answers were dropped; `sample` is the first of them
     other       further notes
+    of_events   the file has Jepsen's or capsize's events, for which `--field previous` does not work
     """
 
     fields: dict[str, None] = field(default_factory=dict[str, None])
@@ -32,6 +33,7 @@ class Omissions:
     answers: Counter[str] = field(default_factory=Counter[str])
     sample: Any = None
     other: list[str] = field(default_factory=list[str])
+    of_events: bool = False
 
     def add_reason(self, f: str, reason: Any, times: int = 1) -> None:
         """Note that reads or cas were not judged, unless their `reason` says that no answer came."""
@@ -55,7 +57,7 @@ class Omissions:
         if self.reasons:
             notes.append(self._reasons_note())
         if self.answers:
-            notes.append(unjudged_answers(self.answers, self.sample))
+            notes.append(unjudged_answers(self.answers, self.sample, of_events=self.of_events))
         if self.skipped:
             lines = ", ".join(map(str, sorted(self.skipped)[:SHOWN]))
             more = f" and {len(self.skipped) - SHOWN:,} more" if len(self.skipped) > SHOWN else ""
@@ -75,11 +77,12 @@ class Omissions:
         return f"not judged: {_counted(operations)} that ended with {listed}{more}; if that is an answer, add {option}"
 
 
-def unjudged_answers(operations: Counter[str], sample: Any) -> str:
+def unjudged_answers(operations: Counter[str], sample: Any, *, of_events: bool) -> str:
     """Return the note on answers that no model compares."""
+    previous = "" if of_events else f"--field previous={blank('NAME')}, "
     return (
         f"not judged: the answers of {_counted(operations)}, such as {shown(sample)}; say what they mean with "
-        f"--field previous={blank('NAME')}, --word or --read"
+        f"{previous}--word or --read"
     )
 
 

@@ -173,7 +173,13 @@ class Answers:
                 problem = f"{self.f[row]} counts, but the values of this table are not all numbers"
                 raise self.table.error(row, f"{problem}; expected JSON, in which each value has its type")
         typed = dict(zip(more, rest, strict=True))
+        if "previous" in typed:
+            typed["previous"] = mapped(typed["previous"], self._unless_nothing)
         return typed.get("old"), typed.get("previous")
+
+    def _unless_nothing(self, item: Any) -> Any:
+        """Return None for the user's word for nothing, else the value."""
+        return None if self.ends.chosen.answer(item) == "nothing" else item
 
     def _complete_cas(self, old: Cells | None, previous: Cells | None) -> None:
         """Join the old and the new value of each compare-and-set, and refuse unclear answers."""
@@ -185,6 +191,8 @@ class Answers:
             if not isinstance(pair, list | tuple) or len(pair) != 2:
                 problem = f"cas {pair!r}; expected [old, new], or the old value as 'old'"
                 raise table.error(row, f"{problem}: --field old={_NAME}")
+        if ends.chosen.answers:
+            self.value[rows] = cells_of((self._unless_nothing(old), new) for old, new in self.value[rows])
         if ends.chosen.function is not None:  # it passes empty cells on
             self._clear_empty_old_values(rows)
         done = ends.swaps & (ends.outcome == OK)

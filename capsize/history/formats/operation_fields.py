@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from capsize.history.formats.cells import Cells, Mask, cells_of, filled, scalars
-from capsize.history.formats.chosen import Chosen, Place, blank, fields_beside, open_part, opened, spellings
+from capsize.history.formats.chosen import Chosen, Place, blank, fields_beside, open_part, opened, scoped, spellings
 from capsize.history.formats.field_names import RESPONSE, part_of
 from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.vocabulary import MOMENTS, UNITS, VERSIONS, Part, plain
@@ -125,12 +125,17 @@ def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
         problem = f"unknown column{'s' if len(layout.unknown) > 1 else ''} {_listed(layout.unknown)}"
         raise table.error(0, f"{problem}; say what each is, as in {open_part(layout.unknown[0])}")
     parts: Parts = {part: table.columns[name] for part, name in layout.names.items()}
+    scopes: list[Cells] = []
     for part, places in chosen.places.items():
         columns = [_cells_at(table, place, chosen) for place in places]
-        if part in parts and not (part == "outcome" and layout.calls):
+        if part == "scope":
+            scopes = columns[::-1]
+        elif part in parts and not (part == "outcome" and layout.calls):
             parts[part] = columns[0]
             for other in columns[1:]:
                 parts[part] = np.where(filled(parts[part]), parts[part], other)
+    if parts.pop("scope", None) is not None:
+        parts["key"] = cells_of(map(scoped, *scopes, *([parts["key"]] if "key" in parts else [])))
     return parts
 
 

@@ -13,13 +13,14 @@ from capsize.history.operation import FAIL, INFO, OK
 
 Part = Literal[
     "client", "op", "key", "old", "value", "result", "start", "end", "duration", "outcome", "error", "node", "found",
-    "previous", "ignore",
+    "previous", "scope", "ignore",
 ]  # fmt: skip
 
 FIELDS: dict[Part, tuple[str, ...]] = {
     "client": ("client", "process", "worker", "thread", "goroutine", "session"),
     "op": ("op", "f", "operation", "type", "action", "method", "command", "cmd", "verb"),
     "key": ("key", "object", "register", "reg", "variable", "topic", "queue", "lock"),
+    "scope": (),
     "value": ("value", "argument", "arg", "args", "input", "new", "new value", "written"),
     "old": ("old", "expected", "old value"),
     "result": ("result", "output", "answer", "reply", "response", "returned value", "seen"),
@@ -96,6 +97,8 @@ TRUTHS = {word: True for word, code in OUTCOMES.items() if code == OK} | {"false
 """What a cas may answer, and a field that says whether a read found something."""
 VERSIONS = frozenset({"version", "revision"})
 """Names of ignored fields that a write may depend on."""
+CIRCUMSTANCES = frozenset({"region", "zone", "datacenter", "replica", "leader", "role", "phase"})
+"""Names that say where or when an operation ran. An anomaly stands although such a field would explain it as a key."""
 MOMENTS = ("time", "timestamp", "ts", "at")
 """Names of times where calls and answers have lines of their own."""
 SYNONYMS = {"r": "read", "w": "write", "del": "delete", "set": "put"}
