@@ -380,7 +380,9 @@ def relay(folder: Path, *, rounds: int = 2) -> int:
 def harness(folder: Path, other_python: str | None, *, rounds: int = 3) -> int:
     """Measure what capsize costs at full speed against three etcd nodes; in turns with another capsize."""
     cost_ms = import_module("harness").cost_ms
-    sides = {"this": CAPSIZE} | ({"other": (str(Path(other_python).absolute()), "-m", "capsize")} if other_python else {})
+    sides = {"this": CAPSIZE}
+    if other_python:
+        sides["other"] = (str(Path(other_python).absolute()), "-m", "capsize")
     costs = [{name: cost_ms(capsize, folder / "store") for name, capsize in sides.items()} for _ in range(rounds)]
     head("", "operations/s", "controller, ms each", "proxy and disks", "together")
     totals = {}

@@ -127,6 +127,10 @@ class Backend(ABC):
         manifest, self._manifest = self._manifest, None
         return finish(manifest, thawed=thawed) if manifest is not None else ()
 
+    def require_room(self, count: int) -> None:
+        """Raise UsageError if there cannot be so many nodes; it contacts no host."""
+        return
+
     @abstractmethod
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         """Create `count` nodes with their agents; the first is called n`first`.

@@ -84,11 +84,14 @@ class SshBackend(Backend):
         return {**super().describe(), "hosts": {node.name: node.address for node in self.nodes}}
 
     # -- bringing up -----------------------------------------------------------------------------------------
-    def create(self, count: int, first: int = 1) -> Sequence[Node]:
+    def require_room(self, count: int) -> None:
         if count > len(self.hosts):
             raise UsageError(
                 f"--nodes: {count} nodes need {count} hosts, but the nodes file has only {len(self.hosts)}"
             )
+
+    def create(self, count: int, first: int = 1) -> Sequence[Node]:
+        self.require_room(count)
         self._manifest = RunManifest.open(self.label)
         try:
             with ThreadPoolExecutor(count) as pool:
