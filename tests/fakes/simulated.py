@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +11,7 @@ from directed.manual import ManualSimulation
 
 from capsize.campaign import simulated_run
 from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.trial import Trial
 from capsize.checker.invariants.trace import TraceEvent, one_by_one
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
@@ -21,6 +22,7 @@ from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 
 MOST_SEEDS = 80
+LASTING = ("minority", "claim", "converges")
 
 
 @dataclass(frozen=True)
@@ -40,10 +42,16 @@ def carried_out(start: Start) -> Simulated:
     return Simulated(run, judge(run), History.of(run.clients.history), recorded)
 
 
-def simulated(bugs: Sequence[str], seed: int, **chosen: int) -> Simulated:
+def healed_at_once(trial: Trial) -> Trial:
+    """Return the trial without the faults that last beyond its schedule, for tests that pin one run's details."""
+    return replace(trial, options={name: value for name, value in trial.options.items() if name not in LASTING})
+
+
+def simulated(bugs: Sequence[str], seed: int, *, lasting: bool = True, **chosen: int) -> Simulated:
     """Return a drawn run of the mutants, perhaps with a chosen number of `nodes` or `operations`."""
     testbed = simulated_core("raft", fixed={"mutant": ",".join(bugs)}, **chosen)
-    return carried_out(testbed.start(testbed.draw(seed)))
+    trial = testbed.draw(seed)
+    return carried_out(testbed.start(trial if lasting else healed_at_once(trial)))
 
 
 def followed(bugs: Sequence[str], schedule: Schedule, nodes: int = 5) -> Simulated:

@@ -36,7 +36,7 @@ OUTSIDE = """(node) => {
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A follower answers a read before it knows that the write which it had forwarded is committed."""
     folder = tmp_path_factory.mktemp("stale")
-    keep(watched(["read.follower_local"], 1), folder)
+    keep(watched(["read.follower_local"], 1, lasting=False), folder)
     return write_html(folder)
 
 

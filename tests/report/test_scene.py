@@ -18,7 +18,7 @@ from capsize.report.page.scene_bands import _cut_text
 
 @cache
 def run_of(mutant: str) -> Simulated:
-    return simulated([mutant], SEEDS.get(mutant, 1))
+    return simulated([mutant], SEEDS.get(mutant, 1), lasting=False)
 
 
 def page_of(mutant: str, folder: Path) -> str:

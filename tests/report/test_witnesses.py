@@ -128,9 +128,9 @@ def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: 
     check(followed(bug, tmp_path))
 
 
-def false_statements(bug: str, seed: int, folder: Path) -> list[str]:
+def false_statements(bug: str, seed: int, folder: Path, *, lasting: bool = True) -> list[str]:
     """Return what the sentences and the pictures of a run's report state, and the simulator contradicts."""
-    outcome = watched([bug], seed)
+    outcome = watched([bug], seed, lasting=lasting)
     if not outcome.verdict.anomalies:
         return []
     verdict, false = keep(outcome, folder), []
@@ -208,7 +208,7 @@ def test_a_fault_in_the_explanations_is_noticed(
     bug: str, where: str, fault: Any, noticed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(f"capsize.{where}", fault)
-    assert any(re.search(noticed, text) for text in false_statements(bug, 1, tmp_path))
+    assert any(re.search(noticed, text) for text in false_statements(bug, 1, tmp_path, lasting=False))
 
 
 @pytest.mark.slow
@@ -223,7 +223,7 @@ def test_a_fault_in_the_explanations_is_noticed(
     ],
 )
 def test_a_false_opening_line_is_noticed(bug: str, seed: int, said: str, instead: str, tmp_path: Path) -> None:
-    outcome = watched([bug], seed)
+    outcome = watched([bug], seed, lasting=False)
     keep(outcome, tmp_path)
     page = render(tmp_path)
     assert untrue_lines(page, outcome) == []

@@ -19,7 +19,7 @@ EVENTS = {
     "becomes follower": "become_follower", "becomes": "become_candidate", "restarts": "recover", "starts": "recover",
     "syncs": "persist", "applies": "apply", "appends": "append", "commits": "commit", "truncate": "truncate",
     "accepts a read": "read_index", "serves": "read_served", "answers": "client_reply", "stops": "stop",
-    "votes": "vote_granted", "installs": "snapshot_installed",
+    "votes": "vote_granted", "installs": "snapshot_installed", "takes a snapshot": "snapshot_taken",
 }  # fmt: skip
 CLAIMS = {
     r"its log ends at entry (\d+) of term (\d+)": lambda event: event.state.last,
@@ -86,6 +86,9 @@ def _untrue_step(link: str, text: str, at: str, facts: str, its: Sequence[TraceE
     elif fell := re.fullmatch(r"its commit index falls from (\d+) to (\d+)", text):
         changes = [(a.state.commit, b.state.commit) for a, b in pairwise(its) if f"{b.mono / 1e9:.3f}" == at]
         yield from [f"{text} at {at}: {changes}"] * ((int(fell[1]), int(fell[2])) not in changes)
+    elif voted := re.fullmatch(r"its vote changes from (\w+) to (\w+)", text):
+        votes = [(a.state.vote, b.state.vote or "none") for a, b in pairwise(its) if f"{b.mono / 1e9:.3f}" == at]
+        yield from [f"{text} at {at}: {votes}"] * (voted.groups() not in votes)
     elif word := next((word for verb, word in EVENTS.items() if text.startswith(verb)), None):
         claims = [(found.groups(), of) for claim, of in CLAIMS.items() if (found := re.search(claim, text + facts))]
         then = [event for event in its if event.ev == word and f"{event.mono / 1e9:.3f}" == at]

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import simulated
+from simulated import healed_at_once
 
 from capsize.campaign.simulated_core import simulated_core
 from capsize.checker.invariants.trace import one_by_one
@@ -123,12 +124,13 @@ class WithoutTrace(reference.ReferenceRaft):
         return [{key: part for key, part in answer.items() if key != "facts"} for answer in super().exchange(events)]
 
 
-def watched(bugs: list[str], seed: int, *, traces: bool = True) -> Watched:
+def watched(bugs: list[str], seed: int, *, traces: bool = True, lasting: bool = True) -> Watched:
     """Return the run of `capsize simulate --seed … --mutant …`, with its faults in its history."""
     testbed, runs = simulated_core("raft", fixed={"mutant": ",".join(bugs)}), []
 
     def start(handle: int) -> Run:
-        plain = testbed.start(testbed.draw(seed))(handle)
+        trial = testbed.draw(seed)
+        plain = testbed.start(trial if lasting else healed_at_once(trial))(handle)
         runs.append(WatchedRun(plain.settings, replace(plain.about, traces=traces), handle=handle, record=not traces))
         return runs[-1]
 

@@ -58,13 +58,15 @@ def _with_senders(traces: Traces, marks: Sequence[Mark]) -> list[Mark]:
     result = [mark for mark in marks if mark.kind != "recv"]
     decisive = {(mark.node, mark.at_ns) for mark in marks if mark.accused}
     for mark in (mark for mark in marks if mark.kind == "recv"):
-        first = traces.other_end(replace(mark, kind="send", node=mark.peer, peer=mark.node))
-        again, decides = first is not None and first.moment != mark.moment, (mark.node, mark.at_ns) in decisive
         sending = sent.get((mark.node, mark.message)) if mark.message else None
+        origin = sending or (traces.other_end(mark) if mark.rank < FILLER else None)
+        # An old message may arrive again long after its first arrival, so the search begins at its sending.
+        first = traces.other_end(origin or replace(mark, kind="send", node=mark.peer, peer=mark.node))
+        again, decides = first is not None and first.moment != mark.moment, (mark.node, mark.at_ns) in decisive
         if sending is None and again and not decides:
             continue
-        if sending is None and mark.rank < FILLER and (sending := traces.other_end(mark)) is not None:
-            sent[mark.node, mark.message] = sending
+        if sending is None and origin is not None:
+            sending = sent[mark.node, mark.message] = origin
             result.append(sending)
         if again:
             mark = replace(mark, again=True, rank=mark.rank if decides else FILLER)
