@@ -43,9 +43,11 @@ def kinds_in(history: History) -> tuple[Kind, ...]:
     for number, truth in ((2, True), (3, False)):
         answer[(columns.result == history.table.find(truth)) & ~history.has_f(READS)] = number
     answer[columns.outcome != OK] = 0
-    _, rows, counts = np.unique((columns.f * 3 + columns.outcome) * 4 + answer, return_index=True, return_counts=True)
+    numbers = (columns.f * 3 + columns.outcome) * 4 + answer
+    counts = np.bincount(numbers)
     kinds: list[Kind] = []
-    for row, count in zip(rows.tolist(), counts.tolist(), strict=True):
+    for number in np.flatnonzero(counts).tolist():
+        row, count = int(np.argmax(numbers == number)), int(counts[number])
         op, line = history[row], int(history.first_lines[row])
         kinds.append(Kind(op.f, op.outcome, _ANSWERS[answer[row]], count, line, _example(history, row)))
     return tuple(kinds)

@@ -245,7 +245,7 @@ class History(Sequence[Operation]):
     @cached_property
     def _parts(self) -> tuple[tuple[Value, Ints], ...]:
         codes = self.columns.key
-        order = np.argsort(codes, kind="stable")
+        order = grouped(codes)
         cuts = np.flatnonzero(np.diff(codes[order])) + 1
         groups = [group for group in np.split(order, cuts) if len(group)]
         groups.sort(key=lambda group: int(group[0]))
@@ -281,6 +281,11 @@ class History(Sequence[Operation]):
         """Return the different answers to the successful operations `f`, in the order in which they first appear."""
         codes = self.columns.result[self.has_f([f]) & (self.columns.outcome == OK)]
         return [self.table[code] for code in dict.fromkeys(codes.tolist())]
+
+
+def grouped(codes: npt.NDArray[Any]) -> Ints:
+    """Return the stable order of numbers that are not negative. numpy sorts those of 16 bits in linear time."""
+    return np.argsort(codes.astype(np.uint16) if codes.max(initial=0) < 1 << 16 else codes, kind="stable")
 
 
 def _positions(operations: Sequence[Operation]) -> tuple[list[int], bool]:

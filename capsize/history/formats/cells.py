@@ -6,12 +6,14 @@ A million rows are quick because Python code runs once for each different cell, 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from itertools import count
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
+import orjson
 
 Cells = npt.NDArray[Any]
 Mask = npt.NDArray[np.bool_]
@@ -57,12 +59,21 @@ def numbered(cells: Cells) -> tuple[Ints, list[Any]]:
     (array([0, 1, 2, 0]), [1, True, [2]])
     """
     items = cells.tolist()
+    if items and type(items[0]) is str:
+        with suppress(TypeError):  # an array or an object
+            codes, texts = _numbered(items)
+            if {str, _NONE}.issuperset(map(type, texts)):
+                return codes, texts
     kinds = set(map(type, items)) - {str, _NONE}
     hashable = len(kinds) < 2 and kinds <= _SCALARS
     keys = items if hashable else list(map(repr, items))
+    codes, different = _numbered(keys)
+    return codes, different if hashable else list(dict(zip(keys, items, strict=True)).values())
+
+
+def _numbered(keys: list[Any]) -> tuple[Ints, list[Any]]:
     numbers: dict[Any, int] = defaultdict(count().__next__)
-    codes = np.fromiter(map(numbers.__getitem__, keys), dtype=np.int64, count=len(keys))
-    return codes, list(numbers if hashable else dict(zip(keys, items, strict=True)).values())
+    return np.fromiter(map(numbers.__getitem__, keys), dtype=np.int64, count=len(keys)), list(numbers)
 
 
 def mapped(cells: Cells, change: Callable[[Any], Any]) -> Cells:
@@ -85,4 +96,32 @@ def among(cells: Cells, items: Collection[Any]) -> Mask:
         return np.zeros(len(cells), dtype=bool)
     if cells.dtype != object:
         return np.isin(cells, [item for item in items if type(item) is int and abs(item) < 1 << 63])
-    return np.fromiter(map(items.__contains__, scalars(cells)), dtype=bool, count=len(cells))
+    try:
+        return np.fromiter(map(items.__contains__, cells.tolist()), dtype=bool, count=len(cells))
+    except TypeError:  # an array or an object
+        return np.fromiter(map(items.__contains__, scalars(cells)), dtype=bool, count=len(cells))
+
+
+def distinct(cells: Cells) -> set[Any]:
+    """Return the different cells; arrays and objects may be `()`."""
+    try:
+        return set(cells.tolist())
+    except TypeError:
+        return set(scalars(cells))
+
+
+def integers_in(texts: Sequence[str]) -> list[int] | None:
+    """Return the numbers if all texts are plain integers of up to 64 bits, else None. This is faster than `int`.
+
+    >>> integers_in(["7", "-1"]), integers_in(["007"]), integers_in(["1,2"]), integers_in([str(2**70)])
+    ([7, -1], None, None, None)
+    """
+    text = ",".join(texts)
+    if not text.isascii() or (data := text.encode()).translate(None, b"0123456789,-"):
+        return None
+    try:
+        numbers: list[int] = orjson.loads(b"[%b]" % data)
+    except orjson.JSONDecodeError:
+        return None
+    are_exact = type(sum(numbers)) is int  # longer numbers become floats
+    return numbers if len(numbers) == len(texts) and are_exact and not (b"-" in data and b"-0" in data) else None

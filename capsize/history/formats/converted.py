@@ -61,8 +61,8 @@ def read_converted(path: Path, kind: Kind, chosen: Chosen) -> History:
     return history
 
 
-def _has_values(items: Sequence[Any]) -> bool:
-    return items[0] is not None or items.count(None) < len(items)
+def _has_values(items: tuple[Any, ...]) -> bool:
+    return items != (None,) * len(items)
 
 
 def _converted(

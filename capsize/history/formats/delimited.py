@@ -18,6 +18,8 @@ from capsize.history.formats.omissions import Omissions
 
 NOT_UTF8 = "the file is not UTF-8: letters other than a to z may look wrong here; they are compared correctly"
 SEPARATORS = (",", ";", "\t", "|")
+_ALL_BUT_SIGNS = {separator: bytes(set(range(256)) - set(f"{separator}\r\n".encode())) for separator in SEPARATORS}
+"""Without these bytes, all ordinary rows of a table are equal."""
 BLOCK_BYTES = 1 << 15
 """The cells of a block, as objects, stay in the processor's cache."""
 TITLES_MAX = 10
@@ -82,18 +84,22 @@ class Delimited:
         separator, width = self.separator, len(self.names)
         if '"' in text or self._header in text or "---" in text:
             return None
-        if "\r" in text:
-            text = text.replace("\r\n", "\n")
-        cells = text.replace("\n", f"{separator}\n{separator}").split(separator)  # each row ends with the cell "\n"
-        ends = cells[width :: width + 1]
-        if cells.pop() or len(cells) != len(ends) * (width + 1) or ends.count("\n") != len(ends):
+        signs = text.encode().translate(None, _ALL_BUT_SIGNS[separator])
+        ending = "\r\n" if signs.endswith(b"\r\n") else "\n"
+        row = f"{separator * (width - 1)}{ending}".encode()
+        count, step = len(signs) // len(row), len(row)
+        if signs != row * count or not text.endswith("\n"):
             return None
-        columns = [cells[at :: width + 1] for at in range(width)]
+        cells = text.replace("\r", separator).replace("\n", separator).split(separator)
+        cells.pop()
+        if step > width and any(cells[width::step]):  # a carriage return inside a row
+            return None
+        columns = [cells[at::step] for at in range(width)]
         if " " in text or not text.isascii() or ("\t" in text and separator != "\t"):
             columns = [list(map(str.strip, column, repeat(self.blanks))) for column in columns]
         if len(list(islice(filter(all, columns), 2))) < 2:  # some row may be empty, or a marker
             return None
-        return range(line, line + len(ends)), columns
+        return range(line, line + count), columns
 
     def _parsed(self, line: int, text: str) -> Block:
         """Return the rows of any block."""

@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 
+from capsize.history.columns import grouped
 from capsize.history.formats.cells import Cells, Ints, Mask, first, numbered
 from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_times import NEVER
@@ -24,7 +25,7 @@ def processes_of(
     several begin and end in one tick of the clock: their order is unknown.
     """
     codes, names = numbered(clients)
-    by_client = np.argsort(codes, kind="stable")
+    by_client = grouped(codes)
     pools = np.array([name in (None, "") for name in names])
     pools[_overlapping(codes[by_client], start[by_client], end[by_client])] = True
     if locks and pools.any():

@@ -11,7 +11,19 @@ from typing import Any
 
 import numpy as np
 
-from capsize.history.formats.cells import Cells, Mask, among, empty_cells, filled, first, numbered, only, scalars
+from capsize.history.columns import grouped
+from capsize.history.formats.cells import (
+    Cells,
+    Mask,
+    among,
+    distinct,
+    empty_cells,
+    filled,
+    first,
+    numbered,
+    only,
+    scalars,
+)
 from capsize.history.formats.chosen import READS, Chosen, open_part, open_word, spellings
 from capsize.history.formats.event_errors import means_empty
 from capsize.history.formats.omissions import Omissions
@@ -89,7 +101,7 @@ def groups(cells: Cells, rows: Mask) -> Iterator[tuple[Any, Any]]:
     """Yield each different cell of these rows, with the numbers of its rows."""
     places = np.flatnonzero(rows)
     codes, items = numbered(cells[places])
-    by_code = np.split(places[np.argsort(codes, kind="stable")], np.cumsum(np.bincount(codes))[:-1])
+    by_code = np.split(places[grouped(codes)], np.cumsum(np.bincount(codes))[:-1])
     return zip(items, by_code, strict=False)
 
 
@@ -146,25 +158,32 @@ class Outcomes:
     def _words_in_answers(self) -> Mask:
         """Return the rows whose answer may be a word: a text that no client wrote, or a word of the user."""
         answered = filled(self.result)
-        if not self.chosen.answers and _are_digits(self.result[answered].tolist()):
-            return np.zeros(len(answered), dtype=bool)
-        answers = set(scalars(self.result[answered]))
+        if not self.chosen.answers:
+            answered[answered] = ~_are_digits(self.result[answered].tolist())
+        if not answered.any():
+            return answered
+        answers = distinct(self.result[answered])
         theirs = (
             {item for item in answers if not self.chosen.answers.keys().isdisjoint(spellings(item))}
             if self.chosen.answers
             else set()
         )
-        answers.difference_update(scalars(self.value[~self.reads & filled(self.value)]))
+        written = self.value[~self.reads & filled(self.value)]
+        try:
+            answers.difference_update(written.tolist())
+        except TypeError:  # an array or an object
+            answers.difference_update(scalars(written))
         self._unwritten = answers
         known = {item for item in answers if isinstance(item, str | bool) and _is_word(item)}
-        return among(self.result, known | theirs) & answered
+        answered[answered] = among(self.result[answered], known | theirs)
+        return answered
 
     def _answers_are_outcomes(self, words: Mask) -> bool:
         """Return whether all answers of reads are words, and some of them outcomes."""
         answered = self.reads & filled(self.result)
         if (answered & ~words).any():
             return False
-        shown = {self.chosen.answer(item) or plain(item) for item in set(scalars(self.result[answered]))} - {""}
+        shown = {self.chosen.answer(item) or plain(item) for item in distinct(self.result[answered])} - {""}
         return bool(shown & OUTCOMES.keys()) and shown <= OUTCOMES.keys() | NOTHING
 
     def _settle(self, rows: Any, meaning: str, item: Any) -> None:
@@ -289,12 +308,12 @@ class Outcomes:
         )
 
 
-def _are_digits(items: list[Any]) -> bool:
-    """Return whether all answers are numbers; that is quick to see, and then none is a word."""
+def _are_digits(items: list[Any]) -> Mask:
+    """Return which answers are numbers, as far as that is quick to see; these are no words."""
     try:
-        return all(map(str.isdecimal, items))
+        return np.frombuffer(bytes(map(str.isdecimal, items)), dtype=bool)
     except TypeError:
-        return {int}.issuperset(map(type, items))
+        return np.full(len(items), {int}.issuperset(map(type, items)))
 
 
 def _is_word(item: str | bool) -> bool:

@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from capsize.errors import HistoryError
-from capsize.history.formats.cells import Cells, Ints, Mask, cells_of, empty_cells
+from capsize.history.formats.cells import Cells, Ints, Mask, cells_of, empty_cells, integers_in
 from capsize.history.formats.chosen import Chosen
 from capsize.history.formats.delimited import Delimited
 from capsize.history.formats.field_names import part_of
@@ -99,9 +99,9 @@ def _integers(items: Sequence[Any], *, are_ends: bool) -> Ints | None:
     if are_ends and not all(items):
         items = [("-1" if is_text else -1) if item is None or item == "" else item for item in items]
     try:
-        return (
-            np.fromiter(map(int, items, repeat(10)), np.int64, len(items)) if is_text else np.array(array("q", items))
-        )
+        if is_text:
+            items = integers_in(items) or list(map(int, items, repeat(10)))
+        return np.array(array("q", items))
     except (TypeError, ValueError, OverflowError):
         return None
 

@@ -14,7 +14,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from fractions import Fraction
-from itertools import repeat
 from typing import Any
 
 import numpy as np
@@ -63,7 +62,10 @@ _NO_END = frozenset({
 _NO_DATES = ("0001-01-01", "1970-01-01T00:00:00Z", "9999-12-31")
 """The same for dates: the zero of Go and of Unix, and the last day."""
 _ZONE = re.compile(r"\s?(?:Z|[+-]\d\d:?\d\d)$|$")
-_PLAIN_ISO = re.compile(r"(?:(?:19|2[01])\d\d-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d{1,9})?\n)*+")
+_DIGITS_AS_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
+_PLAIN_ISO = re.compile(rb"0000-00-00[T ]00:00:00(?:\.0{1,9})?")
+BLOCK = 4096
+"""So many dates are read at once; their text stays in the processor's cache."""
 PEEKED = 2000
 """So many cells show how a file writes its times."""
 
@@ -93,7 +95,7 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
     one: Part = "start" if "start" in parts else "end"
     starts, count = parts[one], len(table)
     ends = parts["end"] if one == "start" and "end" in parts else empty_cells(count)
-    if not (known := filled(starts) & ~among(starts, {""})).all():
+    if not (known := filled(starts) & (starts.dtype != object or starts != "")).all():
         raise table.error(first(~known), f"an operation without its {one}; expected a time in {names.get(one)!r}")
     given = np.flatnonzero(_have_ends(ends))
     cells = np.concatenate([starts, ends[given]]) if len(given) else starts
@@ -134,9 +136,16 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
 
 def _have_ends(ends: Cells) -> Mask:
     """Return which cells are times, not a program's way to say that no answer came."""
-    rows = filled(ends) & ~among(ends, _NO_END)
+    rows = filled(ends)
+    unclear = rows.copy()
+    if ends.dtype == object:
+        with suppress(TypeError):  # only texts can be compared so; these are dates of our time, or ordinary numbers
+            texts = ends[rows]
+            unclear[rows] = (texts < "1971") | (texts >= "2100")
+    rows[unclear] = ~among(ends[unclear], _NO_END)
     if rows.any() and _ISO.match(str(ends[first(rows)])):
-        rows[rows] = ~np.fromiter(map(str.startswith, map(str, ends[rows].tolist()), repeat(_NO_DATES)), dtype=bool)
+        unclear &= rows
+        rows[unclear] = [not str(end).startswith(_NO_DATES) for end in ends[unclear].tolist()]
     return rows
 
 
@@ -217,12 +226,10 @@ def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
 def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
     """Return ISO 8601 times in nanoseconds since 1970. All must have a zone, or none."""
     zone = match[0] if (match := _ZONE.search(cells[0])) else ""
-    text = "\n".join([*cells, ""])
-    if text.count(f"{zone}\n") == len(cells) and _PLAIN_ISO.fullmatch(text := text.replace(f"{zone}\n", "\n")):
-        with suppress(ValueError):  # the usual form, in one zone
-            offset = datetime.fromisoformat(f"2000-01-01T00:00{zone.strip()}").utcoffset() or timedelta()
-            local = np.array(text.splitlines(), dtype="datetime64[ns]").astype(np.int64)
-            return local - int(offset.total_seconds()) * 10**9
+    with suppress(ValueError):  # the usual form, in one zone
+        offset = datetime.fromisoformat(f"2000-01-01T00:00{zone.strip()}").utcoffset() or timedelta()
+        local = [_local_times(cells[at : at + BLOCK], zone) for at in range(0, len(cells), BLOCK)]
+        return np.concatenate(local) - int(offset.total_seconds()) * 10**9
     times: list[int] = []
     zoned: set[bool] = set()
     for row, cell in zip(rows.tolist(), cells, strict=True):
@@ -236,3 +243,21 @@ def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
             raise table.error(row, f"time {cell!r}; {_EXPECTED}")
         times.append(int(moment.timestamp()) * 10**9 + int((fraction or "")[:9].ljust(9, "0")))
     return cells_of(times)
+
+
+def _local_times(cells: Sequence[str], zone: str) -> Ints:
+    """Return the nanoseconds of times like `2026-01-31T10:00:00.5` before `zone`. Raises ValueError for other forms."""
+    data, end = "\n".join([*cells, ""]).encode("ascii"), f"{zone}\n".encode("ascii")
+    width, masked = len(cells[0]) + 1, data.translate(_DIGITS_AS_ZEROS)
+    is_even = masked == masked[:width] * len(cells)
+    forms = {masked[: width - 1]} if is_even else set(masked.splitlines())
+    if data.count(end) != len(cells) or not all(_PLAIN_ISO.fullmatch(form[: len(form) - len(zone)]) for form in forms):
+        raise ValueError("another form or zone")
+    if is_even:
+        texts = np.ndarray(len(cells), dtype=f"S{width - len(end)}", buffer=data, strides=(width,))
+    else:
+        texts = np.array(data.split(end)[:-1])
+    centuries = texts.astype("S2")
+    if masked.count(b"\n") != len(cells) or not np.all((centuries >= b"19") & (centuries <= b"21")):
+        raise ValueError("no times that fit into 64 bits")
+    return texts.astype("datetime64[ns]").astype(np.int64)

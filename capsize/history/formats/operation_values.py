@@ -16,12 +16,11 @@ from typing import Any
 
 import numpy as np
 
-from capsize.history.formats.cells import Cells, cells_of, filled, first
+from capsize.history.formats.cells import Cells, cells_of, filled, first, integers_in
 from capsize.history.formats.vocabulary import NULLS
 
 _WHOLE = re.compile(r"-?(?:0|[1-9]\d*)(?:[.,]0+)?$")
 """An integer, also as tables of floats write it: `5.0`."""
-_INTEGERS = re.compile(r"(?:(?:0|-?[1-9][0-9]{0,99})\n)*+")
 _NESTED = re.compile(r"""[\[({]|b['"]""")
 _NUMBER = re.compile(r"[+-]?\d+(?:[.,]\d+)?$")
 _PADDED = re.compile(r"[+-]?0\d|\+")
@@ -29,6 +28,10 @@ _PADDED = re.compile(r"[+-]?0\d|\+")
 _EXPONENT = re.compile(r"[+-]?\d(?:[.,](\d+))?E\+(\d+)$")
 _BOOLEANS = {"true": True, "false": False}
 _TRUTH_SPELLINGS = frozenset({"True", "TRUE", "False", "FALSE"})
+_SPECIAL = re.compile(
+    rf"\n(?:{_NESTED.pattern}|[+-]?\d[.,\d]*E\+|(?:{'|'.join(map(re.escape, sorted(NULLS | _TRUTH_SPELLINGS)))})\n)"
+)
+"""Matches a line that `_typed` changes or refuses, even beside words."""
 
 
 def lost_digits(number: str) -> bool:
@@ -50,11 +53,17 @@ def with_types(columns: Sequence[Cells], *, joined: bool) -> list[Cells]:
     cells = np.concatenate(columns)
     rows = filled(cells)
     texts: list[str] = cells[rows].tolist()
-    if not joined and _INTEGERS.fullmatch(lines := "\n".join([*texts, ""])) and lines.count("\n") == len(texts):
-        cells[rows] = cells_of(map(int, texts))
-    elif changed := _typed(set(texts), joined=joined):
+    if not joined and (integers := integers_in(texts)) is not None:
+        cells[rows] = cells_of(integers)
+    elif not _stay_texts(texts) and (changed := _typed(set(texts), joined=joined)):
         cells[rows] = cells_of(map(changed.get, texts, texts))
     return np.split(cells, len(columns))
+
+
+def _stay_texts(texts: Sequence[str]) -> bool:
+    """Return True if it is quick to see that no text changes: the first is a word, and none has a special form."""
+    is_word = bool(texts) and texts[0][:1].isalpha() and texts[0].lower() not in _BOOLEANS
+    return is_word and not _SPECIAL.search("\n".join(["", *texts, ""]))
 
 
 def _typed(cells: set[str], *, joined: bool) -> dict[str, Any]:

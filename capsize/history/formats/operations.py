@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -118,7 +119,12 @@ def history_of(
     order = np.lexsort((times.end, times.start))
     outcome, start, end = ends.outcome[order], times.start[order], times.end[order]
     table = replace(table, lines=table.lines[order])
-    clients = parts.get("client", empty_cells(len(order)))[order]
+    value, result, unordered, errors = answers.value, answers.result, answers.unordered, _errors(ends.error[order])
+    assumed_unit, form = times.assumed_unit, times.form
+    del answers, ends, times  # the table of values needs their memory
+    for part in parts.keys() - {"client", "key", "node"}:
+        del parts[part]
+    clients = parts.pop("client", empty_cells(len(order)))[order]
     process, named = processes_of(table, clients, start, end, outcome == INFO, locks=bool(f.are(LOCKED).any()))
     values = ValueTable()
     node, nodes = _nodes(parts["node"][order]) if "node" in parts else (np.full(len(order), -1), ())
@@ -126,9 +132,9 @@ def history_of(
     columns = Columns.of(
         process=process,
         f=f.codes[order],
-        key=_keys(table, values, parts["key"][order]) if "key" in parts else np.zeros(len(order)),
-        value=_codes(table, values, answers.value[order]),
-        result=_codes(table, values, answers.result[order]),
+        key=_keys(table, values, parts["key"], order) if "key" in parts else np.zeros(len(order)),
+        value=_codes(table, values, value, order),
+        result=_codes(table, values, result, order),
         outcome=outcome,
         node=node,
         **positions,
@@ -139,7 +145,7 @@ def history_of(
         words=f.words,
         nodes=nodes,
         table=values,
-        extras=_errors(ends.error[order]),
+        extras=errors,
         tied=tied,
         gave_up=dict(zip(gave_up.tolist(), end[gave_up].tolist(), strict=True)),
         source=str(table.path),
@@ -150,10 +156,10 @@ def history_of(
         answer_field=names.get("result", names.get("value", "result")),
         unread=tuple(omitted.fields),
         clients=named,
-        assumed_unit=times.assumed_unit,
-        file_times=times.form,
+        assumed_unit=assumed_unit,
+        file_times=form,
         own_fields=_own_fields(own, order),
-        unordered_line=0 if answers.unordered is None else int(last_lines[answers.unordered]),
+        unordered_line=0 if unordered is None else int(last_lines[unordered]),
     )
 
 
@@ -172,26 +178,26 @@ def _positions(table: LogTable, start: Ints, end: Ints, returned: Any) -> tuple[
     return columns, not steps.all()
 
 
-def _codes(table: LogTable, values: ValueTable, cells: Cells) -> Ints:
-    """Return the code of each cell. Raises HistoryError for one that cannot be the value of an operation."""
-    rows = np.flatnonzero(filled(cells))
+def _codes(table: LogTable, values: ValueTable, cells: Cells, order: Ints) -> Ints:
+    """Return the code of each cell, in this `order`. Raises HistoryError for one that no operation can have."""
+    rows = np.flatnonzero(filled(cells)[order])
     codes = np.zeros(len(cells), dtype=np.int64)
     try:
-        codes[rows] = values.codes(cells[rows].tolist())
+        codes[rows] = array("q", values.codes(cells[order[rows]].tolist()))
     except TypeError:
         for row in rows.tolist():
             try:
-                values.code(cells[row])
+                values.code(cells[order[row]])
             except TypeError as reason:
                 raise table.error(row, str(reason)) from None
     return codes
 
 
-def _keys(table: LogTable, values: ValueTable, cells: Cells) -> Ints:
-    """Return the code of each key."""
+def _keys(table: LogTable, values: ValueTable, cells: Cells, order: Ints) -> Ints:
+    """Return the code of each key, in this `order`."""
     if not table.textual:
-        return _codes(table, values, cells)
-    numbers, keys = numbered(cells)
+        return _codes(table, values, cells, order)
+    numbers, keys = numbered(cells[order])
     with suppress(ValueError):  # 7 and 007 are two keys
         keys = with_types([cells_of(keys)], joined=False)[0].tolist()
     return np.array(values.codes(keys), dtype=np.int64)[numbers]

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections import deque
-from collections.abc import Iterator, Sequence
-from itertools import repeat
-from operator import setitem
+import sys
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
@@ -50,16 +48,22 @@ def record_blocks(path: Path, kind: Kind, chosen: Chosen, omitted: Omissions) ->
         yield from _lines(path)
     else:
         table = Delimited(path, chosen, omitted)
+        as_dict = _dict_maker(table.names)
         for lines, columns in table.blocks():
-            yield lines, _rows(table.names, columns)
+            yield lines, list(map(as_dict, *columns))
 
 
-def _rows(names: Sequence[str], columns: Sequence[Sequence[str]]) -> list[dict[str, str]]:
-    """Return a dictionary for each row. Filling copies by column is faster than `dict(zip(names, row))`."""
-    rows = list(map(dict.copy, repeat(dict.fromkeys(names, ""), len(columns[0]))))
-    for name, column in zip(names, columns, strict=True):
-        deque(map(setitem, rows, repeat(name), column), maxlen=0)
-    return rows
+def _dict_maker(names: Sequence[str]) -> Callable[..., dict[str, str]]:
+    """Return the function that makes a dictionary of a row's cells. A display is much faster than `dict(zip(…))`.
+
+    >>> _dict_maker(["op", "it's"])("read", "1")
+    {'op': 'read', "it's": '1'}
+    """
+    cells = ", ".join(f"cell{at}" for at in range(len(names)))
+    entries = ", ".join(f"name{at}: cell{at}" for at in range(len(names)))
+    known = {f"name{at}": sys.intern(name) for at, name in enumerate(names)}  # no text of the file becomes code
+    maker: Callable[..., dict[str, str]] = eval(f"lambda {cells}: {{{entries}}}", known)
+    return maker
 
 
 def records_of(path: Path, kind: Kind, chosen: Chosen) -> Iterator[tuple[int, Any]]:
