@@ -5,8 +5,7 @@
 
 from __future__ import annotations
 
-from array import array
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -39,6 +38,9 @@ from capsize.history.formats.operation_times import NEVER, read_times
 from capsize.history.formats.operation_values import with_types
 from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO
+
+BLOCK = 2048
+"""So many rows get their codes at once."""
 
 
 def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
@@ -129,12 +131,14 @@ def history_of(
     values = ValueTable()
     node, nodes = _nodes(parts["node"][order]) if "node" in parts else (np.full(len(order), -1), ())
     positions, tied = _positions(table, start, np.where(end == NEVER, start, end), outcome != INFO)
+    keys = _keys(table, values, parts["key"], order) if "key" in parts else np.zeros(len(order))
+    value_codes, result_codes = _codes(table, values, [value, result], order)
     columns = Columns.of(
         process=process,
         f=f.codes[order],
-        key=_keys(table, values, parts["key"], order) if "key" in parts else np.zeros(len(order)),
-        value=_codes(table, values, value, order),
-        result=_codes(table, values, result, order),
+        key=keys,
+        value=value_codes,
+        result=result_codes,
         outcome=outcome,
         node=node,
         **positions,
@@ -178,25 +182,32 @@ def _positions(table: LogTable, start: Ints, end: Ints, returned: Any) -> tuple[
     return columns, not steps.all()
 
 
-def _codes(table: LogTable, values: ValueTable, cells: Cells, order: Ints) -> Ints:
-    """Return the code of each cell, in this `order`. Raises HistoryError for one that no operation can have."""
-    rows = np.flatnonzero(filled(cells)[order])
-    codes = np.zeros(len(cells), dtype=np.int64)
-    try:
-        codes[rows] = array("q", values.codes(cells[order[rows]].tolist()))
-    except TypeError:
-        for row in rows.tolist():
+def _codes(table: LogTable, values: ValueTable, columns: Sequence[Cells], order: Ints) -> Ints:
+    """Return the codes of some columns, in this `order`. Raises HistoryError for a cell that no operation can have.
+
+    The columns take turns, because an answer is usually a value that was just written, and so still in the cache.
+    """
+    codes = np.zeros((len(columns), len(order)), dtype=np.int64)
+    given = [filled(cells)[order] for cells in columns]
+    for begin in range(0, len(order), BLOCK):
+        for number, cells in enumerate(columns):
+            rows = begin + np.flatnonzero(given[number][begin : begin + BLOCK])
             try:
-                values.code(cells[order[row]])
-            except TypeError as reason:
-                raise table.error(row, str(reason)) from None
+                codes[number, rows] = values.codes(cells[order[rows]].tolist())
+            except TypeError:
+                for row in rows.tolist():
+                    try:
+                        values.code(cells[order[row]])
+                    except TypeError as reason:
+                        raise table.error(row, str(reason)) from None
     return codes
 
 
 def _keys(table: LogTable, values: ValueTable, cells: Cells, order: Ints) -> Ints:
     """Return the code of each key, in this `order`."""
     if not table.textual:
-        return _codes(table, values, cells, order)
+        codes: Ints = _codes(table, values, [cells], order)[0]
+        return codes
     numbers, keys = numbered(cells[order])
     with suppress(ValueError):  # 7 and 007 are two keys
         keys = with_types([cells_of(keys)], joined=False)[0].tolist()
