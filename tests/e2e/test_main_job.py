@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from capsize.cluster.backends.run_manifest import run_manifests
-from capsize.config import DEFAULT_FAULTS
+from capsize.config import DEFAULT, DEFAULT_RUNS
 
 CAPSIZE = [sys.executable, "-m", "capsize"]
 PLACES = [
@@ -36,12 +36,13 @@ def run(place: str, store: Path, *words: str) -> tuple[int, dict[str, Any], str]
 
 @pytest.mark.parametrize("place", PLACES)
 def test_the_clean_raft_is_valid_under_every_fault_and_every_fault_landed(place: str, tmp_path: Path) -> None:
-    code, told, progress = run(place, tmp_path, "--time-limit", "20", "--seed", "7")
+    code, told, progress = run(place, tmp_path, "--seed", "7")
     assert code == 0, told["axes"]
     assert told["valid"] is True
     faults = told["figures"]["health"]["faults"]
-    assert set(faults) == {usual[0] for usual in DEFAULT_FAULTS}
-    assert all(by["landed"] >= 1 and by["landed"] == by["intended"] for by in faults.values()), faults
+    default = DEFAULT_RUNS[DEFAULT]
+    assert set(faults) == {usual[0] for usual in (*default.faults, *default.brisk_faults)}
+    assert all(by["landed"] >= 1 and not by["failed"] for by in faults.values()), faults
     assert told["figures"]["raft-invariants"]
     assert progress.splitlines()[0].startswith(f"backend   {place}: ")
     folder = Path(told["folder"])
