@@ -82,6 +82,12 @@ class Health:
         self, history: History, timeline: Timeline, by_kind: Mapping[str, Sequence[RecordedFault]], final: FinalReads
     ) -> Finding:
         because: list[str] = []
+        # An early end comes first: it explains the other reasons, and the terminal shows only a few.
+        if interrupted := timeline.phases.get("interrupted"):
+            because.append(f"the run was interrupted ({interrupted.value.get('by', 'signal')})")
+        if stopped := timeline.phases.get("stopped"):
+            where = f"operation {stopped.value.get('operation', '?')}, at {stopped.value.get('at_s', '?')} s"
+            because.append(f"the run was stopped at its first anomaly ({where}), as --stop-at-anomaly asks")
         counts = outcomes(history)
         if lack := lack_of_evidence(history, self.model):
             because.append(lack)
@@ -100,11 +106,6 @@ class Health:
         for fault in timeline.faults.values():
             if fault.healed is False and not fault.errors:  # else it is the tool's: see harness
                 because.append(f"{fault.name} on {', '.join(fault.targets)} was not undone: no leader could do it")
-        if interrupted := timeline.phases.get("interrupted"):
-            because.append(f"the run was interrupted ({interrupted.value.get('by', 'signal')})")
-        if stopped := timeline.phases.get("stopped"):
-            where = f"operation {stopped.value.get('operation', '?')}, at {stopped.value.get('at_s', '?')} s"
-            because.append(f"the run was stopped at its first anomaly ({where}), as --stop-at-anomaly asks")
         if "final" not in timeline.phases:
             because.append("there were no final reads")
         else:

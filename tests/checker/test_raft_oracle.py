@@ -19,7 +19,7 @@ BEYOND = {"I20", "I23", "I24", "I25", "I26"}
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_rules_and_the_paper_agree_on_whole_traces_and_on_falsified_ones(seed: int) -> None:
-    events = simulated([], seed, operations=100).recorded
+    events = simulated([], seed, lasting=False, operations=100).recorded
     assert events
     assert broken(events) == set()
     for way in WAYS:

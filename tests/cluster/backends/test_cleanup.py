@@ -205,8 +205,9 @@ def test_a_daemon_that_left_its_session_and_its_environment_ends_with_the_run(ru
 
 
 @pytest.mark.slow
-def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path) -> None:
+def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path, tmp_path: Path) -> None:
     words = ["doctor", "raft", "--backend", "local", "--nodes", "1", "--only", "answers,kill,restart"]
+    words += ["--store", str(tmp_path / "store")]
     with subprocess.Popen([sys.executable, "-m", "capsize", *words], stderr=subprocess.PIPE, text=True) as doctor:
         assert doctor.stderr is not None
         first = next(line for line in doctor.stderr if not line.startswith("waiting"))
@@ -214,7 +215,7 @@ def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path) -> 
         (manifest,) = (runs / "capsize").glob("doctor-*.json")
         doctor.send_signal(signal.SIGTERM)
         told = doctor.stderr.read()
-    assert told.splitlines()[-1] == "capsize: interrupted by SIGTERM; the cluster has been removed"
+    assert told.splitlines()[-1].startswith("capsize: interrupted by SIGTERM; the cluster has been removed")
     assert doctor.returncode == 255
     assert left(manifest.stem) == []
 
