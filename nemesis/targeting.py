@@ -93,6 +93,8 @@ class Targeting:
     def _plan(self, until_ns: int) -> Plan | None:
         fault, shared = self.fault, self.shared
         while fault.claims and not shared.active.claim(self.number, fault.claims):
+            if self.step.nth == 0 and not self.step.optional:
+                shared.late.add(self.number)
             if shared.ending.wait(LEADER_POLL_S):
                 self.skip(f"another fault was changing the {fault.claims} until the end of the load")
                 return None

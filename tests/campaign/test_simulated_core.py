@@ -115,7 +115,8 @@ def test_what_the_driver_of_a_single_run_writes_to_stderr_is_shown(capsys: pytes
 def test_a_hunt_writes_the_finding_up(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     words = ["hunt", "--core", PROGRAM, "--opt", "mistake=no-sync", "--faults", "power-loss,kill", "--seed", "1"]
     assert invoke([*words, "--runs", "4", "--store", str(tmp_path), "--json"]) == 1
-    (finding,) = json.loads(capsys.readouterr().out)["findings"]
+    findings = json.loads(capsys.readouterr().out)["findings"]
+    (finding,) = (one for one in findings if one["name"] != "majority-stalled")  # no node replaces its primary
     issue = (Path(finding["folder"]) / "issue.md").read_text()
     assert "primary 1.0" in issue
     assert "--trial trial.json" in issue
