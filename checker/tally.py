@@ -11,7 +11,7 @@ from capsize.history.operation import Outcome
 FORWARD, REFUSE = "forward", "refuse"
 """What the followers of a system were seen to do with writes."""
 MIN_WRITES = 20
-"""So many writes show that."""
+"""The number of writes that show that."""
 SERVING_NS = 200_000_000
 """The cluster serves if a request succeeded within this time."""
 

@@ -44,7 +44,7 @@ MAX_WORDS = 3
 MAX_READINGS = 40
 """Each reading of the fields reads the file again."""
 SAMPLED = 1000
-"""So many operations show which fields are worth a reading."""
+"""The size of the sample of operations that selects the fields to try."""
 _WRITES = ("write", "put", "enqueue", "append", "add")
 _OF_REGISTERS = frozenset({"read", "get", "write", "put", "cas", "delete"})
 

@@ -28,7 +28,7 @@ _LINE = re.compile(rb"\d{1,18} [rwcgpa] -?\d+ \S+ \S+ \d{1,18} (?:\d{1,18}|-1) [
 _FIELDS = 9
 _PROCESS, _F, _KEY, _VALUE, _NEW, _CALL, _RET, _STATUS, _RESULT = range(_FIELDS)
 _MAX_DIGITS = 18
-"""So many digits always fit into 64 bits."""
+"""The number of digits that always fit into 64 bits."""
 
 
 def read_bench(path: Path) -> History:

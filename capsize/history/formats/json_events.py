@@ -33,7 +33,7 @@ from capsize.history.pairing import Pairing
 _NEEDED = ("type", "f", "process")
 _EXPECTED = f"expected events with type, f and process: {TWO_LINES}; or {ONE_LINE}"
 PEEKED = 20
-"""So many records show which kind of events a file has."""
+"""The number of records that decide which kind of events a file has."""
 _WHOLE = re.compile(r"0$|-?[1-9]\d*$")
 
 

@@ -65,9 +65,9 @@ _ZONE = re.compile(r"\s?(?:Z|[+-]\d\d:?\d\d)$|$")
 _DIGITS_AS_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
 _PLAIN_ISO = re.compile(rb"0000-00-00[T ]00:00:00(?:\.0{1,9})?")
 BLOCK = 4096
-"""So many dates are read at once; their text stays in the processor's cache."""
+"""The number of dates that are read at once; their text stays in the processor's cache."""
 PEEKED = 2000
-"""So many cells show how a file writes its times."""
+"""The number of cells that decide how a file writes its times."""
 
 Numbers = npt.NDArray[Any]
 """Integers or floats."""

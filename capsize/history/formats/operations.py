@@ -40,7 +40,7 @@ from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO
 
 BLOCK = 2048
-"""So many rows get their codes at once."""
+"""The number of rows that get their codes at once."""
 
 
 def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:

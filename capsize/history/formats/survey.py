@@ -20,7 +20,7 @@ from capsize.history.formats.records import Kind, records_of
 from capsize.history.formats.vocabulary import Part
 
 RECORDS = 5000
-"""So many records are looked at."""
+"""The number of records in the sample."""
 SAMPLES = 3
 DEPTH = 3
 _OF_EVENTS: dict[str, Part] = {

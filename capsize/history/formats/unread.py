@@ -16,7 +16,7 @@ from capsize.history.formats.omissions import Omissions
 from capsize.history.formats.records import Kind, kind_of, records_of
 
 PEEKED = 200
-"""So many events of capsize's own format show which fields there are."""
+"""The number of events of capsize's own format that are searched for fields."""
 SHOWN = 8
 
 
