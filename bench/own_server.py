@@ -17,7 +17,6 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +29,7 @@ SYSTEM = str(SERVER / "system.toml")
 SEEDS = (1, 2, 3)
 NO_BUG = "none"
 RUN_TIMEOUT_S = 600
+NOT_FOUND, NOT_MEASURED = "not found", "not measured"
 
 
 def default_runs(bug: str, seeds: Sequence[int] = SEEDS) -> list[RunConfig]:
@@ -97,10 +97,10 @@ class Figures:
         for number, config in enumerate(configs, start=1):
             run = self.of(config)
             if run is None:
-                return "not measured"
+                return NOT_MEASURED
             if run["valid"] is False:
                 return f"run {number}: {', '.join(run['anomalies'])}"
-        return "not found"
+        return NOT_FOUND
 
 
 def table(figures: Figures, bugs: Sequence[dict[str, str]]) -> Iterator[str]:
@@ -109,8 +109,12 @@ def table(figures: Figures, bugs: Sequence[dict[str, str]]) -> Iterator[str]:
     cells = [[figures.cell(runs(bug["name"])) for runs in (default_runs, campaign_runs)] for bug in bugs]
     for bug, (by_runs, by_campaign) in zip(bugs, cells, strict=True):
         yield f"| `{bug['name']}` | {bug['kind']} | {by_runs} | {by_campaign} |"
-    by_runs, by_campaign = (sum(cell.startswith("run ") for cell in column) for column in zip(*cells, strict=True))
+    by_runs, by_campaign = map(_total, zip(*cells, strict=True))
     yield f"| found, of {len(bugs)} | | {by_runs} | {by_campaign} |"
+
+
+def _total(column: Sequence[str]) -> str:
+    return NOT_MEASURED if NOT_MEASURED in column else str(len(column) - column.count(NOT_FOUND))
 
 
 def main() -> int:
@@ -120,7 +124,6 @@ def main() -> int:
     parser.add_argument("--campaign", action="store_true")
     parser.add_argument("--control", type=int, default=0, metavar="RUNS")
     parser.add_argument("--table", action="store_true")
-    parser.add_argument("--jobs", type=int, default=1, help="runs at the same time")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
     bugs = json.loads((SERVER / "bugs.json").read_text())
@@ -128,9 +131,10 @@ def main() -> int:
     series += [campaign_runs(bug["name"]) for bug in bugs if asked.campaign]
     if asked.control:
         series = [[config] for config in default_runs(NO_BUG, range(1, asked.control + 1))]
-    with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder, ThreadPoolExecutor(asked.jobs) as pool:
+    with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder:
         figures = Figures(asked.figures, asked.store or Path(folder))
-        list(pool.map(figures.make_until_found, [] if asked.table else series))
+        for configs in [] if asked.table else series:
+            figures.make_until_found(configs)
     print("\n".join(table(figures, bugs)))
     return 0
 
