@@ -286,7 +286,10 @@ def _refuse_if_in_doubt(path: Path, request: Request, format: str, history: Hist
     """Raise HistoryError if an invalid log may be valid in a reading that the user has not ruled out."""
     from capsize.checker.budget import Budget
     from capsize.cli.check_alternatives import InvalidLog
+    from capsize.run.beginning import first_value
 
+    if format == "edn" and first_value(history, criterion.model):
+        return  # Jepsen writes nil for nothing, so this is an initial value: a note names its option
     if format == "operations" and not request.model:
         refuse_initial_text(history, criterion, request.chosen)
     budget = request.budget or (Budget() if request.time_limit_s is None else Budget(steps=STEPS_AFTER_TIME_LIMIT))

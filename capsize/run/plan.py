@@ -123,6 +123,7 @@ OpenPlace = Callable[[RunPlan, str], Place]
 def open_real(plan: RunPlan, label: str) -> Place:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
     backend, why = place_of(plan.config, label)
+    backend.require_room(plan.config.nodes)
     fit(plan, backend)
     prepare_system(plan.system, backend)
     backend.container, backend.image = plan.system.container, plan.system.image

@@ -18,9 +18,7 @@ ANSWER_S, NAMED_S = 10, 30
 
 def place_of(config: RunConfig, label: str) -> tuple[Backend, str]:
     """Return the backend for a run's configuration and the reason for this choice, as `choose_backend` does."""
-    backend, why = choose_backend(config.backend, label, disk=config.disk, **ssh_options(config.ssh))
-    backend.require_room(config.nodes)
-    return backend, why
+    return choose_backend(config.backend, label, disk=config.disk, **ssh_options(config.ssh))
 
 
 def backend_for(system: System, name: str) -> str:
