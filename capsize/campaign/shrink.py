@@ -344,6 +344,7 @@ def _struck(history: Path) -> dict[str, RecordedFault]:
 
 
 def _at_its_time(step: Step, fault: RecordedFault) -> Step:
+    """Return a queued step with the time at which it struck; any other step as it is."""
     return replace(step, at_s=round(fault.start_ns / 1e9, 3)) if step.queue else step
 
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Wait
 from capsize.nemesis.faults.partition import Partition, split
 
@@ -39,7 +39,7 @@ class LoseReplies(Partition):
     def least_nodes(self) -> int:
         return 3
 
-    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> dict[str, str]:
+    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = super().inject(number, plan, active)
         time.sleep(self.lost_s / 2)  # the probe takes the rest
         return errors
