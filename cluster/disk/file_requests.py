@@ -16,6 +16,9 @@ from capsize.cluster.disk.volume import OURS, Inode, Synced, Volume
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+WRITE_DATA_AT = fuse.WRITE_IN.size
+SYNC_LINE = b'{"at_ns": %d, "first_ns": %d, "last_ns": %d, "bytes": %d, "file": %b}\n'
+
 
 class FileRequests:
     """One method for each operation of the protocol. It raises OSError to answer with that error."""
@@ -24,6 +27,10 @@ class FileRequests:
         self.volume = volume
         # Each line is written before its fsync returns: a write whose line is missing counts as not synced.
         self.log = open(log, "a", buffering=1)  # noqa: SIM115, PTH123 (open as long as the process)
+        self.log_fd = self.log.fileno()
+        self.quoted_paths: dict[int, bytes] = {}
+        """Inode -> its path as JSON; valid until a name changes, that is for `quoted_at`."""
+        self.quoted_at = 0
         self.folders: dict[int, list[tuple[str, Inode]]] = {}
         """The number of an open folder -> its entries when it was opened."""
         self.opened = 0
@@ -52,10 +59,12 @@ class FileRequests:
             fuse.RELEASEDIR: self.releasedir,
             fuse.CREATE: self.create,
             fuse.FALLOCATE: self.fallocate,
+            fuse.LSEEK: self.lseek,
             fuse.DESTROY: self.nothing,
         }
 
     def init(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
+        self.quoted_paths.clear()  # a crash before this mount may have undone changes of names
         _, minor, ahead, flags = struct.unpack_from("=4I", body)
         wanted = flags & (fuse.ASYNC_READ | fuse.BIG_WRITES | fuse.PARALLEL_DIROPS | fuse.MAX_PAGES)
         most = fuse.MAX_WRITE if flags & fuse.MAX_PAGES else 1 << 17
@@ -145,11 +154,15 @@ class FileRequests:
         return self.volume.read(inode, size, offset)
 
     def write(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
-        given = fuse.WRITE_IN.unpack_from(body)
-        written = self.volume.write(inode, body[fuse.WRITE_IN.size : fuse.WRITE_IN.size + given[2]], given[1])
-        if given[5] & os.O_DSYNC:  # the file was opened so that each write is also an fsync
+        _, offset, size, _, _, flags, _ = fuse.WRITE_IN.unpack_from(body)
+        written = self.volume.write(inode, body[WRITE_DATA_AT : WRITE_DATA_AT + size], offset)
+        if flags & os.O_DSYNC:  # the file was opened so that each write is also an fsync
             self.fsync(inode, body, uid, gid)
-        return struct.pack("=II", written, 0)
+        return fuse.WRITE_OUT.pack(written, 0)
+
+    def lseek(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
+        _, offset, whence = struct.unpack_from("=QQI", body)
+        return struct.pack("=Q", self.volume.seek(inode, offset, hole=whence == os.SEEK_HOLE))
 
     def fallocate(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         _, offset, length, mode, _ = struct.unpack_from("=3Q2I", body)
@@ -165,11 +178,15 @@ class FileRequests:
         return b""
 
     def log_sync(self, inode: Inode, synced: Synced) -> None:
-        first_ns, last_ns, count = synced
-        self.log.write(
-            f'{{"at_ns": {time.monotonic_ns()}, "first_ns": {first_ns}, "last_ns": {last_ns}, "bytes": {count}, '
-            f'"file": {json.dumps(inode.path())}}}\n'
-        )
+        if self.quoted_at != self.volume.name_count:
+            self.quoted_at = self.volume.name_count
+            self.quoted_paths.clear()
+        path = self.quoted_paths.get(inode.number)
+        if path is None:
+            path = self.quoted_paths[inode.number] = json.dumps(inode.path()).encode()
+        line = SYNC_LINE % (time.monotonic_ns(), *synced, path)
+        while line:  # a full disk may take a part of it, and then raises
+            line = line[os.write(self.log_fd, line) :]
 
     def statfs(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         host = os.statvfs(self.volume.store)

@@ -22,6 +22,7 @@ READ, WRITE, STATFS, RELEASE, FSYNC, INIT, OPENDIR, READDIR, RELEASEDIR, FSYNCDI
     15, 16, 17, 18, 20, 26, 27, 28, 29, 30
 )  # fmt: skip
 CREATE, INTERRUPT, DESTROY, BATCH_FORGET, FALLOCATE, RENAME2 = 35, 36, 38, 42, 43, 45
+LSEEK = 46
 
 HEADER = struct.Struct("=IIQQIIIHH")
 REPLY = struct.Struct("=IiQ")
@@ -29,6 +30,7 @@ ENTRY = struct.Struct("=4Q2I")
 ATTR = struct.Struct("=6Q10I")
 SETATTR_IN = struct.Struct("=2I6Q8I")
 WRITE_IN = struct.Struct("=QQIIQII")
+WRITE_OUT = struct.Struct("=II")
 INIT_OUT = struct.Struct("=4I2H2I2H8I")
 ASYNC_READ, BIG_WRITES, PARALLEL_DIROPS, MAX_PAGES = 1, 1 << 5, 1 << 18, 1 << 22
 MAX_WRITE = 1 << 20

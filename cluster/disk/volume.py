@@ -37,7 +37,7 @@ class Change:
         self.at_ns = time.monotonic_ns()
         self.offset, self.length = offset, length
         self.old = old
-        """The old bytes; fewer than `length` at the end of the file."""
+        """The old bytes; fewer than `length` if only zeros or the end of the file followed."""
         self.size_before, self.size_after = size_before, size_after
         self.durable = False
         self.lost = False
@@ -59,7 +59,7 @@ class Inode:
 
     __slots__ = (
         "changes", "fd", "gid", "links", "lookups", "mode", "mtime_ns", "names", "number", "reserved", "size",
-        "target", "uid", "where",
+        "target", "touched", "uid", "where",
     )  # fmt: skip
 
     def __init__(self, number: int, mode: int, uid: int, gid: int) -> None:
@@ -67,6 +67,8 @@ class Inode:
         self.size = 0
         self.reserved = 0
         """The file can grow to this size although the disk is full."""
+        self.touched = 0
+        """The end of all that was ever read or written. After it are only zeros, also in the kernel's cache."""
         self.mtime_ns = time.time_ns()
         self.links = 0
         self.lookups = 0
@@ -174,14 +176,29 @@ class Volume:
             raise OSError(errno.ENOSPC, "the disk is full")
 
     def read(self, inode: Inode, size: int, offset: int) -> bytes:
+        inode.touched = max(inode.touched, offset + size)
         return os.pread(self.open(inode), size, offset)
+
+    @staticmethod
+    def seek(inode: Inode, offset: int, *, hole: bool) -> int:
+        """Return where the next hole or the next data begins, as lseek does.
+
+        Only the untouched end of a file counts as a hole: any page that was read may have been changed through mmap.
+        """
+        data_end = min(inode.size, -(-inode.touched // PAGE) * PAGE)
+        if offset >= (inode.size if hole else data_end):
+            raise OSError(errno.ENXIO, "no more data")
+        return max(offset, data_end) if hole else offset
 
     def write(self, inode: Inode, data: memoryview, offset: int) -> int:
         length, before = len(data), inode.size
         end = offset + length
-        self.check(more=end > max(before, inode.reserved))
+        if self.dead or self.full:
+            self.check(more=end > max(before, inode.reserved))
         fd = inode.fd if inode.fd >= 0 else self.open(inode)
-        old = os.pread(fd, length, offset) if offset < before else b""
+        old = os.pread(fd, length, offset) if offset < before and offset < inode.touched else b""
+        if end > inode.touched:
+            inode.touched = end
         os.pwrite(fd, data, offset)
         if end > before:
             inode.size = end
@@ -213,10 +230,22 @@ class Volume:
 
     def sync(self, inode: Inode) -> Synced | None:
         """Make a file's contents or a folder's names durable; return what was not durable before."""
-        self.check()
-        if inode.folder:
+        if self.dead:
+            self.check()
+        if stat.S_ISDIR(inode.mode):
             self.journaled = self.name_count
             return self.sync_names(inode)
+        changes, count = inode.changes, 0
+        for change in changes:
+            if change.durable or change.lost or self.failing:
+                return self.sync_with_failures(inode)
+            count += change.length
+        self.journaled = self.name_count
+        inode.changes = []
+        return Synced(changes[0].at_ns, changes[-1].at_ns, count) if changes else None
+
+    def sync_with_failures(self, inode: Inode) -> Synced | None:
+        """Sync a file if this fsync may fail, or an earlier one has failed."""
         fresh = [change for change in inode.changes if not change.durable and not change.lost]
         name = inode.where[1]
         if fresh and self.failing and fnmatch(name, self.failing_files) and not name.startswith(OURS):

@@ -10,6 +10,7 @@ Recover from fsync Failures?, ATC 2020.
 
 from __future__ import annotations
 
+import mmap
 import os
 import subprocess
 import sys
@@ -267,3 +268,21 @@ def test_a_sync_waits_for_a_disk_that_stands_still(disk: FuseDisk) -> None:
     disk.thaw()
     thread.join()
     assert done == [0]
+
+
+def test_reserved_space_is_a_hole_so_that_a_log_is_read_without_it(disk: FuseDisk) -> None:
+    with (Path(disk.place) / "x").open("w+b", buffering=0) as file:
+        os.posix_fallocate(file.fileno(), 0, 64 << 20)
+        file.write(OLD)
+        assert os.lseek(file.fileno(), 0, os.SEEK_DATA) == 0
+        assert os.lseek(file.fileno(), 0, os.SEEK_HOLE) == 4096
+        with pytest.raises(OSError, match="No such device or address"):
+            os.lseek(file.fileno(), 4096, os.SEEK_DATA)
+
+
+def test_a_change_through_mmap_is_not_in_a_hole(disk: FuseDisk) -> None:
+    with (Path(disk.place) / "x").open("w+b", buffering=0) as file:
+        file.truncate(64 << 20)
+        with mmap.mmap(file.fileno(), 0) as memory:
+            memory[32 << 20] = 1
+            assert os.lseek(file.fileno(), 0, os.SEEK_HOLE) > 32 << 20

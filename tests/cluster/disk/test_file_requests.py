@@ -17,3 +17,18 @@ def test_an_fsync_is_in_the_log_when_it_returns(tmp_path):
         requests.fsync(file, memoryview(b""), 0, 0)
         line = json.loads((tmp_path / "disk.jsonl").read_text())
     assert (line["file"], line["bytes"]) == ("wal", 5)
+
+
+def test_an_fsync_after_a_rename_has_the_new_name(tmp_path):
+    volume = Volume(str(tmp_path / "store"))
+    requests = FileRequests(volume, str(tmp_path / "disk.jsonl"))
+    file = volume.make(volume.root, "0.tmp", stat.S_IFREG | 0o644, 0, 0)
+    with requests.log:
+        for old, new in (("0.tmp", "1.wal"), ("1.wal", "2.wal")):
+            volume.write(file, memoryview(b"entry"), 0)
+            requests.fsync(file, memoryview(b""), 0, 0)
+            volume.rename(volume.root, old, volume.root, new)
+    assert [json.loads(line)["file"] for line in (tmp_path / "disk.jsonl").read_text().splitlines()] == [
+        "0.tmp",
+        "1.wal",
+    ]
