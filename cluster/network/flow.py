@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections import deque
 from collections.abc import Callable
 from typing import Any, cast
 
 from capsize.cluster.network.shaper import LossyLink
+from capsize.cluster.network.shortcut import forwards
 
 RESENT_S = 0.2
 """The delay of lost data: after this time, TCP sends it again (Linux's minimum retransmission timeout)."""
@@ -15,6 +17,7 @@ HELD_BYTES_MAX = 1 << 20
 """With so much unsent data, a side stops reading from its sender."""
 PACKET_BYTES = 4096
 """A link with a limited rate passes a stream in parts of this size."""
+READ_BYTES = 1 << 16
 
 
 class Flow:
@@ -72,6 +75,9 @@ class Side(asyncio.Protocol):
         self.flow = flow
         self.other: Side | None = None
         self.transport: asyncio.Transport | None = None
+        self.descriptor = -1
+        """Of its socket, while `forward` may read from it and write to it."""
+        self.was_reset = False
         self.held = bytearray()
         self.travelling: deque[tuple[float, bytes | Callable[[Side], None]]] = deque()
         """Data on its way through a shaped flow: (arrival time, the bytes or how the connection ends)."""
@@ -89,6 +95,8 @@ class Side(asyncio.Protocol):
         self.transport = cast(asyncio.Transport, transport)
         self.transport.set_write_buffer_limits(high=HELD_BYTES_MAX)
         self.flow.sides.add(self)
+        self.descriptor = transport.get_extra_info("socket").fileno()
+        forwards[self.descriptor] = self.forward
         # Not now: before Python 3.11.3, a transport that is paused here is read nevertheless.
         asyncio.get_running_loop().call_soon(self.adjust)
 
@@ -172,6 +180,38 @@ class Side(asyncio.Protocol):
         if what is not Side.half_close:
             self.flow.sides.discard(self)
 
+    def forward(self) -> bool:
+        """Pass new data on without the transports, if nothing delays it; return False if the event loop must run."""
+        flow, other = self.flow, self.other
+        if flow.cut or flow.shape is not None or self.held or self.travelling or other is None or other.descriptor < 0:
+            return False
+        assert other.transport is not None
+        if other.transport.get_write_buffer_size() or other.transport.is_closing():
+            return False
+        try:
+            data = os.read(self.descriptor, READ_BYTES)
+        except BlockingIOError:
+            return True
+        except OSError:  # the kernel reports it only once, so the transport would see a regular end
+            self.was_reset = True
+            self.abort()
+            return False
+        if not data:  # the transport reads the end again
+            return False
+        flow.passed_bytes += len(data)
+        try:
+            sent = os.write(other.descriptor, data)
+        except BlockingIOError:
+            sent = 0
+        except OSError:
+            other.was_reset = True
+            other.abort()
+            return False
+        if sent == len(data):
+            return True
+        other.transport.write(data[sent:])
+        return False
+
     def data_received(self, data: bytes) -> None:
         self.held += data
         if not self.flow.cut:
@@ -183,7 +223,9 @@ class Side(asyncio.Protocol):
         return not self.written_all
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self.ended(Side.abort if exc else Side.close)
+        forwards.pop(self.descriptor, None)
+        self.descriptor = -1
+        self.ended(Side.abort if exc or self.was_reset else Side.close)
 
     def ended(self, end: Callable[[Side], None]) -> None:
         self.end = end

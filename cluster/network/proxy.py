@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.cluster.agent.protocol import carry_out, from_line, request
 from capsize.cluster.network.callers import CONTROLLER, Callers
 from capsize.cluster.network.flow import Flow, Side
+from capsize.cluster.network.shortcut import ForwardingSelector
 
 if TYPE_CHECKING:  # imported for the first Maelstrom program only
     from capsize.cluster.network.router import Router
@@ -264,7 +265,8 @@ def main() -> None:
     wanted = MAX_FILES_ON_MACOS if most == resource.RLIM_INFINITY else most
     with contextlib.suppress(ValueError, OSError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))  # each connection needs two files
-    asyncio.run(serve(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1"))
+    with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(ForwardingSelector())) as runner:
+        runner.run(serve(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1"))
 
 
 if __name__ == "__main__":

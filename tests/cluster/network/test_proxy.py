@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -115,6 +116,18 @@ def test_connections_that_ended_leave_nothing_in_the_proxy(proxy: Proxy, server:
     while proxy.ping()["ends_open"] and time.monotonic() < deadline:
         time.sleep(0.01)
     assert proxy.ping()["ends_open"] == 0
+
+
+def test_a_connection_that_is_reset_ends_at_the_other_node_too(proxy: Proxy, server: socket.socket) -> None:
+    caller, callee = connected(proxy, server)
+    with callee:
+        caller.sendall(b"x")
+        assert callee.recv(100) == b"x"
+        caller.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        caller.close()
+        assert callee.recv(100) == b""
+        with pytest.raises(ConnectionError):  # it is closed, not only half closed
+            callee.sendall(bytes(64 << 20))
 
 
 def test_a_link_is_made_once(proxy: Proxy, server: socket.socket) -> None:
