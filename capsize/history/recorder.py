@@ -12,7 +12,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from capsize.errors import StoreError
 from capsize.history.clock import Clock
@@ -43,9 +43,11 @@ class Recorder:
 
     def invoke(self, process: int, op: Invocation, node: str, *, final: bool = False) -> None:
         """Record an invocation, before the request is sent."""
-        event = {"process": process, "type": "invoke", "f": op.f, "key": op.key, "value": op.value, "node": node}
+        event = _client_event(process, "invoke", op, node)
+        if final:
+            event["final"] = True
         with self._lock:
-            self._event(event | {"final": True} if final else event)
+            self._event(event)
             for key in keys_of(op):
                 self.keys.setdefault(repr(key), key)
 
@@ -61,8 +63,11 @@ class Recorder:
         meta: Mapping[str, Any] | None = None,
     ) -> None:
         """Record the outcome of an operation."""
-        event: dict[str, Any] = {"process": process, "type": outcome, "f": op.f, "key": op.key, "value": op.value}
-        event |= {"node": node, "result": result} if outcome == "ok" else {"node": node, "error": error}
+        event = _client_event(process, outcome, op, node)
+        if outcome == "ok":
+            event["result"] = result
+        else:
+            event["error"] = error
         if meta:
             event["meta"] = dict(meta)
         with self._lock:
@@ -74,7 +79,7 @@ class Recorder:
     def nemesis(self, word: str, value: Mapping[str, Any]) -> None:
         """Record a fault, a phase of the run, or a change of leader."""
         with self._lock:
-            self._event({"process": NEMESIS, "type": "info", "f": word, "value": dict(value)})
+            self._event({"index": 0, "time_ns": 0, "process": NEMESIS, "type": "info", "f": word, "value": dict(value)})
 
     def phase(self, name: str, **more: Any) -> None:
         """Record that a phase of the run begins."""
@@ -94,22 +99,46 @@ class Recorder:
             self._file = -1
 
     def _event(self, event: dict[str, Any]) -> None:
+        """Fill in the index and the time of `event`, and write it."""
         # Times are unique, so that consecutive events never look concurrent.
-        self._time_ns = max(self._clock.now_ns(), self._time_ns + 1)
-        self._write(dump_json({"index": self._index, "time_ns": self._time_ns} | event) + b"\n")
+        now_ns = self._clock.now_ns()
+        event["time_ns"] = self._time_ns = now_ns if now_ns > self._time_ns else self._time_ns + 1
+        event["index"] = self._index
+        self._write(dump_json(event) + b"\n")
         self._index += 1
 
     def _write(self, line: bytes) -> None:
         if self.failure is not None:
             raise StoreError(str(self.failure))
         try:
+            if self._file < 0:
+                raise OSError("the history is closed")
+            if os.write(self._file, line) < len(line):  # a full disk may take a part of the line
+                os.truncate(self.path, self._size)
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            self._size += len(line)
+        except OSError as error:
+            self._fail(error)
+
+    def _fail(self, error: OSError) -> NoReturn:
+        """Raise `error` as a StoreError, and keep that."""
+        try:
             with explained(self.path, "write the history"):
-                if self._file < 0:
-                    raise OSError("the history is closed")
-                if os.write(self._file, line) < len(line):  # a full disk may take a part of the line
-                    os.truncate(self.path, self._size)
-                    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-                self._size += len(line)
-        except StoreError as error:
-            self.failure = error
+                raise error
+        except StoreError as failure:
+            self.failure = failure
             raise
+
+
+def _client_event(process: int, kind: str, op: Invocation, node: str) -> dict[str, Any]:
+    """Return the fields that all events of clients have, in the order of the file."""
+    return {
+        "index": 0,
+        "time_ns": 0,
+        "process": process,
+        "type": kind,
+        "f": op.f,
+        "key": op.key,
+        "value": op.value,
+        "node": node,
+    }

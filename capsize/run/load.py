@@ -181,10 +181,12 @@ class Load:
                 due_ns = self._pace.retry_ns(number, now_ns, worker.open_ns)
             else:
                 due_ns = self._pace.next_ns(number, now_ns)
-            if self._ending.wait(max(0.0, (due_ns - now_ns) / 1e9)):
+            if due_ns > now_ns:
+                self._ending.wait((due_ns - now_ns) / 1e9)
+            if self._ending.is_set():
                 return
             try:
-                request = next(itertools.islice(requests, missed, None))
+                request = next(itertools.islice(requests, missed, None) if missed else requests)
             except StopIteration:
                 return
             except Exception as error:  # the user's workload may raise anything; the runner then ends the run

@@ -104,10 +104,12 @@ class Worker:
                 self._recorder.complete(process, op, self.node, outcome, result=result, error=error, meta=meta)
                 if outcome == "info":
                     self.process = next(self._processes)
-                self._busy_since_ns = None if outcome == "ok" else self._clock.now_ns()
+                if outcome == "ok":
+                    self._busy_since_ns, self.refusals = None, 0
+                    return outcome
+                self._busy_since_ns = self._clock.now_ns()
                 self.refusals = self.refusals + 1 if meta == {"refused": True} else 0
-        if outcome != "ok" or self._epoch != epoch:
-            _close(client)  # not under the lock: closing may block while a fault pauses the server
+        _close(client)  # not under the lock: closing may block while a fault pauses the server
         with self._lock:
             if self._epoch != epoch:
                 return None

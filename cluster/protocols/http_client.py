@@ -10,10 +10,12 @@ import contextlib
 import json
 import time
 from base64 import b64encode
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from http.client import HTTPException
 from typing import Any
 from urllib.parse import urljoin, urlsplit
+
+import orjson
 
 from capsize.cluster.protocols.http_connection import HttpConnection
 from capsize.errors import DefiniteError
@@ -37,6 +39,8 @@ class HttpClient:
     `headers` and `login` (name, password) are sent with every request. At most `redirects` redirects are followed, over
     new connections; use 0 for a server that may redirect after it has carried out a request.
     """
+
+    _loads: Callable[[bytearray], Any] = staticmethod(json.loads)
 
     def __init__(
         self,
@@ -85,9 +89,8 @@ class HttpClient:
             raise
         if not answer.keeps_alive:
             self.close()
-        text, location = answer.body, answer.headers.get(b"location", b"").decode("latin-1")
-        if answer.status in REDIRECTS and location and self.redirects > 0:
-            place = urlsplit(urljoin("http://{}:{}{}".format(*self.address, path), location))
+        if answer.status in REDIRECTS and (location := answer.headers.get(b"location")) and self.redirects > 0:
+            place = urlsplit(urljoin("http://{}:{}{}".format(*self.address, path), location.decode("latin-1")))
             left_s = max(0.001, self.timeout_s - (time.monotonic() - began))
             there = place.hostname or "", place.port or 80
             other = HttpClient(there, timeout_s=left_s, headers=self._headers, redirects=self.redirects - 1)
@@ -96,9 +99,9 @@ class HttpClient:
             finally:
                 other.close()
         try:
-            content: Any = json.loads(text)
+            content: Any = self._loads(answer.body)
         except ValueError:
-            content = text.decode(errors="replace").strip()
+            content = answer.body.decode(errors="replace").strip()
         if not 200 <= answer.status < 300:
             raise HttpStatusError(answer.status, content)
         return content
@@ -109,6 +112,15 @@ class HttpClient:
         if connection is not None:
             with contextlib.suppress(OSError):
                 connection.close()
+
+
+class FastHttpClient(HttpClient):
+    """For a server whose JSON has no integer beyond 64 bits: the faster parser would round it."""
+
+    _loads = staticmethod(orjson.loads)
+
+    def post(self, path: str, body: object) -> Any:
+        return self.exchange("POST", path, orjson.dumps(body))
 
 
 def get_json(address: tuple[str, int], path: str, *, timeout_s: float = 1.0) -> Any:

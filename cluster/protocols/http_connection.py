@@ -6,10 +6,12 @@ operation. Errors are those of `http.client`, because adapters catch them.
 
 from __future__ import annotations
 
+import os
 import re
 import socket
 import time
 from collections.abc import Mapping
+from functools import lru_cache
 from http.client import BadStatusLine, IncompleteRead, InvalidURL, RemoteDisconnected
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
@@ -24,6 +26,9 @@ class Response:
     """The answer to one request. The parser calls the methods `on_…`."""
 
     def __init__(self) -> None:
+        self._headers: dict[bytes, bytes] = {}
+        self.body = bytearray()
+        self.on_header, self.on_body = self._headers.__setitem__, self.body.extend  # faster than methods in Python
         self.parser = HttpResponseParser(self)
         # Hand-written servers take liberties. They are dangerous only to a proxy, which passes the answer on.
         self.parser.set_dangerous_leniencies(
@@ -33,22 +38,18 @@ class Response:
             lenient_optional_cr_before_lf=True,
         )
         self.status = 0
-        self.headers: dict[bytes, bytes] = {}
-        """By their names in lower case."""
-        self.body = bytearray()
         self.is_complete = False
         self.keeps_alive = False
 
-    def on_header(self, name: bytes, value: bytes) -> None:
-        self.headers[name.lower()] = value
+    @property
+    def headers(self) -> dict[bytes, bytes]:
+        """By their names in lower case."""
+        return {name.lower(): value for name, value in self._headers.items()}
 
     def on_headers_complete(self) -> None:
         status = self.parser.get_status_code()
         if status >= 200:  # others only announce the answer
             self.status, self.keeps_alive = status, self.parser.should_keep_alive()
-
-    def on_body(self, part: bytes) -> None:
-        self.body += part
 
     def on_message_complete(self) -> None:
         self.is_complete = bool(self.status)
@@ -76,9 +77,8 @@ class HttpConnection:
         self, method: str, path: str, headers: Mapping[str, str], body: bytes | None, deadline: float
     ) -> Response:
         """Send a request and return its answer; raises TimeoutError at `deadline`, a time of `time.monotonic`."""
-        message = self._head(method, path, headers, body) + (body or b"")
-        self._wait_until(deadline)
-        self._socket.sendall(message)
+        head = _head(self._host, method, path, tuple(headers.items()), None if body is None else len(body))
+        self._send(head + (body or b""), deadline)
         response = Response()
         try:
             while not response.is_complete:
@@ -95,17 +95,14 @@ class HttpConnection:
             del response.parser  # the two refer to each other
         return response
 
-    def _head(self, method: str, path: str, headers: Mapping[str, str], body: bytes | None) -> bytes:
-        if NOT_IN_PATH.search(path):
-            raise InvalidURL(f"the path {path!r} has spaces or other characters that need urllib.parse.quote")
-        lines = {"host": f"Host: {self._host}", "accept-encoding": "Accept-Encoding: identity"}
-        if body is not None or method in ("POST", "PUT", "PATCH"):
-            lines["content-length"] = f"Content-Length: {len(body or b'')}"
-        for name, value in headers.items():
-            line = lines[name.lower()] = f"{name}: {value}"
-            if "\r" in line or "\n" in line:
-                raise ValueError(f"the header {name!r} has a line break")
-        return "\r\n".join([f"{method} {path or '/'} HTTP/1.1", *lines.values(), "\r\n"]).encode("latin-1")
+    def _send(self, message: bytes, deadline: float) -> None:
+        self._wait_until(deadline)
+        try:  # `sendall` would first ask the kernel whether there is room
+            sent = os.write(self._socket.fileno(), message)
+        except BlockingIOError:
+            sent = 0
+        if sent < len(message):
+            self._socket.sendall(message[sent:])
 
     def _wait_until(self, deadline: float) -> None:
         left_s = deadline - time.monotonic()
@@ -118,3 +115,18 @@ class HttpConnection:
     def close(self) -> None:
         """Disconnect."""
         self._socket.close()
+
+
+@lru_cache(maxsize=512)
+def _head(host: str, method: str, path: str, headers: tuple[tuple[str, str], ...], length: int | None) -> bytes:
+    """Return all of a request but its body; `length` is None if it has none."""
+    if NOT_IN_PATH.search(path):
+        raise InvalidURL(f"the path {path!r} has spaces or other characters that need urllib.parse.quote")
+    lines = {"host": f"Host: {host}", "accept-encoding": "Accept-Encoding: identity"}
+    if length is not None or method in ("POST", "PUT", "PATCH"):
+        lines["content-length"] = f"Content-Length: {length or 0}"
+    for name, value in headers:
+        line = lines[name.lower()] = f"{name}: {value}"
+        if "\r" in line or "\n" in line:
+            raise ValueError(f"the header {name!r} has a line break")
+    return "\r\n".join([f"{method} {path or '/'} HTTP/1.1", *lines.values(), "\r\n"]).encode("latin-1")

@@ -7,6 +7,7 @@ prove that nothing was written: see `DEFINITE_CODES`.
 from __future__ import annotations
 
 import base64
+import binascii
 import contextlib
 import itertools
 import json
@@ -15,7 +16,7 @@ from typing import Any
 
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
-from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
+from capsize.cluster.protocols.http_client import FastHttpClient, HttpStatusError
 from capsize.cluster.protocols.revisions import TRIES, Versioned, carry_out, change, nothing_written_yet
 from capsize.cluster.systems.etcd_watch import EtcdWatch
 from capsize.errors import DefiniteError
@@ -68,7 +69,7 @@ class EtcdClient(Client):
         self.rewrites = rewrites
         self.writes = itertools.count(1)
         self.turns = itertools.count() if turns is None else turns
-        self.http = HttpClient(node.reach("client"))
+        self.http = FastHttpClient(node.reach("client"))
         self.watch = EtcdWatch(node.reach("client"))
 
     def open(self) -> None:
@@ -85,7 +86,8 @@ class EtcdClient(Client):
                 return self._confirmed(op.key)
             case "read" | "get":
                 answer = self._read(op.key, at=op.value or 0)
-                return Reply(_versioned(answer).value, self._meta(answer, _versioned(answer).revision))
+                held = _versioned(answer)
+                return Reply(held.value, self._meta(answer, held.revision))
             case "write" | "put":
                 put = {"key": _text(op.key), "value": _text(op.value)}
                 number = next(self.writes)
@@ -239,8 +241,12 @@ def _versioned(answer: Any) -> Versioned:
     if not answer.get("kvs"):
         return Versioned(None, 0)
     (entry,) = answer["kvs"]
-    return Versioned(freeze(json.loads(base64.b64decode(entry.get("value", "")))), int(entry["mod_revision"]))
+    text = binascii.a2b_base64(entry.get("value", ""))
+    value = int(text) if text.isdigit() else freeze(json.loads(text))
+    return Versioned(value, int(entry["mod_revision"]))
 
 
 def _text(value: Value) -> str:
-    return base64.b64encode(json.dumps(value).encode()).decode()
+    """Return the JSON of a key or value in base64. Most are integers, for which `json` takes ten times as long."""
+    text = str(value) if type(value) is int else json.dumps(value)
+    return binascii.b2a_base64(text.encode(), newline=False).decode()

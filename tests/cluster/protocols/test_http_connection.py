@@ -84,3 +84,20 @@ def test_the_timeout_covers_an_answer_that_trickles():
 def test_a_path_with_a_line_break_is_not_sent():
     with server(b"") as (client, _), pytest.raises(InvalidURL):
         client.get("/a\r\nb")
+
+
+def test_a_request_larger_than_the_buffer_of_the_socket_is_sent_whole():
+    body = bytes(range(256)) * 40_000
+    arrived = bytearray()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+
+        def serve():
+            with listener.accept()[0] as connection:
+                while not arrived.endswith(b"end") and (part := connection.recv(1 << 20)):
+                    arrived.extend(part)
+                connection.sendall(OK + b"Content-Length: 1\r\n\r\n7")
+
+        threading.Thread(target=serve, daemon=True).start()
+        with contextlib.closing(HttpClient(listener.getsockname(), timeout_s=30)) as client:
+            assert client.exchange("PUT", "/", body + b"end") == 7
+    assert arrived.partition(b"\r\n\r\n")[2] == body + b"end"
