@@ -356,9 +356,11 @@ class ClusterSession:
             self.recorder.close()
             if self.recorder.failure is not None:  # the last fsync failed, so data may be missing on disk
                 raise self.recorder.failure
+        library_ended = in_background("library", self._finish_library)
         self._collect()
         if remove:
             self._removal = in_background("removal", lambda: take_away(self.cluster))
+        library_ended.result()
         return self._judge()
 
     @contextlib.contextmanager
@@ -442,9 +444,11 @@ class ClusterSession:
         for problem in [*self.facts["not_collected"], *dump_logs(self.cluster, nodes)]:
             self.say(f"warning   {problem}")
 
-    def _judge(self) -> Verdict:
+    def _finish_library(self) -> None:
         if self._library is not None:
             self._library.end() if self.interruption.is_set() else self._library.finish()
+
+    def _judge(self) -> Verdict:
         self._show_only("judging")
         log.info("judging")
         verdict = judge(self.folder, workload=self.plan.workload, on_verdict=self._keep_verdict)
