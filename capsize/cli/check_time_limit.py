@@ -20,21 +20,26 @@ from typing import Any, BinaryIO, NoReturn
 from capsize.checker.budget import Budget
 from capsize.checker.models.model import plain
 from capsize.errors import CapsizeError
-from capsize.history.verdict import Axis, Finding, Verdict
+from capsize.history.verdict import Axis, Finding, Verdict, word_of
 
 Judge = Callable[[Budget, Callable[[Verdict], None]], Verdict]
 """Judges within a budget; it calls the function with the verdict before that is explained."""
+
+Confirm = Callable[[Verdict], None]
+"""Checks other readings of a log, and raises CapsizeError if the verdict depends on the reading."""
 
 FIRST_STEPS = 1_000
 GROWTH = 16
 KEYS_SHOWN = 5
 NAME = "time-limit"
+UNCONFIRMED = "unconfirmed"
+"""The figure of an unknown verdict that has the verdict in the first reading."""
 
 
-def judged_in_time(judge: Judge, budget: Budget | None, limit_s: float) -> Verdict:
+def judged_in_time(judge: Judge, budget: Budget | None, limit_s: float, confirm: Confirm | None = None) -> Verdict:
     """Return the verdict of `judge`, or what is known after `limit_s` seconds. Raises CapsizeError.
 
-    Without a `budget`, only the time and the default for memory limit the search.
+    Without a `budget`, only the time and the default for memory limit the search. `confirm` shares the time.
     """
     for stream in (sys.stdout, sys.stderr):
         stream.flush()
@@ -44,7 +49,7 @@ def judged_in_time(judge: Judge, budget: Budget | None, limit_s: float) -> Verdi
         child = os.fork()
     if child == 0:
         os.close(reading)
-        _report(judge, budget or Budget(steps=None), limit_s, os.fdopen(writing, "wb"))
+        _report(judge, confirm, budget or Budget(steps=None), limit_s, os.fdopen(writing, "wb"))
     os.close(writing)
     last: Verdict | None = None
     try:
@@ -62,7 +67,7 @@ def judged_in_time(judge: Judge, budget: Budget | None, limit_s: float) -> Verdi
         return last
     if ended_by != signal.SIGALRM:
         raise CapsizeError("the search ended before its time limit without a verdict, perhaps for lack of memory")
-    return _stopped(last, limit_s)
+    return last if last is not None and UNCONFIRMED in last.figures else _stopped(last, limit_s)
 
 
 def _reports(pipe: BinaryIO) -> Iterator[tuple[bool, Verdict | CapsizeError]]:
@@ -71,13 +76,19 @@ def _reports(pipe: BinaryIO) -> Iterator[tuple[bool, Verdict | CapsizeError]]:
             yield pickle.load(pipe)
 
 
-def _report(judge: Judge, budget: Budget, limit_s: float, pipe: BinaryIO) -> NoReturn:
+def _report(judge: Judge, confirm: Confirm | None, budget: Budget, limit_s: float, pipe: BinaryIO) -> NoReturn:
     """Judge in the child process, write each verdict to `pipe`, and exit."""
     from capsize.checker.linearizability.compiled import compile_in_background
 
     def send(report: Verdict | CapsizeError, *, is_final: bool = False) -> None:
         pipe.write(pickle.dumps((is_final, report)))
         pipe.flush()
+
+    def send_confirmed(verdict: Verdict) -> None:
+        if confirm is not None:
+            send(verdict if verdict.valid is None else _unconfirmed(verdict, limit_s))
+            confirm(verdict)
+        send(verdict)
 
     try:
         for number in (signal.SIGALRM, signal.SIGINT):
@@ -86,7 +97,7 @@ def _report(judge: Judge, budget: Budget, limit_s: float, pipe: BinaryIO) -> NoR
         steps = FIRST_STEPS
         while True:
             is_last = steps >= budget.steps_or_all
-            verdict = judge(replace(budget, steps=budget.steps if is_last else steps), send)
+            verdict = judge(replace(budget, steps=budget.steps if is_last else steps), send_confirmed)
             compile_in_background()
             safety = verdict.axes.get(Axis.SAFETY)
             if is_last or verdict.valid is False or safety is None or safety.valid is True or not _used_up(verdict):
@@ -114,6 +125,17 @@ def _undecided(verdict: Verdict) -> list[dict[str, Any]]:
 def _used_up(verdict: Verdict) -> bool:
     """Return whether more steps may decide an unknown verdict."""
     return any(item.get("what") != "bytes" for item in _undecided(verdict))
+
+
+def _unconfirmed(verdict: Verdict, limit_s: float) -> Verdict:
+    """Return "unknown" for a `verdict` whose other readings are not checked yet."""
+    word = word_of(verdict.valid)
+    because = (
+        f"the log is {word} as capsize read it, but --time-limit ended the check of other readings after {limit_s:g} s",
+        "allow more time, or settle what the notes name: --field ignore=<NAME> for a field that does not matter",
+    )
+    figures = {UNCONFIRMED: word, "time_limit_s": limit_s}
+    return replace(Verdict(NAME, {Axis.SAFETY: Finding("unknown", because)}), figures=figures)
 
 
 def _stopped(last: Verdict | None, limit_s: float) -> Verdict:

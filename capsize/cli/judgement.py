@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from capsize.run.criterion import Criterion
 
 Progress = Callable[[int, int], None]
-STEPS_AFTER_TIME_LIMIT = 1_000_000
-"""The budget for checking other readings of an invalid log; no clock stops that search."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,14 +117,26 @@ class Request:
     alone: bool
 
     def judged(
-        self, judge: Callable[[Budget | None, Callable[[Verdict], None]], Verdict], take: Callable[[Verdict], None]
+        self,
+        judge: Callable[[Budget | None, Callable[[Verdict], None]], Verdict],
+        take: Callable[[Verdict], None],
+        confirm: Callable[[Verdict], None] | None = None,
     ) -> Verdict:
-        """Return the verdict of `judge` within the budget and the time limit; `take` gets it as early as possible."""
+        """Return the verdict of `judge` within the budget and the time limit; `take` gets it as early as possible.
+
+        Before that, and within the same time, `confirm` may refuse the verdict with a CapsizeError.
+        """
+
+        def confirm_and_take(verdict: Verdict) -> None:
+            if confirm is not None:
+                confirm(verdict)
+            take(verdict)
+
         if self.time_limit_s is None:
-            return judge(self.budget, take)
+            return judge(self.budget, confirm_and_take)
         from capsize.cli.check_time_limit import judged_in_time
 
-        take(verdict := judged_in_time(judge, self.budget, self.time_limit_s))
+        take(verdict := judged_in_time(judge, self.budget, self.time_limit_s, confirm))
         return verdict
 
 
@@ -259,11 +269,15 @@ def _judge_file(
     criterion, kinds = criteria[0], _kinds(history) if chosen else ()
     refuse_unordered(history, criterion)
 
-    def take(verdict: Verdict) -> None:
+    def confirm(verdict: Verdict) -> None:
         if verdict.valid is not True:
             refuse_other_shapes(history, criterion)
         if verdict.valid is False and format in ("operations", "json", "edn"):
-            _refuse_if_in_doubt(path, request, format, history, criterion)
+            _refuse_if_in_doubt(path, request, format, history, criterion, valid=False)
+        elif verdict.valid is True and format == "operations":
+            _refuse_if_in_doubt(path, request, format, history, criterion, valid=True)
+
+    def take(verdict: Verdict) -> None:
         keys = int(verdict.figures.get("keys") or len(history.keys()))
         seconds = (read_s, time.perf_counter() - began - read_s)
         on_verdict(Judgement(
@@ -273,7 +287,7 @@ def _judge_file(
 
     try:
         verdict = request.judged(
-            lambda budget, early: judge_history(history, criteria, budget=budget, on_verdict=early), take
+            lambda budget, early: judge_history(history, criteria, budget=budget, on_verdict=early), take, confirm
         )
     except UsageError:
         if len(criteria) > 1:  # perhaps the user need not choose, because the file has another fault
@@ -282,19 +296,28 @@ def _judge_file(
     return verdict, list(filter(None, notes_on(path, format, history, criterion, verdict)))
 
 
-def _refuse_if_in_doubt(path: Path, request: Request, format: str, history: History, criterion: Criterion) -> None:
-    """Raise HistoryError if an invalid log may be valid in a reading that the user has not ruled out."""
+def _refuse_if_in_doubt(
+    path: Path, request: Request, format: str, history: History, criterion: Criterion, *, valid: bool
+) -> None:
+    """Raise HistoryError if a reading that the user has not ruled out gives the opposite verdict."""
     from capsize.checker.budget import Budget
-    from capsize.cli.check_alternatives import InvalidLog
-    from capsize.run.beginning import first_value
+    from capsize.cli.check_alternatives import refuse_if_in_doubt
+    from capsize.cli.check_log import CheckedLog
+    from capsize.history.formats.chosen import NOTHING_CHOSEN
 
-    if format == "edn" and first_value(history, criterion.model):
-        return  # Jepsen writes nil for nothing, so this is an initial value: a note names its option
-    if format == "operations" and not request.model:
+    if not valid and format == "operations" and not request.model:
         refuse_initial_text(history, criterion, request.chosen)
-    budget = request.budget or (Budget() if request.time_limit_s is None else Budget(steps=STEPS_AFTER_TIME_LIMIT))
-    log = InvalidLog(path, request.format or None, request.chosen, history, criterion, budget, format == "edn")
-    log.refuse_if_in_doubt()
+    log = CheckedLog(
+        path,
+        format,
+        request.chosen or NOTHING_CHOSEN,
+        history,
+        criterion,
+        request.budget or Budget(),
+        format_is_named=bool(request.format),
+        model_is_named=bool(request.model),
+    )
+    refuse_if_in_doubt(log, valid=valid)
 
 
 def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[Criterion]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import signal
 from collections.abc import Callable
 from itertools import combinations
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import Any
 import pytest
 
 from capsize.cli import invoke
+from capsize.cli.check_log import CheckedLog
 
 Record = dict[str, Any]
 
@@ -63,6 +65,22 @@ def put(value: Any, **more: Any) -> Record:
 
 def get(result: Any, **more: Any) -> Record:
     return {"op": "get", "result": result, **more}
+
+
+def wrote(value: Any, **answer: Any) -> tuple[str, Record, Record]:
+    return "write", {"value": value}, answer
+
+
+def saw(value: Any, **answer: Any) -> tuple[str, Record, Record]:
+    return "read", {}, {"value": value, **answer}
+
+
+def emptied(bad: bool, ending: str) -> str:
+    return f"get,{'' if bad else 1},{ending}"
+
+
+def failed_cas(answer: Record, bad: bool) -> list[Record]:
+    return events(wrote(1), ("cas", {"value": [7, 8]}, answer), saw(None if bad else 1))
 
 
 LOGS: dict[str, tuple[Callable[[bool], str], list[str]]] = {
@@ -233,6 +251,80 @@ LOGS: dict[str, tuple[Callable[[bool], str], list[str]]] = {
             "--word store=write --word fetch=read",
         ],
     ),
+    "an ok event has timed out": (
+        lambda bad: lines(events(wrote(1), wrote(2, error=None if bad else "late"), wrote(3, error="late"), saw(1))),
+        ["--word late=info"],
+    ),
+    "an ok read has timed out, in EDN": (
+        lambda bad: edn(events(wrote(1), saw(None, error="timeout"), saw(None if bad else 1))),
+        ["--word timeout=info"],
+    ),
+    "a row is done and has an error": (
+        lambda bad: table(
+            "op,value,status,err", "put,1,done,", "put,2,done,late", "get,1,done,", emptied(bad, "done,")
+        ),
+        ["--word late=info"],
+    ),
+    "a flag says that a cas failed": (
+        lambda bad: lines(failed_cas({"conflict": True}, bad)),
+        ["--field found=conflict --word true=false"],
+    ),
+    "the same flag on one line": (
+        lambda bad: json.dumps(failed_cas({"conflict": True}, bad)),
+        ["--field found=conflict --word true=false"],
+    ),
+    "a word says that a cas failed": (
+        lambda bad: edn(failed_cas({"res": "mismatch"}, bad)),
+        ["--field found=res --word mismatch=false"],
+    ),
+    "a message says that a write has no quorum": (
+        lambda bad: lines(events(wrote(1), wrote(2, reason="no quorum"), saw(1), saw(None if bad else 1))),
+        ["--field error=reason", "--word 'no quorum=info'"],
+    ),
+    "a flag marks a read that may be stale": (
+        lambda bad: edn(events(wrote(1), wrote(2), saw(1, local=True), saw(2 - bad, local=False))),
+        ["--field error=local --word true=info"],
+    ),
+    "false is nothing, as in PHP": (
+        lambda bad: (
+            table("op,old,value,result", "get,,,FALSE", "put,,a,", "cas,x,y,FALSE", "get,,,a")
+            + ("get,,,FALSE,90,95\n" if bad else "")
+        ),
+        ["--word FALSE=nothing"],
+    ),
+    "false is nothing, beside a status": (
+        lambda bad: rows(
+            *(each | {"status": "ok"} for each in (put(0), get(0), get(0) if bad else {"op": "del"}, get(False)))
+        ),
+        ["--word false=nothing"],
+    ),
+    "false is nothing in events, beside a cas": (
+        lambda bad: lines(
+            events(saw(False), wrote(1), ("cas", {"value": [7, 8]}, {"value": False}), saw(False if bad else 1))
+        ),
+        ["--word false=nothing"],
+    ),
+    "ok says whether a read found the key, as in Go": (
+        lambda bad: rows(get("", ok=False), put("a", ok=True), get("a", ok=True), get("" if bad else "a", ok=not bad)),
+        ["--word false=nothing"],
+    ),
+    "a keyword for nothing": (
+        lambda bad: edn(events(saw("?"), wrote(1), saw("?" if bad else 1))).replace('"?"', ":not-found"),
+        ["--word not-found=nothing"],
+    ),
+    "the key is a zone": (lambda bad: lines(two_objects({"zone": "a"}, {"zone": "b"}, bad)), ["--field key=zone"]),
+    "a put answers 0 if it is refused": (
+        lambda bad: table("op,value,reply", "set,a,1", "set,b,0", "get,,a", "get,," if bad else "get,,a"),
+        ["--word 0=fail"],
+    ),
+    "a write event answers false if it is refused": (
+        lambda bad: lines(events(wrote(1, result=True), wrote(2, result=False), saw(1), saw(2 if bad else 1))),
+        ["--word false=fail"],
+    ),
+    "a write event is not applied": (
+        lambda bad: lines(events(wrote(1, applied=True), wrote(2, applied=False), saw(1), saw(2 if bad else 1))),
+        ["--word false=fail"],
+    ),
 }
 """What is special -> the log with or without an anomaly, and the options that say what it means."""
 ONLY_NOTED = {"a refused put in a column of errors": "", "a read fails with a private error": "--word unbound="}
@@ -311,3 +403,37 @@ def test_parts_of_tables_are_refused_for_events(
     (path := tmp_path / "log").write_text(write(events(("write", {"value": 1}, {"was": 3}))))
     code, output = check(path, f"--field {option}", capsys)
     assert (code, "has an event for each call and each answer" in output) == (254, True), output
+
+
+@pytest.mark.parametrize(
+    ("text", "option"),
+    [
+        (lines(events(wrote(1), wrote(2, error="retried"), saw(1))), "--word retried=ok"),
+        (lines(events(wrote(1), wrote(2, error="retried"), saw(1))), "--field ignore=error"),
+        (lines(failed_cas({"conflict": True}, False)), "--field ignore=conflict"),
+        (table("op,old,value,status,conflict", "cas,7,8,ok,true", "cas,5,6,ok,true"), "--field ignore=conflict"),
+        (rows(put(1), get(1), get(False)), "--word false=value"),
+        (lines(events(wrote(1), saw("1"))), "--word 1=value"),
+        (rows(put("ab"), get("6162")), "--word 6162=value"),
+        (rows(put(1), put(0), {"op": "get"}, put(2), get(2)), "--word 0=value"),
+        (table("op,result", "incr,0", "incr,1"), "--model kv"),
+        (lines(events(wrote(1, ttl=5), saw(1), saw(None))), "--field ignore=ttl"),
+    ],
+)
+def test_a_log_with_two_meanings_is_refused_until_an_option_confirms_the_anomaly(
+    text: str, option: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (path := tmp_path / "log").write_text(text)
+    assert check(path, "", capsys)[0] == 255
+    code, output = check(path, option, capsys)
+    assert code == 1, output
+
+
+def test_the_time_limit_ends_the_check_of_other_readings(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (path := tmp_path / "log").write_text(lines(two_objects({"slot": "a"}, {"slot": "b"}, True)))
+    monkeypatch.setattr(CheckedLog, "read_again", lambda *_: signal.raise_signal(signal.SIGALRM))
+    code, output = check(path, "--time-limit 60", capsys)
+    assert (code, "the log is invalid as capsize read it" in output, "'slot'" in output) == (2, True, True), output
+    assert check(path, "--time-limit 60 --field key=slot", capsys)[0] == 1

@@ -220,7 +220,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "one object, although a field tells the answers apart": (
         lines("0 invoke write 1 & :zone a, :key nil", "0 ok write 1", "0 invoke read nil & :zone a, :key nil",
               "0 ok read 1", "0 invoke read nil & :zone b, :key nil", "0 ok read nil"),
-        "", 1, "stale-read",
+        "--field ignore=zone", 1, "stale-read",
     ),
     "several elements at once": (
         lines("0 invoke add [1 2 3]", "0 ok add [1 2 3]", "1 invoke read nil", "1 ok read [1 2 3]"),
@@ -252,12 +252,12 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "everything is lost between two phases": (
         lines("0 invoke write 1 & :phase load", "0 ok write 1", "1 invoke read nil & :phase load", "1 ok read 1",
               "1 invoke read nil & :phase final", "1 ok read nil"),
-        "", 1, "note    not judged: the field 'phase'; read one with --field <PART>=phase",
+        "", 255, "--field <key|ignore>=phase",
     ),
     "regions that answer each from a state of their own": (
         lines("0 invoke write 1 & :region a", "0 ok write 1", "1 invoke write 2 & :region b", "1 ok write 2",
               "0 invoke read nil & :region b", "0 ok read 2", "1 invoke read nil & :region a", "1 ok read 1"),
-        "", 1, "not judged: the field 'region'",
+        "--field ignore=region", 1, "stale-read",
     ),
     "everything is lost, and the reads have a revision": (
         lines("0 invoke write 1", "0 ok write 1", "1 invoke read nil", "1 ok read nil & :revision 1"),

@@ -41,8 +41,9 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     "none is no error": (answered("a", "none", "error"), "", 1, "stale-read"),
     "200 is no error": (answered("a", "200", "err"), "", 1, "stale-read"),
     "acked is a success": (answered("a", "Acked", "status"), "", 1, "stale-read"),
-    "an outcome wins over an error": (
-        table("0,put,x,a,,10,20,ok,retried", "1,get,x,,,30,40,ok,", head=f"{HEAD},status,error"), "", 1, "stale-read",
+    "an error that the user calls harmless": (
+        table("0,put,x,a,,10,20,ok,retried", "1,get,x,,,30,40,ok,", head=f"{HEAD},status,error"),
+        "--word retried=ok", 1, "stale-read",
     ),
     "a lost key as an error": (
         table("0,put,x,a,,10,20,", "1,get,x,,,30,40,ErrNoKey", head=f"{HEAD},err"), "", 1, "stale-read",

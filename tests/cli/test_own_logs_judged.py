@@ -120,7 +120,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     "a read that is not ok": (
         rows(put(1, ok=True), get(1, ok=True), get(None, ok=False)),
         "",
-        0,
+        255,
         "--word false=<nothing",
     ),
     "numbers for operations and as values": (

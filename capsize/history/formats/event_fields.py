@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from capsize.errors import HistoryError, UsageError
 from capsize.history.formats.chosen import READS, Chosen, blank, fields_beside, open_word, opened, scoped
 from capsize.history.formats.field_names import part_of
-from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.omissions import Omissions, shown
 from capsize.history.formats.vocabulary import NO_ERROR, NOTHING, OUTCOMES, PARTS, TRUTHS, VERSIONS, Part, plain
 from capsize.history.operation import OUTCOME_CODES
 
@@ -71,6 +71,8 @@ class EventNames:
         self._paths = chosen.paths
         self._nameless = False
         """Whether calls have no process, so that their answers have none either."""
+        self._says_applied = False
+        """Whether `found` is the field `applied`, which also speaks of writes."""
         self._ended = Counter[Any]()
         self._cas_lines: dict[bool, int] = {}
         """Whether a cas has a field with its answer -> the first line of such a cas."""
@@ -90,6 +92,8 @@ class EventNames:
         """Return an event with only our names for its fields; None if it is no part of an operation."""
         named = {name: item for name, item in event.items() if name in OWN}
         others = [name for name in event if name not in OWN] if len(named) < len(event) else []
+        if "error" in named and self.chosen.ignores("error"):
+            del named["error"]
         unread = [name for name in others if not self._take(named, event, name)]
         for part in _HEAD:
             self._take_chosen(named, event, part)
@@ -118,6 +122,7 @@ class EventNames:
         if part in named and (part not in event or name.lower() == part):
             problem = f"one event has several fields for the {part}, such as {name!r}"
             raise UsageError(f"{problem}; choose with --field {part}={blank('NAME')}")
+        self._says_applied = self._says_applied or (part == "found" and plain(name) == "applied")
         named.setdefault(_NAMES.get(part, part), event[name])
         return True
 
@@ -229,6 +234,10 @@ class EventNames:
         field = "result" if "result" in named or self.own else "value"
         answer, has_field = named.get(field), found is not None or named.get("result") is not None
         meaning = None if answer is None else self.chosen.answer(answer)
+        if f == "cas" and answer is False and meaning in ("nothing", "ok"):  # the user means other operations
+            meaning = None
+        if f in ("write", "put") and field == "result" and answer is False and meaning is None:
+            self._refuse_denial(named, f, answer, line)
         if meaning is not None and not (f in READS and meaning in TRUTHS):
             named[field] = TRUTHS[meaning] if meaning in TRUTHS and f not in _CONFIRMING else None
             self._settle(named, f, "info" if meaning == "false" and f in _CONFIRMING else meaning, None)
@@ -246,9 +255,17 @@ class EventNames:
             elif f in READS and not TRUTHS.get(word):
                 self._answer_is(named, None)
             elif not TRUTHS.get(word):
+                if self._says_applied and f in ("write", "put") and self.chosen.answer(found) is None:
+                    self._refuse_denial(named, f, found, line)
                 self.omitted.add_answer(f, found)
         if f == "cas" and named["type"] in ("ok", ":ok") and self.chosen.error(named.get("error")) is None:
             self._complete_cas(named, line, answered=has_field)
+
+    def _refuse_denial(self, named: dict[str, Any], f: str, answer: Any, line: int) -> None:
+        """Raise HistoryError for an ok write whose answer may say that it was refused."""
+        if named.get("value") is not False:
+            problem = f"this {f} is ok, but answered {shown(answer)}: did it happen?"
+            raise HistoryError(f"{problem} Add {open_word(answer, 'ok', 'fail', 'info')}", where=f"{self.path}:{line}")
 
     def _complete_cas(self, named: dict[str, Any], line: int, *, answered: bool) -> None:
         """Raise HistoryError if only some cas have a field with their answer, and `--word` does not say why."""

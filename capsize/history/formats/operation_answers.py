@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -24,7 +24,7 @@ from capsize.history.formats.field_names import part_of
 from capsize.history.formats.omissions import shown
 from capsize.history.formats.operation_outcomes import CONFIRMED, COUNTS, LOCKED, Outcomes
 from capsize.history.formats.operation_values import as_truth, is_unordered, unified, with_types
-from capsize.history.formats.vocabulary import NULLS, Part
+from capsize.history.formats.vocabulary import DENIALS, NULLS, Part, plain
 from capsize.history.operation import INFO, OK
 
 NEED_VALUE = CONFIRMED | {"append", "enqueue", "cas", "txn"}
@@ -126,10 +126,11 @@ class Answers:
                         f"judged; if it is the value that was replaced, add --field previous={_NAME}; if it does not "
                         "matter, --field ignore=previous",
                     )
-            for row, item in own.items() if "outcome" not in self.parts else ():
-                if isinstance(item, str) and not item.isdecimal():
-                    advice = open_word(item[:200], "ok", "fail", "info")
-                    raise table.error(row, f"{self.f[row]} answered {item[:40]!r}: did it happen? Add {advice}")
+            denied = not ends.chosen.ignores("previous") and _has_denials(list(own.values()))
+            for row, item in own.items() if denied or "outcome" not in self.parts else ():
+                if plain(item) in DENIALS if denied else isinstance(item, str) and not item.isdecimal():
+                    advice = open_word(item[:200] if isinstance(item, str) else item, "ok", "fail", "info")
+                    raise table.error(row, f"{self.f[row]} answered {item!r:.42}: did it happen? Add {advice}")
             if own and not ends.chosen.ignores("previous"):
                 for f, times in self.f.counted(answered).items():
                     ends.omitted.add_answer(f, self.result[first(answered)], times)
@@ -238,6 +239,12 @@ class Answers:
             f"{int(rows.sum()):,} cas without an answer count as swapped; if a field has it, add --field found={_NAME}"
         )
         return True
+
+
+def _has_denials(answers: Sequence[Any]) -> bool:
+    """Return whether some answers of writes may say no. 0 does only beside 1: else it is a version, or Go's zero."""
+    words = set(map(plain, answers))
+    return words == {"0", "1"} or not words.isdisjoint(DENIALS - {"0"})
 
 
 def _leaves(item: Any) -> Iterator[Any]:

@@ -16,6 +16,7 @@ from capsize.history.formats.cells import (
     Cells,
     Mask,
     among,
+    cells_of,
     distinct,
     empty_cells,
     filled,
@@ -31,6 +32,7 @@ from capsize.history.formats.operation_fields import Parts
 from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_values import as_truth
 from capsize.history.formats.vocabulary import (
+    DENIALS,
     NO_ERROR,
     NOTHING,
     NULLS,
@@ -152,6 +154,8 @@ class Outcomes:
         self.result[self.empty] = None
         unjudged = (self.reads | self.swaps) & (self.outcome != OK) & ~self._explained & ended
         for reason, rows in groups(self._reason, unjudged & filled(self._reason)):
+            if plain(reason) in DENIALS:  # it may mean "nothing there", which the verdict must not depend on
+                self.error[rows[self.reads[rows]]] = reason
             for code, times in Counter(self.f.codes[rows].tolist()).items():
                 self.omitted.add_reason(self.f.words[code], reason, times)
 
@@ -164,7 +168,7 @@ class Outcomes:
             return answered
         answers = distinct(self.result[answered])
         theirs = (
-            {item for item in answers if not self.chosen.answers.keys().isdisjoint(spellings(item))}
+            {item for item in self._each_answer(answered) if not self.chosen.answers.keys().isdisjoint(spellings(item))}
             if self.chosen.answers
             else set()
         )
@@ -178,10 +182,14 @@ class Outcomes:
         answered[answered] = among(self.result[answered], known | theirs)
         return answered
 
+    def _each_answer(self, rows: Mask) -> list[Any]:
+        """Return the different single answers in these rows; unlike in a set, `false` and 0 are two."""
+        return scalars(cells_of(numbered(self.result[rows])[1]))
+
     def _answers_are_outcomes(self, words: Mask) -> bool:
         """Return whether all answers of reads are words, and some of them outcomes."""
         answered = self.reads & filled(self.result)
-        if (answered & ~words).any():
+        if (answered & ~words).any() or any(map(self.chosen.is_value, distinct(self.result[answered]))):
             return False
         shown = {self.chosen.answer(item) or plain(item) for item in distinct(self.result[answered])} - {""}
         return bool(shown & OUTCOMES.keys()) and shown <= OUTCOMES.keys() | NOTHING
@@ -236,7 +244,11 @@ class Outcomes:
         for item, rows in groups(self.result, words):
             meaning = self.chosen.answer(item)
             word = meaning or plain(item)
-            if word in OUTCOMES and item not in self._unwritten:
+            if meaning in ("nothing", "ok") and as_truth(item) is False:  # the user means other operations than cas
+                swaps, rows = rows[self.swaps[rows]], rows[~self.swaps[rows]]
+                self.truth[swaps], self.result[swaps] = False, None
+            is_value = self.chosen.is_value(item) or (meaning is None and type(item) is int)
+            if is_value or (word in OUTCOMES and item not in self._unwritten):
                 rows = rows[~self.reads[rows]]
             if word in TRUTHS:
                 swaps = rows[self.swaps[rows]]

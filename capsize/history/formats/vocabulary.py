@@ -97,8 +97,10 @@ TRUTHS = {word: True for word, code in OUTCOMES.items() if code == OK} | {"false
 """What a cas may answer, and a field that says whether a read found something."""
 VERSIONS = frozenset({"version", "revision"})
 """Names of ignored fields that a write may depend on."""
-CIRCUMSTANCES = frozenset({"region", "zone", "datacenter", "replica", "leader", "role", "phase"})
-"""Names that say where or when an operation ran. An anomaly stands although such a field would explain it as a key."""
+DENIALS = frozenset({"false", "no", "0"})
+"""The words for `info` that programs also write for a read that found nothing, and for a write that was refused."""
+EXPIRY = re.compile("ttl|expir|lease")
+"""The beginnings of names of fields that may let a value vanish."""
 MOMENTS = ("time", "timestamp", "ts", "at")
 """Names of times where calls and answers have lines of their own."""
 SYNONYMS = {"r": "read", "w": "write", "del": "delete", "set": "put"}

@@ -1,0 +1,56 @@
+"""A log that has a verdict, and the means to check it again in another reading."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from capsize.errors import CapsizeError
+from capsize.history.columns import History
+from capsize.history.formats import read_history
+from capsize.history.formats.chosen import Chosen, parse_chosen
+
+if TYPE_CHECKING:
+    from capsize.checker.budget import Budget
+    from capsize.run.criterion import Criterion
+
+
+@dataclass(frozen=True, slots=True)
+class CheckedLog:
+    """A log in `format`, whose `history` was read with the options `chosen` and checked by `criterion`."""
+
+    path: Path
+    format: str
+    chosen: Chosen
+    history: History
+    criterion: Criterion
+    budget: Budget
+    format_is_named: bool
+    model_is_named: bool
+
+    def may_be_valid(self, history: History) -> bool:
+        """Return whether no checker finds an anomaly in another reading of the log."""
+        try:
+            return all(checker.check(history, self.budget).valid is not False for checker in self.criterion.checkers)
+        except CapsizeError:  # the model does not accept this reading
+            return False
+
+    def is_invalid(self, history: History) -> bool:
+        """Return whether a checker finds an anomaly in another reading of the log."""
+        try:
+            return any(checker.check(history, self.budget).valid is False for checker in self.criterion.checkers)
+        except CapsizeError:  # the model does not accept this reading
+            return False
+
+    def read_again(self, fields: Sequence[tuple[str, str]], words: Mapping[str, str]) -> History | None:
+        """Return the history with further `fields`, as (part, name), and `words`; None if the log does not fit them."""
+        places = dict(self.chosen.places)
+        for part, more in parse_chosen([f"{part}={name}" for part, name in fields]).places.items():
+            places[part] = [*more, *places.get(part, ())]
+        other = replace(self.chosen, places=places, answers={**words, **self.chosen.answers}, unmatched={})
+        try:
+            return read_history(self.path, self.format if self.format_is_named else None, chosen=other)
+        except CapsizeError:
+            return None
