@@ -187,6 +187,13 @@ class DefaultRun:
     """Replaces `pattern` if elections are quick, and the run is long enough to give each fault the time it needs."""
     brisk_faults: Sequence[tuple[str, ...]] = ()
     """Further groups for the mix `brisk`, which has time for more."""
+    brisk_extras: Sequence[Sequence[tuple[str, ...]]] = ()
+    """Yet more groups, too many for one run: consecutive seeds take these lists in turn."""
+
+    def brisk_groups(self, seed: int) -> list[tuple[str, ...]]:
+        """Return the groups that the mix `brisk` adds to `faults` in the run with this seed."""
+        extras = self.brisk_extras[seed % len(self.brisk_extras)] if self.brisk_extras else ()
+        return [*self.brisk_faults, *extras]
 
 
 CALM_PATTERN = SchedulePattern(fault_interval=14.0)
@@ -195,12 +202,20 @@ SLOW_PATTERN = SchedulePattern(mix="turns", fault_interval=7.0, fault_duration="
 """The pattern that belongs to `SLOW_FAULTS`. These faults wait for each other, and until all nodes have caught up."""
 DEFAULT_RUNS: Mapping[str, DefaultRun] = {
     DEFAULT: DefaultRun(
-        DEFAULT_FAULTS, brisk=SchedulePattern(mix="brisk"),
-        brisk_faults=(("kill-leader",), ("pause-process",), ("lose-replies",), ("transfer-leader",)),
+        DEFAULT_FAULTS, brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
+        brisk_faults=(
+            ("pause-process:isolated", "pause-process"), ("lose-replies",), ("slow-disk:followers",),
+            ("lead-after-restart",), ("transfer-leader",),
+        ),
+        brisk_extras=(
+            (("transfer-leader:failing",), ("power-loss:all",)), (("kill-leader",), ("power-loss:all",)),
+            (("wipe-rejoin", "kill-leader"),),
+        ),
     ),
     "default-2": DefaultRun(
         (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)), load={"concurrency": 2},
-        brisk=SchedulePattern(mix="brisk"), brisk_faults=(("kill",), ("transfer-leader",)),
+        brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
+        brisk_faults=(("kill",), ("power-loss:all",), ("lead-after-restart",), ("transfer-leader",)),
     ),
     "default-3": DefaultRun(
         (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")), SchedulePattern(),
@@ -216,7 +231,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
     ),
     "default-6": DefaultRun(
         (("kill",), ("partition",), ("pause-process",), ("pause-disk",), ("one-way",)), load={"workload": ("kv",)},
-        brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"),
+        brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"), brisk_faults=(("transfer-leader:failing",),),
     ),
 }  # fmt: skip
 """The runs of a campaign without --faults; the seventh begins anew. Their names are accepted by --faults."""

@@ -32,7 +32,7 @@ INACCURATE_NS = 1_100_000
 WRITES = frozenset({"write", "put", "add", "append", "incr", "enqueue"})
 """Operations that change something whenever they succeed."""
 FEWER_MEMBERS = frozenset({"remove-member", "shrink", "wipe-rejoin"})
-"""Faults after which another number of nodes may be a majority."""
+"""Faults during which another number of nodes may be a majority. The writes of that time are not checked."""
 
 
 def changes(operation: Operation) -> bool:
@@ -81,8 +81,13 @@ def judge_durability(history: History, disks: Mapping[str, Synced], *, promised:
     on_disk = np.sum([disk.since(calls, returns) for disk in disks.values()], axis=0)
     early = np.flatnonzero(on_disk < len(disks) // 2 + 1)
     figures = {"acknowledged": len(writes), "before_durable": len(early)}
-    resized = not FEWER_MEMBERS.isdisjoint(Timeline.of(history).words)
-    if not len(early) or not promised or resized:
+    for fault in Timeline.of(history).faults.values():
+        if fault.name in FEWER_MEMBERS:
+            outside = returns[early] < fault.lines[0].time_ns
+            if fault.landed and fault.healed and fault.over_ns is not None:  # else the removal may take effect later
+                outside |= calls[early] > fault.over_ns
+            early = early[outside]
+    if not len(early) or not promised:
         return Verdict(NAME, {}, figures=figures)
     worst = early[np.argmin(on_disk[early])]
     return safety_verdict(NAME, [_anomaly(writes[worst], int(on_disk[worst]), disks, figures)], figures)

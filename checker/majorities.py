@@ -14,10 +14,10 @@ from capsize.checker.timeline import RecordedFault, Timeline, names
 
 KILLS = frozenset(
     {"kill", "stop", "hand-over", "kill-after-snapshot", "crash-in-write"}
-    | {"power-loss", "power-loss:reordered", "power-loss:directories"}
+    | {"power-loss", "power-loss:reordered", "power-loss:directories", "power-loss:all"}
 )
-PAUSES = frozenset({"pause-process"})
-CUTS = frozenset({"partition", "late-return"})
+PAUSES = frozenset({"pause-process", "pause-process:isolated"})
+CUTS = frozenset({"partition", "late-return", "transfer-leader:failing"})
 STALLS = frozenset({"pause-disk"})
 HARMLESS = frozenset({"snapshot"})
 TRANSFERS = frozenset({"transfer-leader"})

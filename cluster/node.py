@@ -201,7 +201,7 @@ class Node:
         """Drop packets from exactly these nodes; an empty sequence heals. Clients stay connected.
 
         TCP sends dropped data again after the heal. For peers in `severed`, connections are reset instead, so that
-        nothing from the time of the cut arrives later.
+        nothing from the time of the cut arrives later. Those that are not in `peers` can connect again at once.
         """
         self.agent.firewall.drop([peer.address for peer in peers], [peer.address for peer in severed])
 

@@ -51,13 +51,21 @@ class Situation:
     """Returns whether the quorum survives without these nodes, given all other active faults."""
     quorum: str = ""
     """"keep": hit fewer nodes if the quorum would be lost. "lose": hit more nodes until it is lost. "": neither."""
+    recovered: tuple[str, ...] = ()
+    """The candidates for the target "recovered"."""
 
     def resolve(self, target: Target, rng: random.Random) -> tuple[str, ...]:
         """Return the nodes that match `target` now, in the order of `nodes`; perhaps none."""
         matching = resolve(
-            target, self.nodes, self.leader, rng,
-            old_leader=self.old_leader, last_index=self.last_index, quorum_without=self.quorum_without,
-        )  # fmt: skip
+            target,
+            self.nodes,
+            self.leader,
+            rng,
+            old_leader=self.old_leader,
+            recovered=self.recovered,
+            last_index=self.last_index,
+            quorum_without=self.quorum_without,
+        )
         if not self.quorum or self.quorum_without is None or not matching:
             return matching
         chosen: list[str] = []
@@ -182,7 +190,7 @@ class Fault(ABC):
     @property
     def least_nodes(self) -> int:
         """The size of the smallest cluster in which this fault makes sense."""
-        return {"follower": 2, "follower-minority": 3}.get(str(self.target), 1)
+        return {"follower": 2, "followers": 2, "follower-minority": 3}.get(str(self.target), 1)
 
     def shortened(self) -> Fault:
         """Return the variant for the mix `brisk`, if the fault has stages of a fixed length."""

@@ -116,6 +116,9 @@ class Injection(Targeting):
             self._heal(plan, more, recorded=last or not declined)
             shared.under_way.pop(self.number, None)
         if not declined:
+            if fault.impairs:
+                leader = self._intent.get("leader")
+                shared.recovered[:] = [leader] if leader in plan.targets else plan.targets
             shared.steps.note(AfterHeal.word, self.step.name)
         return declined
 

@@ -33,6 +33,7 @@ class Links:
         self._applying = {name: threading.Lock() for name in nodes}
         self._cuts: dict[int, Cuts] = {}
         self._severing: set[int] = set()
+        self._resets: dict[int, Cuts] = {}
         self._shapes: dict[int, Shapes] = {}
         self._behind: dict[tuple[int, str], set[str]] = {}
         """Fault and method -> receivers where the last change failed; the next change of the fault includes them."""
@@ -46,18 +47,25 @@ class Links:
             (self._severing.add if sever else self._severing.discard)(fault)
         return self._change(self._cuts, fault, cuts, self._drop)
 
+    def reset(self, fault: int, links: Cuts) -> Errors:
+        """Break the present connections over these links, and open those that `fault` had cut, in one step."""
+        with self._lock:
+            opened = self._cuts.pop(fault, {})
+        return self._change(self._resets, fault, dict.fromkeys(opened, frozenset[str]()) | dict(links), self._drop)
+
     def shape(self, fault: int, shapes: Shapes) -> Errors:
         """Let `fault` degrade exactly these links."""
         return self._change(self._shapes, fault, shapes, self._degrade)
 
     def heal(self, fault: int) -> Errors:
         """Undo everything that `fault` does to links."""
-        return self.cut(fault, {}) | self.shape(fault, {})
+        errors = self.reset(fault, {}) if fault in self._resets else {}
+        return errors | self.cut(fault, {}) | self.shape(fault, {})
 
     def heal_all(self) -> Errors:
         """Undo everything that any fault does to links."""
         errors: Errors = {}
-        for fault in {*self._cuts, *self._shapes, *(fault for fault, _ in self._behind)}:
+        for fault in {*self._cuts, *self._resets, *self._shapes, *(fault for fault, _ in self._behind)}:
             errors |= self.heal(fault)
         return errors
 
@@ -99,7 +107,8 @@ class Links:
         with self._applying[receiver]:  # otherwise an older set could be applied last
             with self._lock:
                 senders = sorted(self.drops(receiver))
-                severed = sorted({s for fault in self._severing for s in self._cuts.get(fault, {}).get(receiver, ())})
+                breaking = [*(self._cuts.get(fault, {}) for fault in self._severing), *self._resets.values()]
+                severed = sorted({sender for links in breaking for sender in links.get(receiver, ())})
             self._nodes[receiver].drop_from(
                 [self._nodes[sender] for sender in senders], severed=[self._nodes[sender] for sender in severed]
             )

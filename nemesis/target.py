@@ -14,6 +14,7 @@ SYMBOLS: dict[str, str] = {
     "leader": "the current leader, that is, the one of the highest term",
     "leader-minority": "the leader and random others: together the largest group that is not a majority",
     "follower": "one node that is not the leader",
+    "followers": "every node that is not the leader",
     "follower-minority": "random nodes that are not the leader: together the largest group that is not a majority",
     "one": "one node",
     "some": "a random number of nodes, at least one",
@@ -21,13 +22,14 @@ SYMBOLS: dict[str, str] = {
     "majority": "the smallest group that is a majority",
     "all": "every node",
     "old-leader": "the last leader before the current one",
+    "recovered": "a node that the last healed fault had hit, the leader of that time if possible; at first any node",
     "same": "the node whose log line triggered the step",
     "most-up-to-date": "the node with the longest log; of several, one that is not the leader",
     "least-up-to-date": "the node with the shortest log, of those that respond",
     "keep-quorum": "as many nodes as can fail without losing the quorum, given all other active faults",
     "lose-quorum": "the fewest nodes whose failure loses the quorum, given all other active faults",
 }
-OF_LEADER = ("leader", "leader-minority", "follower", "follower-minority")
+OF_LEADER = ("leader", "leader-minority", "follower", "followers", "follower-minority")
 """Symbols that match nothing while the cluster has no leader."""
 LEADERS = (*OF_LEADER, "old-leader")
 LOGS = ("most-up-to-date", "least-up-to-date")
@@ -78,6 +80,7 @@ def resolve(
     rng: random.Random,
     *,
     old_leader: str | None = None,
+    recovered: Sequence[str] = (),
     last_index: Mapping[str, int] | None = None,
     quorum_without: Callable[[Collection[str]], bool] | None = None,
 ) -> tuple[str, ...]:
@@ -105,6 +108,8 @@ def resolve(
             return ()
         if target == "follower":
             return (rng.choice(others),) if others else ()
+        if target == "followers":
+            return tuple(others)
         few = (count - 1) // 2
         chosen = {leader, *rng.sample(others, max(0, few - 1))}
         if target == "follower-minority":
@@ -112,6 +117,9 @@ def resolve(
         return tuple(name for name in nodes if name in chosen)
     if target == "old-leader":
         return (old_leader,) if old_leader is not None else ()
+    if target == "recovered":
+        candidates = [name for name in nodes if name in recovered] or list(nodes)
+        return (rng.choice(candidates),) if candidates else ()
     if target == "same":
         return ()  # a trigger would have replaced it by its node
     if target in LOGS:

@@ -58,6 +58,8 @@ class Shared:
     """The kinds of faults that have looked for a target."""
     aimed_at: dict[int, tuple[str, ...]] = field(default_factory=dict[int, tuple[str, ...]])
     """The targets of the active faults, by their numbers; without requests that run beside other faults."""
+    recovered: list[str] = field(default_factory=list[str])
+    """The nodes that the last healed fault had hit; only the leader of that time, if it was one of them."""
 
 
 class Targeting:
@@ -172,6 +174,7 @@ class Targeting:
             last_index=shared.active.admin.last_index() if target in LOGS else {},
             quorum_without=quorum_without,
             quorum=quorum,
+            recovered=tuple(shared.recovered),
         )
 
     def _leader(self) -> tuple[str | None, int | None]:

@@ -122,7 +122,7 @@ def _own_files(config: RunConfig, client: str) -> dict[str, str]:
     words = [config.system, config.workload, *config.faults]
     names = [f"{word.partition(':')[0].replace('.', '/')}.py" for word in words if ":" in word]
     if config.system.endswith(".toml"):
-        beside = (Path(config.system).with_name(word) for word in shlex.split(client))
+        beside = (Path(config.system).parent / word for word in shlex.split(client) if not Path(word).is_absolute())
         names += [config.system, *(str(path) for path in beside if path.is_file())]
     files: dict[str, str] = {}
     for name in dict.fromkeys(names):

@@ -86,7 +86,7 @@ def fit(plan: RunPlan, backend: Backend) -> RunPlan:
     word, usual = plan.config.faults[0], plan.system.default_faults
     groups = usual if word == DEFAULT else DEFAULT_RUNS[word].faults
     if plan.config.pattern.mix == "brisk" and usual == DEFAULT_FAULTS:
-        groups = (*groups, *DEFAULT_RUNS[word].brisk_faults)
+        groups = (*groups, *DEFAULT_RUNS[word].brisk_groups(plan.config.seed))
     chosen, left_out = _possible(groups, plan, backend)
     if not chosen and word != DEFAULT:
         chosen, left_out = _possible(usual, plan, backend)

@@ -26,6 +26,9 @@ from capsize.seed import stream
 Possible = Callable[[RunConfig], bool]
 BRISK_ELECTIONS = 6
 """A default run uses the mix `brisk` if it has time for this many of the system's longest elections."""
+USUAL_SIZES_EVERY = 3
+"""Every third seed keeps the defaults of the settings that force rare states, because these hide the usual states: with
+a snapshot every 20 entries, no follower ever repairs its log."""
 
 
 def draw_settings(config: RunConfig, possible: Possible) -> RunConfig:
@@ -55,8 +58,11 @@ def settings_of_default_run(config: RunConfig, possible: Possible) -> RunConfig:
             config = replace(config, pattern=CALM_PATTERN)
         elif usual == SLOW_FAULTS:
             config = replace(config, pattern=SLOW_PATTERN)
+    kept = {*config.options}
+    if config.seed % USUAL_SIZES_EVERY == 0:
+        kept.update(name for state in load(config.system).states.values() for name in state.options)
     for name, values in load(config.system).drawn.items():
-        if name not in config.options and not values[0].isalpha():
+        if name not in kept and not values[0].isalpha():
             config = _with(config, name, stream(config.seed, "option", name).choice(values[1:]), possible)
     return config
 

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import socket
+import sys
 import zlib
+from pathlib import Path
 from typing import Any
 
 from capsize.cluster.agent.host import RequestError, run
@@ -17,6 +20,9 @@ def chain_of(label: str) -> str:
     """Return the name of a run's iptables chain; capsize changes no other rule, except for one jump to this chain."""
     return f"CAPSIZE-{zlib.crc32(label.encode()):08x}"
 
+ESTABLISHED = "01"
+"""The state of a connection in /proc/net/tcp."""
+
 
 class Firewall:
     """Drops, resets or shapes packets from other nodes, with one iptables chain that is always replaced as a whole.
@@ -29,6 +35,7 @@ class Firewall:
         self.ready = False
         self.drops: list[str] = []
         self.severed: list[str] = []
+        """The iptables matches of the packets that are answered by a reset."""
         self.shapes: dict[str, dict[str, Any]] = {}
         self.restricted: tuple[str, list[str]] = ("", [])
         self.shaper: Helper | None = None
@@ -52,8 +59,15 @@ class Firewall:
 
     @request("network")
     def drop(self, sources: list[str], severed: list[str]) -> None:
-        """Drop packets from `sources`; reset connections with those in `severed` at their next packet."""
-        self.severed = list(severed)
+        """Drop packets from `sources`; reset connections with those in `severed` at their next packet.
+
+        If a severed peer is not among the `sources`, only its present connections are reset.
+        """
+        self.severed = [f"-s {peer} -p tcp" for peer in severed if peer in sources]
+        self.severed += [
+            f"-s {peer} -p tcp --sport {peer_port} --dport {own_port}"
+            for peer, peer_port, own_port in _connections({*severed} - {*sources})
+        ]
         self.apply(list(sources), self.shapes)
 
     @request("network")
@@ -78,9 +92,9 @@ class Firewall:
         self.prepare()
         rules = ""
         # Without a reset the kernel would send data of a dead process again after the heal.
-        for source in self.severed:
-            rules += f"-A {self.chain} -s {source} -p tcp --tcp-flags RST RST -j RETURN\n"
-            rules += f"-A {self.chain} -s {source} -p tcp -j REJECT --reject-with tcp-reset\n"
+        for match in self.severed:
+            rules += f"-A {self.chain} {match} --tcp-flags RST RST -j RETURN\n"
+            rules += f"-A {self.chain} {match} -j REJECT --reject-with tcp-reset\n"
         rules += "".join(f"-A {self.chain} -s {source} -j DROP\n" for source in drops)
         for source in shapes:  # except loopback: there the shaper sends duplicates
             rules += f"-A {self.chain} -s {source} ! -i lo -j NFQUEUE --queue-num {SHAPER_QUEUE} --queue-bypass\n"
@@ -93,7 +107,7 @@ class Firewall:
         self.drops, self.shapes = drops, shapes
 
     def heal(self) -> None:
-        if self.ready and (self.drops or self.shapes or self.restricted[0]):
+        if self.ready and (self.drops or self.severed or self.shapes or self.restricted[0]):
             self.restricted, self.severed = ("", []), []
             self.apply([], {})
 
@@ -109,3 +123,28 @@ class Firewall:
             run(["iptables", "-w", "-F", self.chain])
             run(["iptables", "-w", "-X", self.chain])
             self.drops, self.severed, self.shapes, self.restricted, self.ready = [], [], {}, ("", []), False
+
+
+def _connections(peers: set[str]) -> list[tuple[str, int, int]]:
+    """Return the peer, its port and our port for each established TCP connection with one of `peers`."""
+    connections: list[tuple[str, int, int]] = []
+    for table in ("tcp", "tcp6") if peers else ():
+        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
+            connections += established(Path("/proc/net", table).read_text())
+    return [connection for connection in connections if connection[0] in peers]
+
+
+def established(table: str) -> list[tuple[str, int, int]]:
+    """Return the IPv4 peer, its port and our port for each established connection in /proc/net/tcp or tcp6.
+
+    >>> established("sl local remote st\\n0: 020011AC:094C 030011AC:A1B2 01\\n1: 020011AC:094C 00000000:0000 0A")
+    [('172.17.0.3', 41394, 2380)]
+    """
+    connections: list[tuple[str, int, int]] = []
+    for line in table.splitlines()[1:]:
+        _, local, remote, state = line.split()[:4]
+        address, port = remote.split(":")
+        if state == ESTABLISHED:  # a dual-stack socket has the IPv4 address in its last word
+            peer = socket.inet_ntoa(int(address[-8:], 16).to_bytes(4, sys.byteorder))
+            connections.append((peer, int(port, 16), int(local.split(":")[1], 16)))
+    return connections

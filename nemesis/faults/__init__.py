@@ -18,8 +18,9 @@ from capsize.nemesis.fault import Fault, Harm
 from capsize.nemesis.target import SYMBOLS
 
 FAMILIES = (
-    "process", "restarts", "partition", "hand_over", "late_return", "catch_up_kill", "lost_replies", "clients",
-    "shaping", "messages", "disk", "damage", "clock", "pressure", "membership", "snapshot_kill", "promotion",
+    "process", "restarts", "partition", "hand_over", "late_return", "catch_up_kill", "lost_replies",
+    "deposed_leader", "clients", "shaping", "messages", "disk", "damage", "clock", "pressure", "membership",
+    "failed_transfer", "snapshot_kill", "promotion",
 )  # fmt: skip
 """The modules of this package, in the order in which their faults are listed."""
 for _family in FAMILIES:

@@ -6,6 +6,7 @@ Only one fault at a time may hold a disk; a second one is skipped.
 from __future__ import annotations
 
 import random
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
@@ -23,6 +24,9 @@ STRIKE_WAIT_S = 2.0
 WRITE_S = 0.2
 """A write that takes longer counts as blocked."""
 SLOW_FROM_MS = 30.0
+UNSYNCED_S = 0.05
+"""How long fsyncs hang before a power loss that tears writes. Otherwise it would rarely find unsynced data."""
+HANGING_FSYNC_MS = 1000.0
 
 
 @dataclass
@@ -147,6 +151,18 @@ class SlowFsync(SlowDisk):
     phase = 0.74
 
 
+class SlowFollowers(SlowFsync):
+    """Delay every fsync of all followers by 150 ms.
+
+    Each write needs one of them. So the leader answers late, or a follower has acknowledged what it had not synced.
+    """
+
+    word = "slow-disk:followers"
+    hits = ("followers",)
+    stretch = 0.4
+    phase = 0.76
+
+
 class SlowWrite(SlowDisk):
     """Delay every write by 150 ms; fsyncs stay fast."""
 
@@ -264,10 +280,17 @@ class ReorderedPowerLoss(PowerLoss):
     def draw(cls, rng: random.Random, nth: int) -> Fault:
         return cls(rng.choice(cls.hits), rng.getrandbits(32))
 
+    @property
+    def mode(self) -> str:
+        """The crash states that the disk may be left in (docs/disks.md)."""
+        return "reordered"
+
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         def pull_the_plug(node: Node) -> None:
             seed = self.seed + active.names.index(node.name)  # each node loses different writes
-            active.notes(PowerNotes).cuts[node.name] = node.disk.power_off(self.word.partition(":")[2], seed)
+            node.disk.slow(HANGING_FSYNC_MS, 0.0, "fsync")
+            time.sleep(UNSYNCED_S)
+            active.notes(PowerNotes).cuts[node.name] = node.disk.power_off(self.mode, seed)
 
         return active.hold(self.state, number, plan.targets, pull_the_plug)
 
@@ -277,6 +300,18 @@ class DirectoriesPowerLoss(ReorderedPowerLoss):
 
     word = "power-loss:directories"
     phase = 0.25
+
+    @property
+    def mode(self) -> str:
+        return "directories"
+
+
+class TotalPowerLoss(ReorderedPowerLoss):
+    """Like power-loss:reordered, but always of all nodes at once."""
+
+    word = "power-loss:all"
+    hits = ("all",)
+    phase = 0.27
 
 
 preset("power-loss-after-append", "Cut the leader's power right after it appends an entry, before it syncs",

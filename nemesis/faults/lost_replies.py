@@ -8,27 +8,29 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.nemesis.active import ActiveFaults, Errors
+from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Fault, Plan, Wait
 from capsize.nemesis.faults.partition import Partition, split
 
-RESET_S = 0.5
-"""How long connections are reset: TCP must try to send the lost replies again within this time."""
+RESET_S = 0.3
+"""How long the old connections stay broken: TCP must try to send on them again within this time."""
 
 
 @dataclass(frozen=True)
 class LoseReplies(Partition):
     """Let followers send but not receive, then reset their connections, so that the replies are lost.
 
-    The leader commits what they forwarded in the last `lost_s`. A follower that sends it again applies it twice; one
-    that reports a failure denies a committed write.
+    The leader commits what they forwarded during the cut. A follower that sends it again applies it twice; one
+    that reports a failure denies a committed write. New connections work at once, because a retry follows at once.
     """
 
     target: tuple[str, ...] | str = "follower-minority"
     shape: str = "deaf"
-    lost_s: float = 0.3
+    lost_s: float = 0.15
+    times: int = 3
 
     word = "lose-replies"
+    picks_leader = True
     phase = 0.56
 
     @classmethod
@@ -39,13 +41,14 @@ class LoseReplies(Partition):
     def least_nodes(self) -> int:
         return 3
 
-    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        errors = super().inject(number, plan, active)
-        time.sleep(self.lost_s / 2)  # the probe takes the rest
-        return errors
-
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
+        """End the cut that was probed, which can outlast the clients' timeout. Then repeat it for `lost_s` each."""
         others = [name for name in active.names if name not in plan.targets]
-        active.links.cut(number, split([plan.targets, others]), sever=True)
-        time.sleep(RESET_S)
+        for nth in range(self.times):
+            if nth:
+                active.links.heal(number)
+                active.links.cut(number, plan.cuts)
+                time.sleep(self.lost_s)
+            active.links.reset(number, split([plan.targets, others]))
+            time.sleep(RESET_S)
         return {}

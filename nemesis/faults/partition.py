@@ -16,6 +16,7 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
@@ -277,12 +278,10 @@ def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
     def look(receiver: str) -> tuple[bool, Any]:
         """Return the senders whose links to `receiver` are not as expected."""
         node = active.node(receiver)
-        wrong = [
-            sender
-            for sender in sorted(plan.cuts[receiver])
-            if (expected or not active.links.cut_now(receiver, sender))
-            and node.blocked_from(active.node(sender)) is not expected
-        ]
+        senders = [name for name in sorted(plan.cuts[receiver]) if expected or not active.links.cut_now(receiver, name)]
+        with ThreadPoolExecutor(max(1, len(senders))) as pool:  # each cut link takes 0.1 s
+            blocked = list(pool.map(lambda sender: node.blocked_from(active.node(sender)), senders))
+        wrong = [sender for sender, is_blocked in zip(senders, blocked, strict=True) if is_blocked is not expected]
         return not wrong, wrong
 
     within_s = PROBE_WAIT_S if expected else OPEN_WAIT_S

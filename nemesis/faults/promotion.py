@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.errors import in_words
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
-from capsize.nemesis.fault import Plan, Wait
+from capsize.nemesis.fault import Fault, Plan, Wait
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.restarts import stop_gracefully
 
@@ -39,6 +39,10 @@ class LeadAfterRestart(Kill):
     claims = "leaders"
     picks_leader = True
     phase = 0.9
+
+    def shortened(self) -> Fault:
+        """Return the variant for one node, whose log was just repaired or replaced by a snapshot."""
+        return replace(self, target="recovered", dead_s=0.0, serve_s=self.serve_s / 2)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         first, *others = plan.targets

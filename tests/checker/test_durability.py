@@ -15,12 +15,15 @@ def judged(
     *disks: list[tuple[int, int]],
     promised: bool = True,
     faults: tuple[str, ...] = (),
+    phases: tuple[str, ...] = ("intend", "inject", "probe"),
     f: str = "write",
     value: object = 7,
 ) -> Verdict:
     """Judge a write from 10 to 20 ms; each disk is a list of (fsync done, last byte of it written), in ms."""
     events = [
-        {"time_ns": 5 * MS, "process": "nemesis", "type": "info", "f": word, "value": {}} for word in faults
+        {"time_ns": 5 * MS, "process": "nemesis", "type": "info", "f": word,
+         "value": {"id": 1, "kind": word, "phase": phase, "landed": True}}
+        for word in faults for phase in phases
     ] + [
         {"time_ns": time * MS, "process": 0, "type": kind, "f": f, "key": 1, "value": value}
         for time, kind in ((10, "invoke"), (20, "ok"))
@@ -57,6 +60,11 @@ def test_without_a_promise_or_with_other_members_it_is_a_figure_and_no_verdict()
     for verdict in (judged([], [], [], promised=False), judged([], [], [], faults=("shrink",))):
         assert verdict.anomalies == ()
         assert verdict.figures["before_durable"] == 1
+
+
+def test_a_write_after_the_members_are_back_is_checked() -> None:
+    healed = ("intend", "inject", "probe", "heal", "heal-probe")
+    assert judged([], [], [], faults=("shrink",), phases=healed).valid is False
 
 
 def test_a_transaction_is_a_write_when_it_writes() -> None:

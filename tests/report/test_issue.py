@@ -95,6 +95,18 @@ def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Pat
     assert suspect_client(verdict, run) == ""
 
 
+def test_a_client_in_a_subfolder_is_included(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/client").write_text("serializable = True")
+    folder = build(tmp_path, "invalid", seconds=5)
+    run = read_json(folder / "run.json")
+    client = {"command": "bin/client http://127.0.0.1:1/", "known": ""}
+    write_json(folder / "run.json", run | {"config": run["config"] | {"system": "system.toml"}, "client": client})
+    write_issue(folder)
+    assert "serializable = True" in (folder / "issue.md").read_text()
+
+
 def test_the_client_is_not_suspected_when_the_disks_prove_the_bug() -> None:
     write = Operation(1, "write", 1, 5, 0, 1, "ok", None, node="n1")
     lost, early = (Anomaly(name, ("It was lost.",), (write,)) for name in ("lost-write", "acknowledged-before-durable"))

@@ -14,6 +14,9 @@ VARIED = ("workload", "concurrency", "rate")
 def test_a_default_run_takes_snapshots_often_enough_to_reach_one() -> None:
     for seed in range(9):
         options = plan_run(replace(ETCD, seed=seed)).config.options
+        if seed % 3 == 0:  # followers repair their logs instead
+            assert list(options) == ["election_ms"]
+            continue
         assert list(options) == ["snapshot_count", "election_ms"]
         assert int(options["snapshot_count"]) <= 200
         assert options == plan_run(replace(ETCD, seed=seed)).config.options

@@ -80,7 +80,7 @@ def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
     everything = ("processes", "network", "disks", "power", "clock", "shape")
     chosen = [struck(config, *everything) for config in configs]
     usual = ("hand-over:late", "partition", "pause-disk", "kill-again", "kill-catching-up")
-    assert chosen[0] == chosen[6] == (*usual, "kill-leader", "pause-process", "lose-replies")
+    assert chosen[0] == chosen[6] == (*usual, "pause-process:isolated", "lose-replies", "kill-leader")
     assert "power-loss" in chosen[1]
     assert len(set(chosen)) == 6
     assert struck(configs[1], "processes")[0] == "kill-all", "the next one of a group if the first is impossible"

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
+from capsize.checker.majorities import PAUSES
 from capsize.report.page.diagram.outages import Link, Outage, listed
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
@@ -99,7 +100,7 @@ def faults_of(hits: Sequence[FaultRow], steps: Sequence[Step], outages: bool, la
     """Yield a node's faults that were active at one of its steps. Without `outages`, also partitions and pauses."""
     for fault in hits:
         start, end, word = fault.start_us, _end(fault, last_us), fault.plan.get("fault") or fault.name
-        if "partition" in str(word) or word == "pause-process":
+        if "partition" in str(word) or word in PAUSES:
             yield from [] if outages else [Band(start, end, "cut", fault.name, fault.name)]
         elif word == "messages" or any(ending in fault.name for ending in ENDINGS):
             continue

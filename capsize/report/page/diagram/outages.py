@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from capsize.checker.linearizability.enumeration import joined
+from capsize.checker.majorities import PAUSES
 from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.report.page.nodes import ended_process, natural
@@ -61,7 +62,7 @@ def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
         start_ns, word = fault.time_ns("inject"), fault.plan.get("fault")
         if fault.landed and start_ns is not None and word not in CHANGING:
             down = frozenset(node for node in fault.targets if ended_process(fault, node))
-            paused = frozenset(fault.targets if word == "pause-process" else ())
+            paused = frozenset(fault.targets if word in PAUSES else ())
             if (cut := _links(JsonObject(fault.detail("probe")))) or down or paused:
                 spans.append((Outage(start_ns, cut, down, paused), fault.time_ns("heal")))
     for at_ns in sorted({one.since_ns for one, _ in spans} | {end for _, end in spans if end is not None}):

@@ -1,0 +1,81 @@
+"""Faults that aim at one moment of a leader: deposed without knowing it, a lost reply, a transfer that fails."""
+
+from __future__ import annotations
+
+import random
+from types import SimpleNamespace
+
+import pytest
+from fake_cluster import World, nodes_of
+
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.fault import Situation
+from capsize.nemesis.faults import deposed_leader, failed_transfer, lost_replies
+from capsize.nemesis.faults.deposed_leader import PauseIsolated
+from capsize.nemesis.faults.failed_transfer import FailedTransfer
+from capsize.nemesis.faults.lost_replies import LoseReplies
+
+OTHERS = {"n1", "n3", "n4", "n5"}
+
+
+def cluster(transfer=None):
+    world = World(5)
+    world.alive = dict.fromkeys(world.names, True)
+    admin = SimpleNamespace(has=lambda hook: True, leader=lambda: ("n2", 4), transfer=transfer)
+    active = ActiveFaults(nodes_of(world), lambda node: node.start(None), admin)
+    return world, active, Situation(tuple(world.names), "n2", 4)
+
+
+def test_a_paused_leader_first_only_sends_and_resumes_while_it_is_still_cut_off(monkeypatch) -> None:
+    world, active, situation = cluster()
+    moments = []
+
+    def note(_seconds) -> None:
+        moments.append((active.held("paused", "n2"), set(world.drops["n2"]), set(world.drops["n1"])))
+
+    monkeypatch.setattr(deposed_leader, "time", SimpleNamespace(sleep=note))
+    fault = PauseIsolated()
+    plan = fault.plan(situation, random.Random(1), active)
+    assert not fault.inject(1, plan, active)
+    assert fault.probe(plan, active).holds
+    assert not fault.heal(1, plan, active)
+    assert moments == [(False, OTHERS, set()), (False, OTHERS, {"n2"})]
+    assert fault.heal_probe(plan, active).holds
+    assert not any(world.drops.values())
+
+
+def test_lost_replies_end_the_connections_and_open_the_links_in_one_step(monkeypatch) -> None:
+    _, active, situation = cluster()
+    monkeypatch.setattr(lost_replies, "time", SimpleNamespace(sleep=lambda _: None))
+    calls = []
+    active.node("n1").drop_from = lambda peers, severed: calls.append((len(peers), len(severed)))
+    fault = LoseReplies(("n1",), times=2)
+    plan = fault.plan(situation, random.Random(1), active)
+    fault.inject(1, plan, active)
+    fault.during(1, plan, active, lambda _: True)
+    fault.heal(1, plan, active)
+    assert calls == [(4, 0), (0, 4), (0, 0)] * 2
+
+
+@pytest.mark.parametrize("error", [None, TimeoutError("no answer")])
+def test_a_transfer_to_a_node_that_is_cut_off_lands_whatever_the_leader_answers(monkeypatch, error) -> None:
+    asked = []
+
+    def transfer(leader, heir) -> None:
+        asked.append((leader, heir, leader in world.drops[heir]))
+        if error:
+            raise error
+
+    world, active, situation = cluster(transfer)
+    monkeypatch.setattr(failed_transfer, "BEHIND_S", 0.0)
+    fault = FailedTransfer(("n3",))
+    plan = fault.plan(situation, random.Random(1), active)
+    fault.inject(1, plan, active)
+    assert fault.probe(plan, active).holds
+    assert asked == [("n2", "n3", True)]
+
+
+def test_the_target_recovered_is_a_node_that_the_last_fault_hit() -> None:
+    situation = Situation(("n1", "n2", "n3"), "n1", 1, recovered=("n3",))
+    assert {situation.resolve("recovered", random.Random(seed)) for seed in range(10)} == {("n3",)}
+    assert situation.resolve("followers", random.Random(1)) == ("n2", "n3")
