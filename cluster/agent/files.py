@@ -7,7 +7,6 @@ import contextlib
 import os
 import shutil
 import socket
-import tarfile
 import threading
 
 from capsize.cluster.agent.host import RequestError
@@ -60,6 +59,8 @@ class Files:
 
     @request(within_s=60.0)
     def unpack(self, archive: str, target: str) -> None:
+        import tarfile  # here, so that the agent starts faster
+
         os.makedirs(target, exist_ok=True)
         with tarfile.open(archive) as tar:
             for member in tar.getmembers():
@@ -76,7 +77,8 @@ class Files:
             if not os.path.exists(source):
                 raise RequestError(f"there is no {source} on this node")
             return source, os.path.getsize(source)
-        import tempfile  # here, so that the agent starts faster
+        import tarfile  # here, so that the agent starts faster
+        import tempfile
 
         handle, path = tempfile.mkstemp(suffix=".tar.gz", dir=self.work_dir)
         with os.fdopen(handle, "wb") as file, tarfile.open(fileobj=file, mode="w:gz", compresslevel=1) as tar:

@@ -11,6 +11,7 @@ import contextlib
 import itertools
 import json
 import os
+import secrets
 import shutil
 import socket
 import subprocess
@@ -95,6 +96,23 @@ class LocalNode(Node):
             file.seek(offset)
             data = file.read()
         return data, offset + len(data)
+
+    def upload(self, source: Path | bytes, target: str, *, mode: int = 0o644) -> None:
+        if isinstance(source, bytes) or not source.is_file():
+            super().upload(source, target, mode=mode)
+            return
+        passing = f"{self.root}/run/upload-{secrets.token_hex(4)}"
+        shutil.copyfile(source, passing)  # the kernel copies: servers have tens of megabytes
+        self.agent.files.move(passing, target, mode)
+
+    def download(self, source: str, target: Path) -> None:
+        # Logs need no archive and no agent. The data disk may be mounted for the agent only.
+        if source == self.log_dir and (files := _plain_files(Path(source))):
+            target.mkdir(parents=True, exist_ok=True)
+            for file in files:
+                shutil.copyfile(file, target / file.name)
+        else:
+            super().download(source, target)
 
     def _write_file(self, path: str, data: bytes) -> bool:
         Path(path).write_bytes(data)
@@ -267,6 +285,15 @@ class LocalBackend(Backend):
                 child.kill()
         self.nodes = ()
         return self._finish()
+
+
+def _plain_files(folder: Path) -> list[Path] | None:
+    """Return the files of a folder; None if it also has other things, such as links, or cannot be read."""
+    try:
+        paths = list(folder.iterdir())
+    except OSError:
+        return None
+    return paths if all(path.is_file() and not path.is_symlink() for path in paths) else None
 
 
 def _python_path() -> str:

@@ -105,3 +105,17 @@ def test_sockets_have_room_below_any_tmpdir_and_nothing_is_left(
         assert not backend.destroy()
     assert not list(below.iterdir())
     assert not list(Path("/tmp").glob(f"capsize-{LABEL}-*"))
+
+
+@pytest.mark.parametrize("with_pipe", [False, True])
+def test_logs_are_collected_and_a_pipe_among_them_is_left_out(tmp_path: Path, with_pipe: bool) -> None:
+    backend = LocalBackend(LABEL, disk="plain")
+    try:
+        (node,) = backend.create(1)
+        Path(node.log_dir, "node.log").write_text("ready")
+        if with_pipe:
+            os.mkfifo(Path(node.log_dir, "pipe"))
+        node.download(node.log_dir, tmp_path / "n1")
+    finally:
+        backend.destroy()
+    assert {path.name: path.read_text() for path in (tmp_path / "n1").iterdir()} == {"node.log": "ready"}
