@@ -1,4 +1,5 @@
 """The cells of a log's column as an array of objects; None is an empty cell. Times may be an array of integers.
+Dates may be *packed*: an array of bytes of one width, which takes a third of the memory.
 
 A million rows are quick because Python code runs once for each different cell, and numpy does the rest.
 """
@@ -35,11 +36,24 @@ def empty_cells(size: int) -> Cells:
 
 def filled(cells: Cells) -> Mask:
     """Return which cells have a value."""
+    if is_packed(cells):
+        given: Mask = cells != b""
+        return given
     if cells.dtype != object:
         return np.ones(len(cells), dtype=bool)
     addresses = np.frombuffer(cells.tobytes(), dtype=np.uintp)  # twenty times faster than comparing objects
     mask: Mask = addresses != id(None)
     return mask
+
+
+def is_packed(cells: Cells) -> bool:
+    """Return whether a column has its texts as an array of bytes."""
+    return cells.dtype.kind == "S"
+
+
+def unpacked(cells: Cells) -> Cells:
+    """Return a packed column as objects; any other column as it is."""
+    return cells_of(item.decode() or None for item in cells.tolist()) if is_packed(cells) else cells
 
 
 def only(cells: Cells, rows: Mask) -> Cells:

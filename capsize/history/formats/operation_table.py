@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from array import array
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -13,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from capsize.errors import HistoryError
-from capsize.history.formats.cells import Cells, Ints, Mask, cells_of, empty_cells, integers_in
+from capsize.history.formats.cells import Cells, Ints, Mask, cells_of, empty_cells, integers_in, is_packed, unpacked
 from capsize.history.formats.chosen import Chosen
 from capsize.history.formats.delimited import Delimited
 from capsize.history.formats.field_names import part_of
@@ -21,6 +22,8 @@ from capsize.history.formats.omissions import Omissions
 from capsize.history.formats.records import kind_of, record_blocks
 
 _TEXTS = frozenset({str, type(None)})
+_DATE = re.compile(r"\d{4}-\d\d-\d\d")
+DATE_BYTES_MAX = 40
 SHARED_MAX = 1 << 12
 """Equal texts of a column are one object, until the column has so many different ones."""
 
@@ -68,6 +71,8 @@ class TableBuilder:
     def _cells(self, name: str, items: Sequence[Any]) -> Cells:
         parts = {part for part, places in self._chosen.places.items() if any(name == each.path for each in places)}
         times = set(parts or [part_of(name)])
+        if self._textual and times <= {"start", "end"} and (dates := _packed_dates(items)) is not None:
+            return dates
         if times <= {"start", "end"} and (integers := _integers(items, are_ends=times == {"end"})) is not None:
             return integers
         shared = self._shared.setdefault(name, {"": None} if self._textual else {})
@@ -89,8 +94,18 @@ class TableBuilder:
         for name in list(self._blocks):
             blocks = self._blocks.pop(name)
             parts = [blocks[at] if at in blocks else empty_cells(len(lines)) for at, lines in enumerate(self._lines)]
-            columns[name] = np.concatenate(parts)
+            columns[name] = np.concatenate(parts if all(map(is_packed, parts)) else list(map(unpacked, parts)))
         return LogTable(self._path, columns, np.concatenate([np.zeros(0, dtype=int), *self._lines]), self._textual)
+
+
+def _packed_dates(texts: Sequence[str]) -> Cells | None:
+    """Return dates as a packed column; None for other texts."""
+    if not _DATE.match(next(filter(None, texts), "")) or (width := max(map(len, texts))) > DATE_BYTES_MAX:
+        return None
+    try:
+        return np.array(texts, dtype=f"S{width}")
+    except UnicodeEncodeError:
+        return None
 
 
 def _integers(items: Sequence[Any], *, are_ends: bool) -> Ints | None:

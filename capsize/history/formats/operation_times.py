@@ -20,12 +20,26 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.history.file_times import FileTimes
-from capsize.history.formats.cells import Cells, Ints, Mask, among, cells_of, empty_cells, filled, first, numbered, only
+from capsize.history.formats.cells import (
+    Cells,
+    Ints,
+    Mask,
+    among,
+    cells_of,
+    empty_cells,
+    filled,
+    first,
+    is_packed,
+    numbered,
+    only,
+    unpacked,
+)
 from capsize.history.formats.chosen import Chosen, blank, option
 from capsize.history.formats.field_names import unit_of
 from capsize.history.formats.operation_fields import Parts
 from capsize.history.formats.operation_table import LogTable
 from capsize.history.formats.operation_values import lost_digits
+from capsize.history.formats.usual_dates import usual_instants
 from capsize.history.formats.vocabulary import NULLS, UNITS, Part
 
 _INTEGER = re.compile(r"[+-]?\d+$")
@@ -61,11 +75,6 @@ _NO_END = frozenset({
 """What programs write as the end of a call that has no answer."""
 _NO_DATES = ("0001-01-01", "1970-01-01T00:00:00Z", "9999-12-31")
 """The same for dates: the zero of Go and of Unix, and the last day."""
-_ZONE = re.compile(r"\s?(?:Z|[+-]\d\d:?\d\d)$|$")
-_DIGITS_AS_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
-_PLAIN_ISO = re.compile(rb"0000-00-00[T ]00:00:00(?:\.0{1,9})?")
-BLOCK = 4096
-"""The number of dates that are read at once; their text stays in the processor's cache."""
 PEEKED = 2000
 """The number of cells that decide how a file writes its times."""
 
@@ -95,13 +104,14 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
     one: Part = "start" if "start" in parts else "end"
     starts, count = parts[one], len(table)
     ends = parts["end"] if one == "start" and "end" in parts else empty_cells(count)
+    if "end" in parts and is_packed(starts) != is_packed(ends) and one == "start":
+        starts, ends = unpacked(starts), unpacked(ends)
     if not (known := filled(starts) & (starts.dtype != object or starts != "")).all():
         raise table.error(first(~known), f"an operation without its {one}; expected a time in {names.get(one)!r}")
     given = np.flatnonzero(_have_ends(ends))
     cells = np.concatenate([starts, ends[given]]) if len(given) else starts
-    times = (
-        cells if cells.dtype != object else _parsed(table, cells.tolist(), np.concatenate([np.arange(count), given]))
-    )
+    times = _numbers(table, cells, np.concatenate([np.arange(count), given]))
+    samples = list(map(str, unpacked(cells[:: len(cells) // PEEKED + 1])))
     if (zero := (times[count:] == 0) & (times[given] > 0)).any():  # Go's zero
         given, times = given[~zero], np.concatenate([times[:count], times[count:][~zero]])
     unit, end_unit = units.get(one, 0), units.get("end", 0) if len(given) else 0
@@ -110,13 +120,13 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
         unit = end_unit = 1
     _refuse_units(table, times, count)
     earliest, latest = times[[times.argmin(), times.argmax()]].tolist()
-    certain = max(unit, end_unit) or (1 if _ISO.match(str(cells[0])) or _TIME_OF_DAY.match(str(cells[0])) else 0)
+    certain = max(unit, end_unit) or (1 if _ISO.match(samples[0]) or _TIME_OF_DAY.match(samples[0]) else 0)
     factor = certain or _nanoseconds(earliest, latest)
     if not (latest - earliest) * factor <= _LONGEST:
         raise table.error(0, f"times from {earliest} to {latest}; expected those of one run")
     began = earliest if earliest < 0 or earliest * factor > _YEAR_NS else 0
     passed = ((times - began) * factor).astype(np.int64)
-    form = _form(list(map(str, cells[:: len(cells) // PEEKED + 1])), began, factor, named=bool(certain))
+    form = _form(samples, began, factor, named=bool(certain))
     if "duration" in parts and "duration" in names:
         if not certain and earliest < _EPOCH:
             raise table.error(0, f"{names[one]!r} names no unit; add {option(one, names[one])}:{_OPEN_UNIT}")
@@ -130,13 +140,18 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
     finished[given] = passed[count:]
     if (early := finished < passed[:count]).any():
         row = first(early)
-        raise table.error(row, f"ends at {ends[row]}, before its start at {starts[row]}; expected a later time")
+        (start,), (end,) = unpacked(starts[[row]]), unpacked(ends[[row]])
+        raise table.error(row, f"ends at {end}, before its start at {start}; expected a later time")
     return Times(passed[:count], finished, "" if certain else _SHOWN_UNITS[factor], form)
 
 
 def _have_ends(ends: Cells) -> Mask:
     """Return which cells are times, not a program's way to say that no answer came."""
     rows = filled(ends)
+    if is_packed(ends):
+        unclear = rows & ((ends < b"1971") | (ends >= b"2100"))
+        rows[unclear] = [end not in _NO_END and not end.startswith(_NO_DATES) for end in unpacked(ends[unclear])]
+        return rows
     unclear = rows.copy()
     if ends.dtype == object:
         with suppress(TypeError):  # only texts can be compared so; these are dates of our time, or ordinary numbers
@@ -191,6 +206,15 @@ def _refuse_units(table: LogTable, times: Numbers, starts: int) -> None:
         raise table.error(0, f"starts up to {one}, ends up to {other}; expected one unit for both")
 
 
+def _numbers(table: LogTable, cells: Cells, rows: Ints) -> Numbers:
+    """Return the times in a column of any kind. Raises HistoryError."""
+    if is_packed(cells):
+        with suppress(ValueError):
+            return usual_instants(cells, cells[0].decode())
+        cells = unpacked(cells)
+    return _parsed(table, cells.tolist(), rows) if cells.dtype == object else cells
+
+
 def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
     """Return the times in cells. Raises HistoryError unless all have the same form."""
     kinds = set(map(type, items))
@@ -225,11 +249,8 @@ def _parsed(table: LogTable, items: list[Any], rows: Ints) -> Numbers:
 
 def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
     """Return ISO 8601 times in nanoseconds since 1970. All must have a zone, or none."""
-    zone = match[0] if (match := _ZONE.search(cells[0])) else ""
-    with suppress(ValueError):  # the usual form, in one zone
-        offset = datetime.fromisoformat(f"2000-01-01T00:00{zone.strip()}").utcoffset() or timedelta()
-        local = [_local_times(cells[at : at + BLOCK], zone) for at in range(0, len(cells), BLOCK)]
-        return np.concatenate(local) - int(offset.total_seconds()) * 10**9
+    with suppress(ValueError):
+        return usual_instants(cells, cells[0])
     times: list[int] = []
     zoned: set[bool] = set()
     for row, cell in zip(rows.tolist(), cells, strict=True):
@@ -243,21 +264,3 @@ def _instants(table: LogTable, cells: Sequence[str], rows: Ints) -> Numbers:
             raise table.error(row, f"time {cell!r}; {_EXPECTED}")
         times.append(int(moment.timestamp()) * 10**9 + int((fraction or "")[:9].ljust(9, "0")))
     return cells_of(times)
-
-
-def _local_times(cells: Sequence[str], zone: str) -> Ints:
-    """Return the nanoseconds of times like `2026-01-31T10:00:00.5` before `zone`. Raises ValueError for other forms."""
-    data, end = "\n".join([*cells, ""]).encode("ascii"), f"{zone}\n".encode("ascii")
-    width, masked = len(cells[0]) + 1, data.translate(_DIGITS_AS_ZEROS)
-    is_even = masked == masked[:width] * len(cells)
-    forms = {masked[: width - 1]} if is_even else set(masked.splitlines())
-    if data.count(end) != len(cells) or not all(_PLAIN_ISO.fullmatch(form[: len(form) - len(zone)]) for form in forms):
-        raise ValueError("another form or zone")
-    if is_even:
-        texts = np.ndarray(len(cells), dtype=f"S{width - len(end)}", buffer=data, strides=(width,))
-    else:
-        texts = np.array(data.split(end)[:-1])
-    centuries = texts.astype("S2")
-    if masked.count(b"\n") != len(cells) or not np.all((centuries >= b"19") & (centuries <= b"21")):
-        raise ValueError("no times that fit into 64 bits")
-    return texts.astype("datetime64[ns]").astype(np.int64)

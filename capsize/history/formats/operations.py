@@ -16,7 +16,7 @@ import numpy as np
 from capsize.errors import HistoryError
 from capsize.history.columns import Columns, History
 from capsize.history.extras import Extras
-from capsize.history.formats.cells import Cells, Ints, cells_of, empty_cells, filled, mapped, numbered
+from capsize.history.formats.cells import Cells, Ints, cells_of, empty_cells, filled, mapped, numbered, unpacked
 from capsize.history.formats.chosen import NOTHING_CHOSEN, READS, Chosen
 from capsize.history.formats.field_names import part_of
 from capsize.history.formats.omissions import Omissions
@@ -36,6 +36,7 @@ from capsize.history.formats.operation_pairs import of_answers, with_calls_joine
 from capsize.history.formats.operation_table import LogTable, read_table
 from capsize.history.formats.operation_times import NEVER, read_times
 from capsize.history.formats.operation_values import with_types
+from capsize.history.formats.vocabulary import Part
 from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO
 
@@ -48,6 +49,7 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     omitted = Omissions()
     table = without_markers(read_table(path, chosen, omitted), chosen, omitted)
     layout = layout_of(table, chosen)
+    table = _with_only_times_packed(table, layout, chosen)
     parts = parts_of(table, layout, chosen)
     inner = unread_parts(table, chosen)
     omitted.fields = dict.fromkeys([*layout.unread, *inner])
@@ -75,6 +77,16 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
         refuse_lacking(table, chosen, Operations(table, parts["op"], chosen).are(READS))
     table = replace(table, columns={})
     return history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own=own, beside=beside)
+
+
+def _with_only_times_packed(table: LogTable, layout: Layout, chosen: Chosen) -> LogTable:
+    """Return the table in which only those dates are still packed that go to `read_times` as they are."""
+    times: tuple[Part, ...] = ("start", "end")
+    places = [chosen.places.get(part, ()) for part in times]
+    are_plain = not layout.calls and all(len(each) < 2 and not any(one.pattern for one in each) for each in places)
+    kept = {layout.names.get(part) for part in times} if are_plain else set()
+    columns = {name: cells if name in kept else unpacked(cells) for name, cells in table.columns.items()}
+    return replace(table, columns=columns)
 
 
 def without_markers(table: LogTable, chosen: Chosen, omitted: Omissions) -> LogTable:

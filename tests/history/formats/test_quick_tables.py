@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from capsize.errors import HistoryError
+from capsize.history.formats import read_history
 from capsize.history.formats.cells import cells_of, integers_in
 from capsize.history.formats.chosen import NOTHING_CHOSEN
 from capsize.history.formats.delimited import Delimited
 from capsize.history.formats.omissions import Omissions
-from capsize.history.formats.operation_times import _local_times
 from capsize.history.formats.operation_values import _typed, with_types
+from capsize.history.formats.usual_dates import local_times
 
 
 @given(st.lists(st.integers().map(str) | st.text("0123456789-,. e", max_size=4), max_size=4))
@@ -36,7 +40,7 @@ def test_quick_dates_are_exact(moments: list[tuple[int, str]], zoned: bool) -> N
     times = [np.datetime64(time_ns, "ns").astype(f"datetime64[{unit}]") for time_ns, unit in moments]
     zone = "+01:00" if zoned else ""
     expected = [int(time.astype("datetime64[ns]").astype(np.int64)) for time in times]
-    assert _local_times([f"{time}{zone}" for time in times], zone).tolist() == expected
+    assert local_times([f"{time}{zone}" for time in times], zone).tolist() == expected
 
 
 def test_quick_rows_are_those_of_the_general_way(tmp_path: Path) -> None:
@@ -47,3 +51,34 @@ def test_quick_rows_are_those_of_the_general_way(tmp_path: Path) -> None:
         assert (list(lines), columns) == table._parsed(2, text)
     for text in ("a,1,2\nb,3,4\r\n", "a,1,2\rx\nb,3,4\r\n", "a,1\nb,3,4,5\n", "a,1,2\nb"):
         assert table._split(2, text) is None
+
+
+def times_in(path: Path) -> object:
+    try:
+        history = read_history(path)
+    except HistoryError as error:
+        return str(error).partition(": ")[2]
+    return history.columns.call_ns.tolist(), history.columns.return_ns.tolist(), history.file_times
+
+
+@pytest.mark.parametrize("rows", [2, 1500])
+@pytest.mark.parametrize(
+    "last_end",
+    [
+        "2026-01-01T10:00:02.25Z",
+        "2026-01-01T11:00:02+01:00",
+        "2026-01-01T10:00:02",
+        "2026-01-01T09:00:00Z",
+        "2026-13-01T10:00:02Z",
+        "0001-01-01T00:00:00Z",
+        "-1",
+        "später",
+        "",
+    ],
+)
+def test_packed_dates_are_read_like_those_in_json(rows: int, last_end: str, tmp_path: Path) -> None:
+    start, ends = "2026-01-01T10:00:00Z", ["2026-01-01T10:00:01Z"] * rows + [last_end]
+    (tmp_path / "table").write_text("op,value,start,end\n" + "".join(f"put,1,{start},{end}\n" for end in ends), "utf-8")
+    records = [{"op": "put", "value": 1, "start": start, "end": end or None} for end in ends]
+    (tmp_path / "json").write_text(json.dumps(records))
+    assert times_in(tmp_path / "table") == times_in(tmp_path / "json")
