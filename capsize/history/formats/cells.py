@@ -41,9 +41,20 @@ def filled(cells: Cells) -> Mask:
         return given
     if cells.dtype != object:
         return np.ones(len(cells), dtype=bool)
-    addresses = np.frombuffer(cells.tobytes(), dtype=np.uintp)  # twenty times faster than comparing objects
-    mask: Mask = addresses != id(None)
+    mask: Mask = _addresses(cells) != id(None)
     return mask
+
+
+def among_objects(cells: Cells, others: Cells) -> Mask:
+    """Return which cells are the very objects in `others`. Equal cells may be other objects."""
+    known, addresses = np.sort(np.append(_addresses(others), np.uintp(0))), _addresses(cells)
+    mask: Mask = known[np.searchsorted(known, addresses, side="right") - 1] == addresses
+    return mask
+
+
+def _addresses(cells: Cells) -> npt.NDArray[np.uintp]:
+    """Return the `id` of each object; comparing these is twenty times faster than comparing objects."""
+    return np.frombuffer(cells.tobytes(), dtype=np.uintp)
 
 
 def is_packed(cells: Cells) -> bool:

@@ -16,6 +16,7 @@ from capsize.history.formats.cells import (
     Cells,
     Mask,
     among,
+    among_objects,
     cells_of,
     distinct,
     empty_cells,
@@ -162,7 +163,9 @@ class Outcomes:
     def _words_in_answers(self) -> Mask:
         """Return the rows whose answer may be a word: a text that no client wrote, or a word of the user."""
         answered = filled(self.result)
+        written = self.value[~self.reads & filled(self.value)]
         if not self.chosen.answers:
+            answered[answered] = ~among_objects(self.result[answered], written)
             answered[answered] = ~_are_digits(self.result[answered].tolist())
         if not answered.any():
             return answered
@@ -172,7 +175,6 @@ class Outcomes:
             if self.chosen.answers
             else set()
         )
-        written = self.value[~self.reads & filled(self.value)]
         try:
             answers.difference_update(written.tolist())
         except TypeError:  # an array or an object

@@ -20,6 +20,7 @@ from capsize.history.formats.delimited import Delimited
 from capsize.history.formats.field_names import part_of
 from capsize.history.formats.omissions import Omissions
 from capsize.history.formats.records import kind_of, record_blocks
+from capsize.history.formats.vocabulary import Part
 
 _TEXTS = frozenset({str, type(None)})
 _DATE = re.compile(r"\d{4}-\d\d-\d\d")
@@ -59,6 +60,8 @@ class TableBuilder:
         self._lines: list[Ints] = []
         self._blocks: dict[str, dict[int, Cells]] = {}
         self._shared: dict[str, dict[str | None, str | None] | None] = {}
+        self._recent: dict[str, str | None] = {"": None}
+        """The latest values and answers. An answer is usually such a value, and then both are one object."""
 
     def add(self, lines: Sequence[int], columns: Iterable[tuple[str, Sequence[Any]]]) -> None:
         """Add rows."""
@@ -69,12 +72,18 @@ class TableBuilder:
         )
 
     def _cells(self, name: str, items: Sequence[Any]) -> Cells:
-        parts = {part for part, places in self._chosen.places.items() if any(name == each.path for each in places)}
-        times = set(parts or [part_of(name)])
-        if self._textual and times <= {"start", "end"} and (dates := _packed_dates(items)) is not None:
+        parts: set[Part | None] = {
+            part for part, places in self._chosen.places.items() if any(name == each.path for each in places)
+        }
+        parts = parts or {part_of(name)}
+        if self._textual and parts <= {"start", "end"} and (dates := _packed_dates(items)) is not None:
             return dates
-        if times <= {"start", "end"} and (integers := _integers(items, are_ends=times == {"end"})) is not None:
+        if parts <= {"start", "end"} and (integers := _integers(items, are_ends=parts == {"end"})) is not None:
             return integers
+        if self._textual and parts <= {"value", "result"}:
+            if len(self._recent) > SHARED_MAX:
+                self._recent = {"": None}
+            return np.fromiter(map(self._recent.setdefault, items, items), dtype=object, count=len(items))
         shared = self._shared.setdefault(name, {"": None} if self._textual else {})
         if shared is not None:
             self._shared[name], known = None, len(shared)
