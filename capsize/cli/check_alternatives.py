@@ -17,7 +17,12 @@ from capsize.cli.check_open_answers import (
     question_on_zeros,
 )
 from capsize.cli.check_open_fields import open_fields, question_on_expiry, question_on_fields
-from capsize.cli.check_open_outcomes import question_on_denied_reads, question_on_errors, question_on_marks
+from capsize.cli.check_open_outcomes import (
+    question_on_conditions,
+    question_on_denied_reads,
+    question_on_errors,
+    question_on_marks,
+)
 from capsize.errors import HistoryError
 
 
@@ -30,6 +35,7 @@ def refuse_if_in_doubt(log: CheckedLog, *, valid: bool) -> None:
 def _questions_if_valid(log: CheckedLog) -> Iterator[str | None]:
     if log.chosen.function is None:
         yield question_on_denied_reads(log)
+        yield question_on_conditions(log)
 
 
 def _questions_if_invalid(log: CheckedLog) -> Iterator[str | None]:

@@ -1,4 +1,4 @@
-"""Questions about outcomes: an error or an unread field may say that an `ok` operation did not happen.
+"""Questions about outcomes: an `ok` operation may not have happened, and an error may be an answer.
 
 An unknown outcome allows all that `ok`, `fail` and "found another value" allow. So an anomaly that remains when the
 outcome is unknown remains in every meaning. Each function returns the question for the user, or None.
@@ -16,10 +16,10 @@ import numpy as np
 from capsize.cli.check_open_answers import is_number
 from capsize.cli.check_open_fields import SAMPLED, leaves
 from capsize.history.columns import History
-from capsize.history.formats.chosen import READS, blank, open_part, open_word
+from capsize.history.formats.chosen import READS, blank, open_part, open_word, segments
 from capsize.history.formats.field_names import part_of
 from capsize.history.formats.records import records_of
-from capsize.history.formats.vocabulary import DENIALS, NO_ERROR, TRUTHS, UNANSWERED, plain
+from capsize.history.formats.vocabulary import CONDITIONS, DENIALS, NO_ERROR, TRUTHS, UNANSWERED, plain
 from capsize.history.interning import NONE
 from capsize.history.operation import INFO, OK
 
@@ -59,6 +59,24 @@ def question_on_denied_reads(log: CheckedLog) -> str | None:
         return None
     options = " ".join(open_word(word, "nothing", "fail", "info") for word in words)
     return f"reads ended with {words[0]!r}, and the verdict depends on whether they found nothing; add {options}"
+
+
+def question_on_conditions(log: CheckedLog) -> str | None:
+    """Ask about errors like `ErrVersion`, if the valid log is invalid when they are certain answers."""
+    history = log.history
+    outcome = history.columns.outcome
+    for meaning, operations in (
+        ("false", history.has_f(["cas"]) & (outcome != OK)),
+        ("fail", history.has_f(["write", "put", "cas"]) & (outcome == INFO)),
+    ):
+        errors = dict.fromkeys(error for _, error in _errors(history, np.flatnonzero(operations).tolist()))
+        parts = (part for error in errors if log.chosen.error(error) is None for part in segments(error))
+        words = list(dict.fromkeys(filter(CONDITIONS.search, parts)))
+        other = log.read_again((), dict.fromkeys(words, meaning)) if words else None
+        if other is not None and log.is_invalid(other):
+            options = " ".join(open_word(word, "false", "fail", "info") for word in words[:SHOWN])
+            return f"the verdict depends on the meaning of the error {words[0][:60]!r}; add {options}"
+    return None
 
 
 def question_on_marks(log: CheckedLog, names: Sequence[str]) -> str | None:

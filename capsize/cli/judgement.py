@@ -274,7 +274,7 @@ def _judge_file(
             refuse_other_shapes(history, criterion)
         if verdict.valid is False and format in ("operations", "json", "edn"):
             _refuse_if_in_doubt(path, request, format, history, criterion, valid=False)
-        elif verdict.valid is True and format == "operations":
+        elif verdict.valid is True and format in ("operations", "json"):
             _refuse_if_in_doubt(path, request, format, history, criterion, valid=True)
 
     def take(verdict: Verdict) -> None:

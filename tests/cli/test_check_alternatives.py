@@ -312,6 +312,16 @@ LOGS: dict[str, tuple[Callable[[bool], str], list[str]]] = {
         lambda bad: edn(events(saw("?"), wrote(1), saw("?" if bad else 1))).replace('"?"', ":not-found"),
         ["--word not-found=nothing"],
     ),
+    "an error says that the version was old": (
+        lambda bad: rows(put("oak"), put("elm", err="ErrVersion"), get("elm" if bad else "oak")),
+        ["--word ErrVersion=fail"],
+    ),
+    "an error says that a cas found another value": (
+        lambda bad: lines(
+            events(wrote(1), ("cas", {"value": [1 if bad else 7, 8]}, {"type": "fail", "error": "Mismatch"}), saw(1))
+        ),
+        ["--word Mismatch=false"],
+    ),
     "the key is a zone": (lambda bad: lines(two_objects({"zone": "a"}, {"zone": "b"}, bad)), ["--field key=zone"]),
     "a put answers 0 if it is refused": (
         lambda bad: table("op,value,reply", "set,a,1", "set,b,0", "get,,a", "get,," if bad else "get,,a"),

@@ -1,4 +1,4 @@
-"""One history with a stale read and one without, in many shapes: no step gives the wrong verdict.
+"""One history with a stale read, with a lost write, and with neither, in many shapes: no step gives the wrong verdict.
 
 A user who knows the log adds true options, any subset of them. With all of them the verdict must be the right one.
 """
@@ -41,9 +41,10 @@ RIGHT = [
     Op(0, "read", "x", 103, 92, 95),
 ]  # fmt: skip
 STALE = [*RIGHT[:-1], RIGHT[-1]._replace(value=101)]
+LOST = [*RIGHT[:-1], RIGHT[-1]._replace(value=None)]
 NAMES = {
     "client": ("client", "Worker ID", "actor", "conn"), "op": ("op", "Method", "what", "fn"),
-    "key": ("key", "Register", "acct", "cell"), "value": ("value", "arg", "payload", "wrote"),
+    "key": ("key", "Register", "acct", "cell", "zone", "replica"), "value": ("value", "arg", "payload", "wrote"),
     "old": ("old", "Expected", "was", "guard"), "result": ("result", "Reply", "got", "saw"),
     "found": ("swapped", "applied", "won", "hit"), "outcome": ("status", "Outcome", "fate", "how"),
     "start": ("start", "Called", "t0", "since"), "end": ("end", "Finished", "t1", "until"),
@@ -86,18 +87,24 @@ class Shape:
         verbs = dict(zip(VERBS[0], dice.choice(VERBS), strict=True))
         outcomes = dict(zip(OUTCOMES[0], dice.choice(OUTCOMES), strict=True))
         time, no_ends = dice.choice(TIMES)
-        no_end, nothing = dice.choice(no_ends), dice.choice((None, "not found", "<void>"))
+        no_end, nothing = dice.choice(no_ends), dice.choice((None, "not found", "<void>", False))
         written = dice.choice((int, "v{}".format, "red, {}".format))
         inside, two_lines = ("key", "value", "old") if nested else (), dice.random() < 0.3
         omits_false, one_column = dice.random() < 0.3, not nested and dice.random() < 0.25
+        ok_with_error = not two_lines and dice.random() < 0.3
+        inverts = not omits_false and nothing is not False and dice.random() < 0.3
+        names["found"] = "conflict" if inverts else names["found"]
+        outcomes["info"] = outcomes["ok"] if ok_with_error else outcomes["info"]
         for part, name in names.items():
             path = f"call.{name}" if part in inside else name
             unused = (part == "result" and one_column) or (two_lines and part in ("end", "outcome"))
             if (path not in NAMES[part][:2] and not unused) or (two_lines and part == "start"):
                 self.options.append(("--field", f"{part}={path}"))
         words = [(theirs, ours) for ours, theirs in (*verbs.items(), *outcomes.items()) if theirs != ours]
-        words = [(theirs, ours) for theirs, ours in words if not (two_lines and ours == "info")]
-        words += [(nothing, "nothing")] if nothing else []
+        words = [(theirs, ours) for theirs, ours in words if not ((two_lines or ok_with_error) and ours == "info")]
+        words += [] if nothing is None else [(str(nothing), "nothing")]
+        words += [("no reply", "info")] if ok_with_error else []
+        words += [("Y", "false"), ("N", "true")] if inverts else []
         words += [("", "false")] if omits_false else []
         words += [("asking", "invoke")] if two_lines else []
         self.options += [("--word", f"{theirs}={ours}") for theirs, ours in words]
@@ -109,11 +116,16 @@ class Shape:
             call = {names[part]: item for part, item in asked.items()}
             call = {"call": call} if nested else call
             answer = {names["found"]: op.swapped or (None if omits_false else op.swapped)}
+            if inverts and op.swapped is not None:
+                answer = {names["found"]: "N" if op.swapped else "Y"}
             if op.f == "read":
                 answer[names["value" if one_column else "result"]] = value
             ending = {names["outcome"]: outcomes[op.outcome]}
+            end = op.end
+            if ok_with_error and op.outcome == "info":
+                ending["error"], end = "no reply", op.start
             if not two_lines:
-                times = {names["start"]: time(op.start), names["end"]: no_end if op.end is None else time(op.end)}
+                times = {names["start"]: time(op.start), names["end"]: no_end if end is None else time(end)}
                 timed.append((dice.randrange(100), head | call | answer | ending | times))
                 continue
             timed.append((op.start, head | call | {names["outcome"]: "asking", names["start"]: time(op.start)}))
@@ -141,7 +153,7 @@ def check(path: Path, options: list[tuple[str, str]], capsys: pytest.CaptureFixt
 def test_no_step_gives_the_wrong_verdict(first: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "log"
     for shape in map(Shape, range(first, first + 20)):
-        for right, history in enumerate((RIGHT, STALE)):
+        for right, history in ((0, RIGHT), (1, LOST if shape.seed % 2 else STALE)):
             path.write_text(shape.text(history), newline="")
             code, output = check(path, shape.options, capsys)
             assert code == right, (shape, path.read_text(), output)

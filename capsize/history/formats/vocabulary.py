@@ -99,6 +99,8 @@ VERSIONS = frozenset({"version", "revision"})
 """Names of ignored fields that a write may depend on."""
 DENIALS = frozenset({"false", "no", "0"})
 """The words for `info` that programs also write for a read that found nothing, and for a write that was refused."""
+CONDITIONS = re.compile("mismatch|conflict|precondition|version|compar", re.IGNORECASE)
+"""Parts of errors that may be an answer: the condition of a cas or a write did not hold."""
 EXPIRY = re.compile("ttl|expir|lease")
 """The beginnings of names of fields that may let a value vanish."""
 MOMENTS = ("time", "timestamp", "ts", "at")
