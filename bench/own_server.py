@@ -1,9 +1,9 @@
-"""Measure what default runs find in a server that is plugged in as a user's own: examples/planted/raftkv.
+"""Measure what default runs find in a server that is plugged in as a user's own: raftkv or hashikv.
 
-    python bench/own_server.py --figures FILE                 # up to three default runs for each bug
-    python bench/own_server.py --figures FILE --campaign      # and the rest of a default campaign
-    python bench/own_server.py --figures FILE --control 6     # six default runs of the server without a bug
-    python bench/own_server.py --figures FILE --table         # only print what FILE holds
+    python bench/own_server.py raftkv --figures FILE                 # up to three default runs for each bug
+    python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
+    python bench/own_server.py raftkv --figures FILE --control 6     # six default runs of the server without a bug
+    python bench/own_server.py raftkv --figures FILE --table         # only print what FILE holds
 
 Each run adds a line to FILE, so the same command continues after an interruption. A bug counts as found if a run is
 invalid. A campaign begins with the first default run; its later runs are made only while it has found nothing.
@@ -24,26 +24,26 @@ from capsize.campaign.matrix import matrix
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.run.provenance import commit
 
-SERVER = Path(__file__).resolve().parent.parent / "examples" / "planted" / "raftkv"
-SYSTEM = str(SERVER / "system.toml")
+PLANTED = Path(__file__).resolve().parent.parent / "examples" / "planted"
+SERVERS = ("raftkv", "hashikv")
 SEEDS = (1, 2, 3)
 NO_BUG = "none"
 RUN_TIMEOUT_S = 600
 NOT_FOUND, NOT_MEASURED = "not found", "not measured"
 
 
-def default_runs(bug: str, seeds: Sequence[int] = SEEDS) -> list[RunConfig]:
+def default_runs(server: str, bug: str, seeds: Sequence[int] = SEEDS) -> list[RunConfig]:
     """Return the runs of `capsize run` with these seeds."""
-    return [RunConfig(seed=seed, system=SYSTEM, backend="local", options={"bug": bug}) for seed in seeds]
+    system = str(PLANTED / server / "system.toml")
+    return [RunConfig(seed=seed, system=system, backend="local", options={"bug": bug}) for seed in seeds]
 
 
-def campaign_runs(bug: str) -> list[RunConfig]:
+def campaign_runs(server: str, bug: str) -> list[RunConfig]:
     """Return the runs of `capsize campaign --seed 1`."""
-    base = default_runs(bug)[0]
+    base = default_runs(server, bug)[0]
     free = {name for run in DEFAULT_RUNS.values() for name in run.load}
-    return matrix(
-        base, systems=[SYSTEM], workloads=[base.workload], faults=[(DEFAULT,)], runs=len(DEFAULT_RUNS), free=free
-    )
+    runs = len(DEFAULT_RUNS)
+    return matrix(base, systems=[base.system], workloads=[base.workload], faults=[(DEFAULT,)], runs=runs, free=free)
 
 
 class Figures:
@@ -63,7 +63,7 @@ class Figures:
         if known := self.of(config):
             return known
         argv = [
-            sys.executable, "-m", "capsize", "run", "--system", SYSTEM, "--backend", config.backend,
+            sys.executable, "-m", "capsize", "run", "--system", config.system, "--backend", config.backend,
             "--opt", f"bug={config.options['bug']}", "--faults", config.faults[0], "--workload", config.workload,
             "--concurrency", str(config.concurrency), "--rate", str(config.rate), "--seed", str(config.seed),
             "--name", config.options["bug"], "--store", str(self.store), "--json", "--quiet",
@@ -103,10 +103,10 @@ class Figures:
         return NOT_FOUND
 
 
-def table(figures: Figures, bugs: Sequence[dict[str, str]]) -> Iterator[str]:
+def table(figures: Figures, server: str, bugs: Sequence[dict[str, str]]) -> Iterator[str]:
     """Yield the lines of a Markdown table with each bug, and the sums."""
     yield from ("| bug | kind | three default runs | default campaign |", "|---|---|---|---|")
-    cells = [[figures.cell(runs(bug["name"])) for runs in (default_runs, campaign_runs)] for bug in bugs]
+    cells = [[figures.cell(runs(server, bug["name"])) for runs in (default_runs, campaign_runs)] for bug in bugs]
     for bug, (by_runs, by_campaign) in zip(bugs, cells, strict=True):
         yield f"| `{bug['name']}` | {bug['kind']} | {by_runs} | {by_campaign} |"
     by_runs, by_campaign = map(_total, zip(*cells, strict=True))
@@ -120,22 +120,23 @@ def _total(column: Sequence[str]) -> str:
 def main() -> int:
     """Make the missing runs, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("server", choices=SERVERS)
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--campaign", action="store_true")
     parser.add_argument("--control", type=int, default=0, metavar="RUNS")
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
-    bugs = json.loads((SERVER / "bugs.json").read_text())
-    series = [default_runs(bug["name"]) for bug in bugs]
-    series += [campaign_runs(bug["name"]) for bug in bugs if asked.campaign]
+    bugs = json.loads((PLANTED / asked.server / "bugs.json").read_text())
+    series = [default_runs(asked.server, bug["name"]) for bug in bugs]
+    series += [campaign_runs(asked.server, bug["name"]) for bug in bugs if asked.campaign]
     if asked.control:
-        series = [[config] for config in default_runs(NO_BUG, range(1, asked.control + 1))]
+        series = [[config] for config in default_runs(asked.server, NO_BUG, range(1, asked.control + 1))]
     with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder:
         figures = Figures(asked.figures, asked.store or Path(folder))
         for configs in [] if asked.table else series:
             figures.make_until_found(configs)
-    print("\n".join(table(figures, bugs)))
+    print("\n".join(table(figures, asked.server, bugs)))
     return 0
 
 

@@ -208,7 +208,8 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
             ("lead-after-restart",), ("transfer-leader",),
         ),
         brisk_extras=(
-            (("transfer-leader:failing",), ("power-loss:all",)), (("kill-leader",), ("power-loss:all",)),
+            (("transfer-leader:failing",), ("power-loss:all",)),
+            (("power-loss:all", "kill-leader"),),
             (("wipe-rejoin", "kill-leader"),),
         ),
     ),

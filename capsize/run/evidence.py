@@ -40,7 +40,7 @@ DISK_LOG = "disk.jsonl"
 """The log in which capsize's own file system records each fsync."""
 SET_NS = 100_000
 """If the wall clock has moved by more against the monotonic one, it was set."""
-HELD_BYTES = 8 << 20
+HELD_BYTES = 24 << 20
 """Traces up to this size, all together, are kept in memory instead of being read twice, which is faster."""
 
 

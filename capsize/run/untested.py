@@ -171,6 +171,8 @@ def note(
 
 
 def traits_of(word: str) -> Collection[str]:
-    """Return the name of a fault, and what it needs and does."""
+    """Return the name of a fault, that of the fault which it varies, and what it needs and does."""
     fault = FAULTS.get(word)
-    return {word} if fault is None else {word, *fault.needs, *fault.hooks, *(fault.does or ())}
+    if fault is None:
+        return {word}
+    return {word, word.partition(":")[0], *fault.needs, *fault.hooks, *(fault.does or ())}

@@ -6,11 +6,13 @@ progress message: etcd sends it after all changes up to its revision.
 
 from __future__ import annotations
 
-import base64
+import binascii
 import json
 from collections.abc import Mapping
 from itertools import groupby
 from typing import Any
+
+import orjson
 
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import DefiniteError
@@ -67,7 +69,7 @@ class EtcdWatch:
             if not events:  # the progress message
                 self.next = max(self.next, int(message["header"]["revision"]) + 1)
                 break
-            others = (event for event in events if not base64.b64decode(event["kv"]["key"]).startswith(KEPT))
+            others = (event for event in events if not binascii.a2b_base64(event["kv"]["key"]).startswith(KEPT))
             for revision, group in groupby(others, key=lambda event: int(event["kv"]["mod_revision"])):
                 changes.append((revision, tuple(map(_change, group))))
                 self.next = max(self.next, revision + 1)
@@ -100,7 +102,7 @@ class EtcdWatch:
         self._stream.expect_within(wait_s)
         while not (line := self._stream.line()):
             pass
-        message = json.loads(line)
+        message = orjson.loads(line)
         if "result" not in message:
             raise ConnectionResetError(f"the watch ended: {message}")
         return dict(message["result"])
@@ -114,8 +116,10 @@ def _change(event: Mapping[str, Any]) -> tuple[Value, Value]:
 
 def _value(text: str) -> Value:
     """Return a key or value of capsize's clients, which write JSON; others, such as those of locks, as text."""
-    data = base64.b64decode(text)
+    data = binascii.a2b_base64(text)
     try:
+        if data.isdigit() and not data.startswith(b"0"):  # as most are; `json` takes ten times as long
+            return int(data)
         return freeze(json.loads(data))
     except (ValueError, TypeError, RecursionError):
         return data.decode(errors="backslashreplace")

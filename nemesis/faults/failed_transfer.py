@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import threading
 import time
 from dataclasses import dataclass
 
@@ -13,6 +14,8 @@ from capsize.nemesis.faults.partition import Partition
 
 BEHIND_S = 0.1
 """How long the follower misses entries before the request, so that the leader has to wait for it."""
+ANSWER_S = 0.3
+"""How long the probe waits for the answer. Some leaders answer only when the transfer has succeeded."""
 
 
 @dataclass(frozen=True)
@@ -48,9 +51,16 @@ class FailedTransfer(Partition):
         leader, _ = active.admin.leader()
         if leader is None or leader in plan.targets:
             return Probe(False, {**cut.seen, "leader": leader})
-        answer = "accepted"
-        try:
-            active.admin.transfer(leader, plan.targets[0])
-        except Exception as error:  # a client call
-            answer = in_words(error)
-        return Probe(cut.holds, {**cut.seen, "leader": leader, "answer": answer})
+        answers = ["none yet"]
+
+        def ask() -> None:
+            try:
+                active.admin.transfer(leader, plan.targets[0])
+                answers.append("accepted")
+            except Exception as error:  # a client call
+                answers.append(in_words(error))
+
+        asking = threading.Thread(target=ask, name="failing transfer", daemon=True)
+        asking.start()
+        asking.join(ANSWER_S)
+        return Probe(cut.holds, {**cut.seen, "leader": leader, "answer": answers[-1]})

@@ -27,7 +27,7 @@ class LoseReplies(Partition):
     target: tuple[str, ...] | str = "follower-minority"
     shape: str = "deaf"
     lost_s: float = 0.15
-    times: int = 3
+    times: int = 2
 
     word = "lose-replies"
     picks_leader = True

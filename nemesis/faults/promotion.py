@@ -16,7 +16,6 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.restarts import stop_gracefully
 
 POLL_S = 0.1
-ENDS_WITHIN_S = 3.0
 CAUGHT_UP_WITHIN_S = 5.0
 LEADS_WITHIN_S = 2.0
 
@@ -32,6 +31,7 @@ class LeadAfterRestart(Kill):
     target: tuple[str, ...] | str = "follower-minority"
     dead_s: float = 0.2
     serve_s: float = 0.7
+    grace_s: float = 3.0
 
     word = "lead-after-restart"
     hooks = frozenset({"status", "transfer_leadership"})
@@ -42,11 +42,11 @@ class LeadAfterRestart(Kill):
 
     def shortened(self) -> Fault:
         """Return the variant for one node, whose log was just repaired or replaced by a snapshot."""
-        return replace(self, target="recovered", dead_s=0.0, serve_s=self.serve_s / 2)
+        return replace(self, target="recovered", dead_s=0.0, serve_s=self.serve_s / 2, grace_s=0.3)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         first, *others = plan.targets
-        return stop_gracefully(number, [first], active, ENDS_WITHIN_S) | active.hold(self.state, number, others)
+        return stop_gracefully(number, [first], active, self.grace_s) | active.hold(self.state, number, others)
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         """Restart the nodes, and hand leadership to one after the other, even if the fault's time is over."""

@@ -68,6 +68,7 @@ def test_a_transfer_to_a_node_that_is_cut_off_lands_whatever_the_leader_answers(
 
     world, active, situation = cluster(transfer)
     monkeypatch.setattr(failed_transfer, "BEHIND_S", 0.0)
+    monkeypatch.setattr(failed_transfer, "ANSWER_S", 60.0)
     fault = FailedTransfer(("n3",))
     plan = fault.plan(situation, random.Random(1), active)
     fault.inject(1, plan, active)

@@ -1,0 +1,195 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	logFile          = "log"
+	entryCacheSize   = 256
+	lazySyncInterval = 10 * time.Second
+)
+
+// logStore is a raft.LogStore in one append-only file, which it rewrites to
+// delete entries. It keeps every entry in memory too, encoded.
+type logStore struct {
+	disk disk
+	bug  bug
+
+	writing  ioLock
+	file     file
+	lastSync time.Time
+	failed   error // after a failed write the file's content is unknown
+
+	mu          sync.Mutex
+	entries     map[uint64][]byte
+	first, last uint64
+	cache       [entryCacheSize]*raft.Log // recently read entries, decoded
+}
+
+func openLogStore(d disk, b bug) (*logStore, error) {
+	data, _, err := readIfExists(d, logFile)
+	if err != nil {
+		return nil, err
+	}
+	s := &logStore{disk: d, bug: b, writing: newIOLock(), entries: map[uint64][]byte{}}
+	for len(data) > 0 {
+		payload, rest, err := nextRecord(data)
+		if err != nil {
+			if containsRecord(data) || b == bugTornTailFatal {
+				return nil, fmt.Errorf("log, after entry %d: %w", s.last, err)
+			}
+			break // an interrupted append, which nobody acknowledged
+		}
+		var entry raft.Log
+		if err := json.Unmarshal(payload, &entry); err != nil {
+			return nil, fmt.Errorf("log, after entry %d: %w", s.last, err)
+		}
+		s.remember(entry.Index, payload)
+		data = rest
+	}
+	return s, s.rewrite(s.entries)
+}
+
+// remember adds an entry to memory. The caller holds mu.
+func (s *logStore) remember(index uint64, payload []byte) {
+	s.entries[index] = payload
+	if s.first == 0 || index < s.first {
+		s.first = index
+	}
+	s.last = max(s.last, index)
+}
+
+// rewrite replaces the file. The caller holds writing.
+func (s *logStore) rewrite(entries map[uint64][]byte) error {
+	var buf []byte
+	for _, index := range slices.Sorted(maps.Keys(entries)) {
+		buf = appendRecord(buf, entries[index])
+	}
+	f, err := replaceFile(s.disk, logFile, buf)
+	if err != nil {
+		return err
+	}
+	if s.file != nil {
+		s.file.Close()
+	}
+	s.file = f
+	return nil
+}
+
+// append adds records to the file. The caller holds writing.
+func (s *logStore) append(records []byte) error {
+	if err := failpoint("before_append"); err != nil {
+		return err
+	}
+	if _, err := s.file.Write(records); err != nil {
+		return err
+	}
+	if err := failpoint("after_append"); err != nil {
+		return err
+	}
+	if s.bug != bugLazyFsync || time.Since(s.lastSync) >= lazySyncInterval {
+		s.lastSync = time.Now()
+		if err := s.file.Sync(); err != nil {
+			return err
+		}
+	}
+	return failpoint("after_fsync")
+}
+
+func (s *logStore) FirstIndex() (uint64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.first, nil
+}
+
+func (s *logStore) LastIndex() (uint64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last, nil
+}
+
+func (s *logStore) GetLog(index uint64, out *raft.Log) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	slot := index % entryCacheSize
+	if s.cache[slot] == nil || s.cache[slot].Index != index {
+		payload, ok := s.entries[index]
+		if !ok {
+			return raft.ErrLogNotFound
+		}
+		entry := new(raft.Log)
+		if err := json.Unmarshal(payload, entry); err != nil {
+			return err
+		}
+		s.cache[slot] = entry
+	}
+	*out = *s.cache[slot]
+	return nil
+}
+
+func (s *logStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
+
+func (s *logStore) StoreLogs(entries []*raft.Log) error {
+	var records []byte
+	payloads := make([][]byte, len(entries))
+	for i, entry := range entries {
+		payload, err := json.Marshal(entry)
+		if err != nil {
+			return err
+		}
+		payloads[i], records = payload, appendRecord(records, payload)
+	}
+
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if s.failed != nil { // start again from what is known to be stored
+		if err := s.rewrite(s.entries); err != nil {
+			return err
+		}
+	}
+	if s.failed = s.append(records); s.failed != nil {
+		return s.failed
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, entry := range entries {
+		s.remember(entry.Index, payloads[i])
+	}
+	return nil
+}
+
+func (s *logStore) DeleteRange(from, to uint64) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	kept := maps.Clone(s.entries)
+	maps.DeleteFunc(kept, func(index uint64, _ []byte) bool { return from <= index && index <= to })
+	if s.failed = s.rewrite(kept); s.failed != nil {
+		return s.failed
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.entries, s.first, s.last = map[uint64][]byte{}, 0, 0
+	for index, payload := range kept {
+		s.remember(index, payload)
+	}
+	if s.bug != bugStaleEntryCache {
+		clear(s.cache[:])
+	}
+	return nil
+}
+
+func (s *logStore) Close() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	defer s.file.Close()
+	return s.file.Sync()
+}
