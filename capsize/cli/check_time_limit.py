@@ -86,7 +86,7 @@ def _report(judge: Judge, confirm: Confirm | None, budget: Budget, limit_s: floa
 
     def send_confirmed(verdict: Verdict) -> None:
         if confirm is not None:
-            send(verdict if verdict.valid is None else _unconfirmed(verdict, limit_s))
+            send(verdict if verdict.valid == "unknown" else _unconfirmed(verdict, limit_s))
             confirm(verdict)
         send(verdict)
 

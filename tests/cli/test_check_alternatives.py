@@ -447,3 +447,15 @@ def test_the_time_limit_ends_the_check_of_other_readings(
     code, output = check(path, "--time-limit 60", capsys)
     assert (code, "the log is invalid as capsize read it" in output, "'slot'" in output) == (2, True, True), output
     assert check(path, "--time-limit 60 --field key=slot", capsys)[0] == 1
+
+
+@pytest.mark.parametrize(
+    "text",
+    [edn(events(wrote(1, error="late"), saw(1))), table("op,value,status,err", "put,1,ok,late", "get,1,ok,")],
+)
+def test_the_error_of_an_ok_operation_is_noted(text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (path := tmp_path / "log").write_text(text)
+    code, output = check(path, "", capsys)
+    assert (code, "--word late=<ok|fail|info>" in output) == (0, True), output
+    code, output = check(path, "--word late=ok", capsys)
+    assert (code, "not judged" in output) == (0, False), output

@@ -115,7 +115,7 @@ class Shape:
             head = {names["client"]: op.client, names["op"]: verbs[op.f]}
             call = {names[part]: item for part, item in asked.items()}
             call = {"call": call} if nested else call
-            answer = {names["found"]: op.swapped or (None if omits_false else op.swapped)}
+            answer: dict[str, Any] = {names["found"]: op.swapped or (None if omits_false else op.swapped)}
             if inverts and op.swapped is not None:
                 answer = {names["found"]: "N" if op.swapped else "Y"}
             if op.f == "read":

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
+from itertools import compress
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from capsize.history.formats.event_fields import Settled
 from capsize.history.formats.foreign_faults import in_our_words
 from capsize.history.formats.jepsen_clients import NO_PROCESS, Clients
 from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.vocabulary import NO_ERROR, plain
 from capsize.history.operation import Unordered, freeze
 from capsize.history.pairing import Events, Pairing
 
@@ -110,6 +112,7 @@ class _Values:
         if set(map(type, events.f)) - {str, type(None)}:
             at = next(at for at, f in enumerate(events.f) if not isinstance(f, str | None))
             raise self._pairing.error(f"f is {events.f[at]!r}; expected a keyword", events.line[at])
+        self._note_overruled(events)
         settled = self._settled(events)
         self._unwrap(events)
         arguments = self._read_requests(events)
@@ -125,6 +128,12 @@ class _Values:
             self._refuse_other_reads(events, rows)
         if self._form.independent:
             self._refuse_other_keys(events, rows)
+
+    def _note_overruled(self, events: Events) -> None:
+        """Note the errors of ok events."""
+        for kind, error in compress(zip(events.type, events.error, strict=True), events.error):
+            if kind == "ok" and plain(error) not in NO_ERROR and self._chosen.error(error) is None:
+                self._omitted.overruled[str(error)] += 1
 
     def _settled(self, events: Events) -> dict[int, bool | None]:
         """Return the answers that errors and words stand for, by place; their events are `fail` for the moment."""

@@ -22,6 +22,7 @@ class Omissions:
     reasons     (operation, error or outcome) -> how many reads or cas ended so, without an answer
     empty       the text of an answer or error -> how often it counts as "nothing there"
     answers     operation -> how many of its answers were dropped; `sample` is the first of them
+    overruled   the error of an operation that counts as ok -> how often
     other       further notes
     of_events   the file has Jepsen's or capsize's events, for which `--field previous` does not work
     """
@@ -32,6 +33,7 @@ class Omissions:
     empty: Counter[str] = field(default_factory=Counter[str])
     answers: Counter[str] = field(default_factory=Counter[str])
     sample: Any = None
+    overruled: Counter[str] = field(default_factory=Counter[str])
     other: list[str] = field(default_factory=list[str])
     of_events: bool = False
 
@@ -58,6 +60,11 @@ class Omissions:
             notes.append(self._reasons_note())
         if self.answers:
             notes.append(unjudged_answers(self.answers, self.sample, of_events=self.of_events))
+        for text, _ in self.overruled.most_common(1):
+            notes.append(
+                f"not judged: the errors of {self.overruled.total():,} ok operations, such as {text[:60]!r}; say what "
+                f"it means with {open_word(text[:200], 'ok', 'fail', 'info')}"
+            )
         if self.skipped:
             lines = ", ".join(map(str, sorted(self.skipped)[:SHOWN]))
             more = f" and {len(self.skipped) - SHOWN:,} more" if len(self.skipped) > SHOWN else ""

@@ -269,7 +269,7 @@ class Outcomes:
                 rows = rows if item == "-" else rows[self.reads[rows]]
                 self.empty[rows] = self.reads[rows]
                 if self.reads[rows].any() and item not in NULLS:
-                    self.omitted.empty[item] += int(self.reads[rows].sum())
+                    self.omitted.empty[str(item)] += int(self.reads[rows].sum())
             else:
                 continue
             self.result[rows] = None
@@ -288,6 +288,8 @@ class Outcomes:
                 self.outcome[rows[(self.outcome[rows] == OK) & ~self._explained[rows]]] = INFO
             if means_empty(item):
                 self._found_nothing(rows)
+            elif overruled := int(((self.outcome[rows] == OK) & ~self._explained[rows]).sum()):
+                self.omitted.overruled[str(item)] += overruled
         self.error[self.empty] = None
 
     def _read_found(self, column: Cells) -> None:
