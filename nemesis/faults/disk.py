@@ -16,6 +16,7 @@ from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_at_each, preset
 from capsize.nemesis.faults.process import look_gone, look_running
+from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint
 
 HEAL_WAIT_S = 5.0
@@ -130,7 +131,7 @@ class SlowDisk(DiskFault):
     """"fsync" or "write": only these are slow, each by `stall_ms`; "": the whole disk blocks now and then."""
     state = "slow"
     does = frozenset()
-    hits = ("leader", "one", "minority")
+    hits: ClassVar[tuple[Target, ...]] = ("leader", "one", "minority")
     phase = 0.72
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
@@ -248,7 +249,7 @@ class PowerLoss(DiskFault):
     state = "off"
     needs = frozenset({"power"})
     does = frozenset({"restarts"})
-    hits = ("leader", "one", "minority", "majority", "all", "all")
+    hits: ClassVar[tuple[Target, ...]] = ("leader", "one", "minority", "majority", "all", "all")
     phase = 0.15
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:

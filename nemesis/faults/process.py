@@ -130,7 +130,7 @@ class PauseProcess(StateFault):
     short = "pause"
     needs = frozenset({"processes"})
     does = frozenset()
-    hits = ("leader", "leader", "one", "minority")
+    hits: ClassVar[tuple[Target, ...]] = ("leader", "leader", "one", "minority")
     phase = 0.2
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
