@@ -1,0 +1,99 @@
+"""One stored trial for each mutant: its history, verdict, terminal text, issue and first screen must not change unseen.
+
+If a change is meant, write the files anew and read their diff:
+
+    CAPSIZE_GOLDEN=write pytest tests/golden
+
+That also adds a trial for a mutant that has none. A changed `history` or `traces` line is never meant: stored trials
+must repeat byte for byte.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import html
+import json
+import os
+import re
+from pathlib import Path
+
+import pytest
+
+from capsize.campaign.scripted_trials import plain_trials
+from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.trial import Trial
+from capsize.history.verdict import Verdict
+from capsize.raft.mutants import catalogue
+from capsize.report import text
+from capsize.report.issue import write_issue
+from capsize.simulator.script import all_scripts, named_script
+
+HERE = Path(__file__).parent
+WRITE = os.environ.get("CAPSIZE_GOLDEN") == "write"
+CLEAN = "clean"
+MAX_SEEDS = 30
+NEED_REAL_NODES = {"disk.no_folder_sync", "disk.rename_unsynced"}
+MUTANTS = [
+    mutant.name
+    for mutant in catalogue()
+    if not mutant.control and not mutant.name.startswith("txn.") and mutant.name not in NEED_REAL_NODES
+]
+
+
+def find_trial(testbed, name) -> Trial:
+    """Return the first generated run that shows the mutant, or else the first script."""
+    for seed in range(MAX_SEEDS):
+        trial = testbed.draw(seed)
+        if name == CLEAN or testbed.carry_out(trial).valid is False:
+            return trial
+    for script in all_scripts():
+        for result in testbed.carry_out_all(plain_trials(testbed, named_script(script, "script"))):
+            if result.valid is False:
+                return result.trial
+    raise AssertionError(f"nothing shows {name}")
+
+
+def digest(*paths: Path) -> str:
+    return hashlib.sha256(b"".join(path.read_bytes() for path in paths)).hexdigest()[:16]
+
+
+def first_screen(page: str) -> str:
+    """Return the text from the verdict to the end of the first anomaly's small timeline."""
+    start = page.index('<header class="top">')
+    scene = page.find('id="scene"', start)
+    end = page.index("<figcaption>", scene) if scene >= 0 else page.index("</header>", start)
+    markup = re.sub(r"<(script|style|textarea)\b.*?</\1>", "", page[start:end], flags=re.DOTALL)
+    lines = (" ".join(html.unescape(re.sub(r"<[^>]*>", " ", line)).split()) for line in markup.splitlines())
+    return "\n".join(line for line in lines if line)
+
+
+def described(folder: Path) -> str:
+    """Return what is pinned of a stored run, without what differs between machines and days."""
+    verdict = Verdict.from_json(json.loads((folder / "verdict.json").read_text()))
+    write_issue(folder)
+    issue = (folder / "issue.md").read_text().partition("\n## ")[0] if verdict.valid is False else ""
+    sections = {
+        "history": digest(folder / "history.jsonl"),
+        "traces": digest(*sorted(folder.glob("nodes/*/trace.jsonl"))),
+        "verdict": "\n".join([str(verdict.valid), *(f"{one.name}: {one.because[0]}" for one in verdict.anomalies)]),
+        "terminal": text.render(verdict, workload="kv", seed=0, report=None, repeat="…"),
+        "issue": issue.strip(),
+        "first screen": first_screen((folder / "report.html").read_text()),
+    }
+    whole = "".join(f"== {title}\n{content}\n" for title, content in sections.items())
+    return re.sub(r"\d{4}-\d\d-\d\d[ T\d:+]*", "DATE", whole.replace(str(folder), "FOLDER"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [CLEAN, *MUTANTS])
+def test_a_stored_trial_gives_the_same_result(name, tmp_path) -> None:
+    testbed = simulated_core("raft", fixed={"mutant": "" if name == CLEAN else name})
+    stored, expected = HERE / "trials" / f"{name}.json", HERE / "expected" / f"{name}.txt"
+    if WRITE and not stored.exists():
+        stored.write_text(json.dumps(find_trial(testbed, name).to_json()) + "\n")
+    testbed.keep(Trial.from_json(json.loads(stored.read_text())), tmp_path / "run", "capsize simulate")
+    actual = described(tmp_path / "run")
+    assert f"== verdict\n{name == CLEAN}\n" in actual
+    if WRITE:
+        expected.write_text(actual)
+    assert actual == expected.read_text()
