@@ -12,10 +12,10 @@ import re
 from collections.abc import Iterable, Mapping
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.text.joining import joined
 
 NAME = "alarms"
 LOSE_DATA = ("power-loss", "dead-disk", "full-disk", "fail-fsync")

@@ -19,11 +19,11 @@ from capsize.checker.active_faults import ActiveFault, at, faults_between
 from capsize.checker.checker import safety_verdict
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Line, Timeline
 from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.text.joining import joined
 
 NAME = "crashes"
 FROM_OUTSIDE = frozenset({1, 2, 9, 15})

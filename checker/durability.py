@@ -19,11 +19,11 @@ import numpy.typing as npt
 from capsize.checker.active_faults import at
 from capsize.checker.checker import safety_verdict
 from capsize.checker.invariants.trace import TraceEvent
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.text.joining import joined
 
 NAME = "durability"
 VOTES = "votes-on-disk"

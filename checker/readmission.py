@@ -14,10 +14,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.text.joining import joined
 
 NAME = "readmission"
 LINE = "member-refused"

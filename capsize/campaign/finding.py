@@ -20,7 +20,7 @@ from capsize.campaign.shrink import Candidate, Memory, Shrinker, Tally, seen_at_
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.stall import LEFT_BEHIND, STALLS
 from capsize.history import store
-from capsize.report.plain import count
+from capsize.text.formatting import count
 
 FILE = "finding.json"
 BY_TIME = STALLS - {LEFT_BEHIND}

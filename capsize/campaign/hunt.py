@@ -37,8 +37,8 @@ from capsize.campaign.workers import InProcess, Workers
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words
 from capsize.history import store
-from capsize.report.plain import count
 from capsize.run.interrupts import EndedEarly, Interruption, interruptible
+from capsize.text.formatting import count
 
 log = logging.getLogger(__name__)
 

@@ -13,8 +13,8 @@ from capsize.history import store
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.report.issue import known_bugs, proof, to_repeat, where, write_issue
 from capsize.report.page.meaning import anomaly_name, meaning_of, meaning_of_finding
-from capsize.report.plain import count, visible
 from capsize.report.stored import FINDING, StoredRun
+from capsize.text.formatting import count, visible
 
 
 def issue(finding: HuntFinding, system: str, command: str) -> str:

@@ -25,11 +25,11 @@ from capsize.history import store
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.nemesis.trigger import Failpoint, Serving
-from capsize.report.plain import count
 from capsize.run.interrupts import EndedEarly
 from capsize.run.progress import ProgressListener
 from capsize.run.provenance import commit
 from capsize.run.runner import run
+from capsize.text.formatting import count
 
 LEAD_S = 1.0
 """Load before the first fault of a shrunk run."""

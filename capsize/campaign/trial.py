@@ -13,8 +13,8 @@ from capsize.errors import UsageError
 from capsize.history.store import read_json
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.page.meaning import anomaly_name
-from capsize.report.plain import count
 from capsize.run.ignoring import first_ignored
+from capsize.text.formatting import count
 
 TRIAL = "trial.json"
 """A trial's file in the folder of a finding."""

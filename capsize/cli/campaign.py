@@ -22,10 +22,10 @@ from capsize.cli.run import as_data
 from capsize.config import DEFAULT, DEFAULT_RUNS, USUAL, RunConfig
 from capsize.history.store import ISSUE
 from capsize.history.verdict import gravest_code
-from capsize.report.plain import count
 from capsize.run.interrupts import interruptible
 from capsize.run.runner import Finished
 from capsize.run.untested import untested_by_all
+from capsize.text.formatting import count
 
 if TYPE_CHECKING:
     from capsize.report.result import Result

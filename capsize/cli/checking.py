@@ -108,7 +108,7 @@ def _check(
     as_json: bool,
 ) -> Judgement:
     """Judge one history, write its report, and print its verdict or its error."""
-    from capsize.report.plain import terminal_line
+    from capsize.text.formatting import terminal_line
 
     headline: list[str] = []  # it is printed before the explanation is known
 
@@ -179,7 +179,7 @@ def parse_budget(text: str) -> Budget | None:
 
 
 def _print(lines: Sequence[str]) -> None:
-    from capsize.report.plain import terminal_line
+    from capsize.text.formatting import terminal_line
 
     for line in lines:  # contains values of the system under test: terminal_line removes control characters
         print(terminal_line(line), flush=True)

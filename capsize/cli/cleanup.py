@@ -13,7 +13,7 @@ from capsize.cli import options
 from capsize.cluster.backends.cleanup import cleanup as sweep
 from capsize.cluster.loading.container_images import remove_images
 from capsize.config import Ssh, check_place
-from capsize.report.plain import terminal_line
+from capsize.text.formatting import terminal_line
 
 COULD_NOT = 255
 

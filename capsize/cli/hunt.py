@@ -30,8 +30,8 @@ from capsize.cluster.loading.find import load, make
 from capsize.config import RunConfig, flag_of
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
-from capsize.report.plain import count
 from capsize.run.plan import prepare_system
+from capsize.text.formatting import count
 
 SIMULATOR = "simulator"
 """A backend that only hunts have."""

@@ -84,7 +84,7 @@ def _problem(error: click.UsageError) -> str:
 def _report(error: CapsizeError) -> int:
     """Print an error as one line; return its exit code."""
     if not getattr(error, "quiet", False):
-        from capsize.report.plain import terminal_line
+        from capsize.text.formatting import terminal_line
 
         line = " ".join(str(error).split())
         print(f"capsize: {terminal_line(line)}", file=sys.stderr)  # it may quote a server's output

@@ -20,8 +20,8 @@ from capsize.history.formats import read_history, recognise
 from capsize.history.garbage import uncollected
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, word_of
-from capsize.report.plain import count
 from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problems, unchecked
+from capsize.text.formatting import count
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget

@@ -14,7 +14,7 @@ from capsize.cli import options
 from capsize.config import BACKENDS
 from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.store import runs
-from capsize.report.plain import terminal_line
+from capsize.text.formatting import terminal_line
 
 SHELVES = ("systems", "workloads", "faults", "models", "mutants", "runs")
 

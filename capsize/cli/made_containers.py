@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.cluster.node import Command
 from capsize.errors import BackendError
-from capsize.report.plain import count
+from capsize.text.formatting import count
 
 KNOWN: Mapping[str, tuple[str, ...]] = {"etcd": ("2379", "2380"), "nats": ("4222", "8222"), "zookeeper": ("2181",)}
 """Systems for which capsize has clients, with the usual ports in the order of `ports` in a TOML file."""

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from capsize.cli.streams import adapters_print_to_stderr
-from capsize.report.plain import terminal_line
+from capsize.text.formatting import terminal_line
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

@@ -27,9 +27,9 @@ from capsize.errors import UsageError
 from capsize.history.store import explained, read_json
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.report.page.meaning import anomaly_name
-from capsize.report.plain import count
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
+from capsize.text.formatting import count
 
 REFERENCE = "raft"
 """The core that stands for the reference Raft."""

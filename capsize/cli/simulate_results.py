@@ -10,8 +10,8 @@ from capsize.campaign.fruitless import Fruitless
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
 from capsize.report.page.meaning import anomaly_name
-from capsize.report.plain import count
 from capsize.report.result import Result
+from capsize.text.formatting import count
 
 SEEDS_SHOWN = 5
 """Of each kind of finding."""

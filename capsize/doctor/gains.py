@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable
 
 from capsize.cluster.loading.described import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
-from capsize.report.plain import count
 from capsize.run.missing_hooks import can_add, missing_hooks, quoted
 from capsize.run.service import declares_election_time
+from capsize.text.formatting import count
 
 STATUS_FIELDS = {
     "term": "the check that no two nodes lead in one term",

@@ -15,9 +15,9 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.known_bugs import matches
 from capsize.report.page.meaning import meaning_of
-from capsize.report.plain import command_line, several_lines, visible
 from capsize.report.stored import Files, StoredRun, files_in
 from capsize.report.text import counted_names
+from capsize.text.formatting import command_line, several_lines, visible
 from capsize.version import __version__
 
 REPEAT = "## To repeat"

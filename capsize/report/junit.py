@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
-from capsize.report.plain import visible
 from capsize.report.result import Result
+from capsize.text.formatting import visible
 
 
 def junit_xml(results: Sequence[Result], *, name: str) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from capsize.history.verdict import Anomaly, BugReference
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 
 @dataclass(frozen=True, slots=True)

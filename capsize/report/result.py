@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from capsize.checker.explain.story import tell
 from capsize.history.verdict import Verdict, word_of
-from capsize.report.plain import visible
 from capsize.report.text import anomaly_line, problems
+from capsize.text.formatting import visible
 
 MOST_EXPLAINED = 20
 

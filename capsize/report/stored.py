@@ -13,7 +13,7 @@ from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import RUN, VERDICT, check_version
 from capsize.history.verdict import Verdict, word_of
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 if TYPE_CHECKING:
     from capsize.checker.explain.story import Story

@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Sequence
 from html import escape
 
-from capsize.report.plain import visible
 from capsize.report.result import Result
+from capsize.text.formatting import visible
 
 SIGNS = {"invalid": "❌", "error": "🛑", "unknown": "⚠️", "ignored": "☑️", "valid": "✅"}
 """The gravest first."""

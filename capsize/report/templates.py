@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 import jinja2
 
-from capsize.report.plain import duration, seconds, size, value_text, visible
+from capsize.text.formatting import duration, seconds, size, value_text, visible
 
 
 @cache

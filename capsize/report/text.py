@@ -11,7 +11,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
 from capsize.history.verdict import Anomaly, Axis, Verdict, word_of
 from capsize.report.known_bugs import matches
-from capsize.report.plain import count, visible
+from capsize.text.formatting import count, visible
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6

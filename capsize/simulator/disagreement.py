@@ -11,8 +11,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from capsize.checker.linearizability.enumeration import joined
 from capsize.simulator.elections import Candidacy
+from capsize.text.joining import joined
 
 Key = tuple[int, str]
 """Term and digest: they tell the entries at one index apart."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from capsize.checker.linearizability.enumeration import joined
+from capsize.text.joining import joined
 
 
 @dataclass(slots=True)

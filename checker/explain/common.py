@@ -14,12 +14,12 @@ from typing import NamedTuple
 import numpy as np
 
 from capsize.checker.explain.story.consequences import LOSSES
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.majorities import steady_effect
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.text.joining import joined
 
 INSTALLED = "installed-snapshot"
 EVENTS = {

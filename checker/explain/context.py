@@ -8,11 +8,11 @@ from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from capsize.checker.active_faults import ActiveFault, moment
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.origin import MOST_PLACED, computed_origin_ns, place_of
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.text.joining import joined
 
 if TYPE_CHECKING:
     from capsize.checker.invariants.trace import Entry, TraceEvent

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from capsize.checker.invariants.invariant import Invariant
 from capsize.checker.invariants.replica import Remembered, Replica, TracedCluster, same
 from capsize.checker.invariants.trace import Entry, TraceEvent
-from capsize.checker.linearizability.enumeration import joined
+from capsize.text.joining import joined
 
 DISORDER = {
     "snapshot": "had a snapshot beyond the entries that it had applied",

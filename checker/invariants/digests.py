@@ -16,13 +16,13 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.health import final_reads
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import typed
 from capsize.checker.readmission import refusals
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import freeze
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.text.joining import joined
 
 NAME = "replicas"
 STILL_S = 5.0

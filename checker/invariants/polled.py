@@ -33,11 +33,11 @@ import numpy as np
 from capsize.checker.active_faults import ActiveFault, at, faults_between, may_have
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.status import Status, proven_roles
 from capsize.checker.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.text.joining import joined
 
 NAME = "polled-state"
 CONFIRMED = 2

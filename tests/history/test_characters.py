@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from capsize.checker.explain.anomalies.phrases import short
-from capsize.history.characters import head, middle_out, tail
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
+from capsize.text.graphemes import head, middle_out, tail
 
 WHOLE = ["👨\u200d👩\u200d👧\u200d👦", "👍🏽", "🇩🇪", "1\ufe0f\u20e3", "e\u0301", "🏳\ufe0f\u200d🌈", "👩🏽\u200d🚀"]
 

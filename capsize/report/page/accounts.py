@@ -21,7 +21,7 @@ from capsize.report.page.transfers import (
     fitting_legs,
 )  # fmt: skip
 from capsize.report.page.witness import ShownAnomaly, transaction_parts
-from capsize.report.plain import middle_out, visible, word_text
+from capsize.text.formatting import middle_out, visible, word_text
 
 REACH = 2_000
 """Operations before and after the wrong read that are looked at."""

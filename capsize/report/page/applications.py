@@ -8,7 +8,6 @@ from functools import cache, cached_property
 from itertools import islice
 
 from capsize.checker.explain.story import Chapter
-from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.circumstances import Labelled, command_of
@@ -16,7 +15,8 @@ from capsize.report.page.diagram.knowledge import STARTS
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.diagram.requests import session_of
 from capsize.report.page.sequence import ROLES
-from capsize.report.plain import count, visible, word_text
+from capsize.text.formatting import count, visible, word_text
+from capsize.text.joining import joined
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")

@@ -8,7 +8,7 @@ from itertools import islice
 
 from capsize.checker.explain.story import Story
 from capsize.report.page.witness import ShownAnomaly
-from capsize.report.plain import count
+from capsize.text.formatting import count
 
 Fold = list[tuple[str, list[int]]]
 """Anomalies by name, given by their places on the page."""

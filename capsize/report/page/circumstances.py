@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capsize.checker.explain.story.parts import parts_of
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
@@ -17,7 +16,8 @@ from capsize.report.page.faults import FaultRow
 from capsize.report.page.lease_use import lease_use
 from capsize.report.page.sequence import Event
 from capsize.report.page.traces import MOST_LINES
-from capsize.report.plain import answer_text, count, duration, middle_out, seconds, visible, word_text
+from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
+from capsize.text.joining import joined
 
 ROUNDED_NS = 500_000
 """Sentences have times to the millisecond."""

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from capsize.checker.linearizability.enumeration import joined
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.sequence import Event
-from capsize.report.plain import count, visible
+from capsize.text.formatting import count, visible
+from capsize.text.joining import joined
 
 ENOUGH = 5
 """So many commits make a pattern."""

@@ -24,7 +24,7 @@ from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import same
 from capsize.history.operation import Operation, Value
 from capsize.report.page.witness import Bar, transaction_parts
-from capsize.report.plain import middle_out, visible
+from capsize.text.formatting import middle_out, visible
 
 MOST_OPERATIONS = 60
 TIME, READ, OVER = "time", "read-from", "overwrite"

@@ -23,7 +23,7 @@ from capsize.report.page.imported import file_columns, file_data, is_imported, o
 from capsize.report.page.lanes import lay_out
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.witness import ShownAnomaly
-from capsize.report.plain import LONGEST, answer_text, value_text, visible, word_text
+from capsize.text.formatting import LONGEST, answer_text, value_text, visible, word_text
 
 MOST_SHOWN = 250_000
 """Operations drawn. Of a longer history: the keys with anomalies, and every n-th other operation."""

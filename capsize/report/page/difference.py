@@ -13,7 +13,7 @@ from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import plain, typed
 from capsize.history.operation import Value
 from capsize.report.page.witness import Bar, ShownAnomaly, transaction_parts
-from capsize.report.plain import middle_out, visible
+from capsize.text.formatting import middle_out, visible
 
 AROUND = 4
 """Elements shown on each side of the one that matters."""

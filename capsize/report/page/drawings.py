@@ -30,7 +30,7 @@ from capsize.report.page.diagram.steps import Diagram
 from capsize.report.page.diagram.svg import as_svg, lanes_key
 from capsize.report.page.messages import Traces, around_operations, before_a_breach
 from capsize.report.page.witness import Bar, ShownAnomaly
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 if TYPE_CHECKING:
     from capsize.report.page.cycle import Arrow

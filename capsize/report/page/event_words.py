@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
 from capsize.report.page.diagram.knowledge import STARTS
 from capsize.report.page.sequence import ELECTIONS, Event, mark_of, sent_entries
-from capsize.report.plain import value_text, visible, word_text
+from capsize.text.formatting import value_text, visible, word_text
+from capsize.text.joining import joined
 
 MATTERS = {
     "recover": ("vote", "last"), "boot": ("vote", "last"), "become_leader": ("last",), "vote_granted": ("last",),

@@ -14,7 +14,7 @@ from capsize.report.page.diagram.requests import Request, request_ids, session_o
 from capsize.report.page.event_words import entry_text
 from capsize.report.page.sequence import Event
 from capsize.report.page.witness import ShownAnomaly
-from capsize.report.plain import duration, seconds, visible
+from capsize.text.formatting import duration, seconds, visible
 
 MOST_FAILED = 12
 """Failed increments that are looked for in the logs, if a counter is too high."""

@@ -15,7 +15,7 @@ import numpy as np
 
 from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 RECORDED = "recorded"
 """Another tool's history names the fault; no probe checked that it landed."""

@@ -13,7 +13,7 @@ from capsize.history.columns import History
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.imported import has_lines, is_imported, own_fields, own_times, place_text, time_text
 from capsize.report.page.witness import Bar, ShownAnomaly
-from capsize.report.plain import seconds
+from capsize.text.formatting import seconds
 
 _READ = re.compile(r"Client p\d+ (?:on \S+ )?read ")
 LETTER_WIDTH = 2.9

@@ -44,10 +44,10 @@ from capsize.report.page.timeline import shown_timeline
 from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
-from capsize.report.plain import command_line, count, several_lines, value_text, visible, word_text
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
+from capsize.text.formatting import command_line, count, several_lines, value_text, visible, word_text
 
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""

@@ -13,7 +13,7 @@ from capsize.history.columns import History, Ints
 from capsize.history.file_times import FileTimes
 from capsize.history.formats.omissions import shown
 from capsize.history.store import HISTORY
-from capsize.report.plain import duration, seconds, visible
+from capsize.text.formatting import duration, seconds, visible
 
 FIELDS_SHOWN = 12
 LONGEST_FIELD = 120

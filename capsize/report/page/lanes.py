@@ -14,7 +14,7 @@ import numpy as np
 
 from capsize.history.columns import INFO, History
 from capsize.report.page.nodes import natural
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 MOST_OWN_LANES = 25
 """With more lanes than this, operations share them."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.invariants import INVARIANTS
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 SPLIT = "split brain"
 DIVERGED = "diverged replicas"

@@ -19,7 +19,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.traces import host_shifts, origin_ns, read_changes, trace_files
-from capsize.report.plain import count, visible
+from capsize.text.formatting import count, visible
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
 MOST_EVENTS = 3_000_000

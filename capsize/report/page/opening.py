@@ -25,9 +25,9 @@ from capsize.report.page.scene import Lane, scene
 from capsize.report.page.scene_steps import STOPPED, steps_of
 from capsize.report.page.stuck import what_is_stuck
 from capsize.report.page.witness import ShownAnomaly, add_operations
-from capsize.report.plain import visible
 from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
+from capsize.text.formatting import visible
 
 CAUSE = "Earlier, and able to cause it"
 SAME_EVENT = "In the same step"

@@ -18,7 +18,7 @@ from capsize.report.page.event_words import event_facts, event_text, reaction, w
 from capsize.report.page.nodes import ROLES, NodeLane
 from capsize.report.page.trail import Trail, place_of
 from capsize.report.page.witness import Bar, ShownAnomaly
-from capsize.report.plain import duration, visible
+from capsize.text.formatting import duration, visible
 
 MOST_OPERATIONS, MOST_EVENTS, MOST_VOTES = 6, 4, 4
 LATEST = 1 << 60

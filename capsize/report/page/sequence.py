@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
 WITH_TERM = ("become_leader", "become_candidate", "become_follower", "term_changed")

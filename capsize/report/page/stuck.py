@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from capsize.checker.linearizability.enumeration import joined
 from capsize.report.page.commits import commits_of, needed_before
 from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import entry_text
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.sequence import Event, sent_entries
 from capsize.report.page.traces import MOST_LINES
-from capsize.report.plain import count, visible
+from capsize.text.formatting import count, visible
+from capsize.text.joining import joined
 
 PERIODS_NS = (5_000_000_000, 200_000_000)
 """The end of the run that is looked at; the shorter one if the longer one has too many events."""

@@ -9,7 +9,7 @@ from capsize.history.columns import History
 from capsize.report.page.bands import bands, grouped
 from capsize.report.page.faults import RECORDED, FaultRow, measure_effects
 from capsize.report.page.imported import time_text
-from capsize.report.plain import visible, word_text
+from capsize.text.formatting import visible, word_text
 
 FEWEST_PLOTTED = 30
 """With fewer operations, the timeline shows all that the plots could."""

@@ -8,9 +8,9 @@ from itertools import combinations
 from typing import NamedTuple
 
 from capsize.checker.bank import Amount, amount_text
-from capsize.checker.linearizability.enumeration import joined
 from capsize.history.operation import Operation
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
+from capsize.text.joining import joined
 
 MOST_TRIED, MOST_ON_ACCOUNT, MOST_HALVES, MOST_TRANSFERS = 16, 3, 3, 6
 """Legs tried on an account, and chosen on it; of the transfers of an explanation, the halves and all."""

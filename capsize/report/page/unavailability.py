@@ -8,7 +8,6 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
@@ -16,7 +15,8 @@ from capsize.history.verdict import Axis, Verdict
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.witness import Bar, ShownAnomaly, linked, place
-from capsize.report.plain import count, seconds, visible
+from capsize.text.formatting import count, seconds, visible
+from capsize.text.joining import joined
 
 NAME = "unavailable"
 MOST_ASKED = 4

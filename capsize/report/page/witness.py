@@ -19,7 +19,7 @@ from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_text
 from capsize.report.page.nodes import ROLES
 from capsize.report.page.sequence import Event
-from capsize.report.plain import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
+from capsize.text.formatting import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
 
 MOST_DRAWN = 40
 WRITES = frozenset({"write", "put", "append", "enqueue"})

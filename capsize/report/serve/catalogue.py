@@ -15,10 +15,10 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT
-from capsize.report.plain import command_line, visible, word_text
 from capsize.report.serve.confined import Confined
 from capsize.report.stored import StoredRun
 from capsize.report.text import faults_landed, health_of
+from capsize.text.formatting import command_line, visible, word_text
 
 log = logging.getLogger(__name__)
 STATES = ("invalid", "unknown", "valid", "running", "not judged", "unreadable")

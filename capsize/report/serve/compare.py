@@ -14,10 +14,10 @@ from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY
 from capsize.history.verdict import Verdict
 from capsize.report.page.faults import FaultRow, fault_rows
-from capsize.report.plain import duration, value_text, visible, word_text
 from capsize.report.serve.catalogue import Catalogue, RunRow
 from capsize.report.serve.confined import Confined
 from capsize.report.text import ShownAxis, axes_of
+from capsize.text.formatting import duration, value_text, visible, word_text
 
 NOISE = frozenset(
     {"seed", "label", "owner", "started_at", "origin_ns", "argv", "repeat", "campaign", "version", "ports"}

@@ -12,8 +12,8 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
 from capsize.history.store import ISSUE
 from capsize.report.page.meaning import anomaly_name, meaning_of_finding
-from capsize.report.plain import command_line, visible
 from capsize.report.serve.confined import Absent, Confined
+from capsize.text.formatting import command_line, visible
 
 HUNT, FINDINGS = "hunt.json", "findings"
 WHILE = " while "

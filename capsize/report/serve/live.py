@@ -11,8 +11,8 @@ from capsize.checker.timeline import Line, RecordedFault, Timeline
 from capsize.history.formats.blocks import parse_object
 from capsize.history.operation import NEMESIS, OUTCOMES
 from capsize.history.store import HISTORY, LOG
-from capsize.report.plain import visible
 from capsize.report.serve.confined import Absent, Confined
+from capsize.text.formatting import visible
 
 CHUNK = 8 << 20
 SECONDS_KEPT = 180

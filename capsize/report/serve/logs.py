@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass, field
 from typing import BinaryIO
 
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 PAGE_BYTES = 48 << 10
 LONGEST_LINE = 2_000

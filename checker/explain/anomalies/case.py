@@ -18,9 +18,9 @@ from capsize.checker.explain.anomalies.ledger import Ledger, register_ledger
 from capsize.checker.explain.anomalies.phrases import action, client, counted
 from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.smallest import Item
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation, Value
+from capsize.text.joining import joined
 
 MOST_STEPS = 40
 """Operations described one by one."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from capsize.checker.explain.effects import READS
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.locks import token_of
 from capsize.checker.models.model import plain, typed
-from capsize.history.characters import head, tail
 from capsize.history.operation import Operation, Value
+from capsize.text.graphemes import head, tail
+from capsize.text.joining import joined
 
 VERBS: Mapping[str, tuple[str, str, str]] = {
     "read": ("read", "read", "from"), "get": ("read", "read", "from"), "dequeue": ("dequeue", "dequeued", "from"),

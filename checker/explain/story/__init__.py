@@ -19,9 +19,9 @@ from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.story.answers import what_clients_saw
 from capsize.checker.explain.story.consequences import DISKS, ENDS, READS, STOPPED, can_cause
 from capsize.checker.explain.story.parts import in_plain_words, with_short_keys
-from capsize.checker.linearizability.enumeration import joined
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.text.joining import joined
 
 MOST_NAMED = 3
 """Nodes named in a sentence; of more, their number is given."""

@@ -13,10 +13,10 @@ from capsize.checker.explain.effects import READS
 from capsize.checker.explain.roles import ROLES
 from capsize.checker.explain.story.consequences import LOSSES
 from capsize.checker.explain.story.parts import short_key
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.models.model import plain
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
+from capsize.text.joining import joined
 
 SEEN: Mapping[str, tuple[str, str]] = {
     "stale-read": ("answer showed an old value", "answers showed old values"),

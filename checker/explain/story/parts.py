@@ -8,10 +8,10 @@ from string import ascii_uppercase
 from typing import NamedTuple
 
 from capsize.checker.models.model import plain
-from capsize.history.characters import middle_out
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value
 from capsize.history.verdict import Anomaly
+from capsize.text.graphemes import middle_out
 
 LONGEST_KEY = 60
 _TWO_STATES = re.compile(r"^(\S+) had state hash (\w+) after it applied index (\d+); (\S+) had (\w+) at")

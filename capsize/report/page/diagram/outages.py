@@ -11,12 +11,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
-from capsize.checker.linearizability.enumeration import joined
 from capsize.checker.majorities import PAUSES
 from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.report.page.nodes import ended_process, natural
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
+from capsize.text.joining import joined
 
 Link = tuple[str, str]
 """(sender, receiver)"""

@@ -10,7 +10,7 @@ from capsize.report.page.diagram.knowledge import Entry, Known
 from capsize.report.page.diagram.outages import cut_text
 from capsize.report.page.diagram.steps import Diagram, Step, sentence
 from capsize.report.page.sequence import ROLES
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 ABSENT, UNKNOWN, IN_SNAPSHOT = "", "?", "S"
 

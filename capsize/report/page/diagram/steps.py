@@ -9,7 +9,7 @@ from itertools import groupby
 from capsize.report.page.diagram.knowledge import Entry, Known
 from capsize.report.page.diagram.outages import Outage, listed
 from capsize.report.page.sequence import Mark
-from capsize.report.plain import duration, visible
+from capsize.text.formatting import duration, visible
 
 LONGEST = 50
 """Characters of a row; what is longer continues in the next row."""

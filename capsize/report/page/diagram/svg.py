@@ -13,7 +13,7 @@ from capsize.report.page.diagram.knowledge import Known
 from capsize.report.page.diagram.outages import Link
 from capsize.report.page.diagram.steps import OUTAGE, Diagram, Flight, Step, label
 from capsize.report.page.sequence import ROLES
-from capsize.report.plain import visible
+from capsize.text.formatting import visible
 
 ROW, NUMBERED_ROW, TOP, LEFT = 23, 34, 58, 50
 """Pixels: height of a row and of a numbered row, the middle of the first row, the margin for times."""

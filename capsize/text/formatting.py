@@ -11,8 +11,8 @@ import re
 import shlex
 from typing import Any
 
-from capsize.history.characters import head, joins_emoji
-from capsize.history.characters import middle_out as middle_out
+from capsize.text.graphemes import head, joins_emoji
+from capsize.text.graphemes import middle_out as middle_out
 
 LONGEST = 400
 """Characters shown of one value; the rest is counted."""
