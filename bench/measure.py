@@ -274,7 +274,7 @@ def core(command: str, *, runs: int = 12) -> int:
     """Print how many runs a minute one core simulates and judges: 5 nodes, 100 requests a second, faults."""
     from capsize.campaign.simulated_core import SimulatedCore, open_core
     from capsize.campaign.trial import Trial
-    from capsize.history.garbage import uncollected
+    from capsize.gc_pause import uncollected
     from capsize.simulator.drawing import words_for
     from capsize.simulator.judge import judge
     from capsize.simulator.many import SideBySide

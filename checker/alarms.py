@@ -12,8 +12,8 @@ import re
 from collections.abc import Iterable, Mapping
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.joining import joined
 

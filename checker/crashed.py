@@ -15,13 +15,13 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.active_faults import ActiveFault, at, faults_between
 from capsize.checker.checker import safety_verdict
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
-from capsize.checker.timeline import Line, Timeline
+from capsize.history.active_faults import ActiveFault, at, faults_between
 from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Line, Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 

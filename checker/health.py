@@ -23,9 +23,9 @@ from capsize.checker.failures import why_failed
 from capsize.checker.models.model import Model, typed
 from capsize.checker.probed import fact, in_a_sentence
 from capsize.checker.readmission import refusals
-from capsize.checker.timeline import Line, RecordedFault, Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Line, RecordedFault, Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 
 TRIES_THAT_SHOULD_DO = 20

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations, pairwise
 
-from capsize.checker.timeline import RecordedFault, Timeline, names
+from capsize.history.timeline import RecordedFault, Timeline, names
 
 KILLS = frozenset(
     {"kill", "stop", "hand-over", "kill-after-snapshot", "crash-in-write"}

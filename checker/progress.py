@@ -34,9 +34,9 @@ from capsize.checker.stall import (
     frequent_errors,
 )
 from capsize.checker.tally import is_excused
-from capsize.checker.timeline import Line, Timeline
 from capsize.history.columns import INFO, OK, History
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Line, Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 
 NAME = "progress"

@@ -12,10 +12,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from capsize.checker.active_faults import at, may_have
 from capsize.checker.checker import safety_verdict
-from capsize.checker.timeline import Timeline
+from capsize.history.active_faults import at, may_have
 from capsize.history.columns import History
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "promises"

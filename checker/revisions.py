@@ -8,8 +8,8 @@ their values are possible, but the answers tell which one the system had chosen.
 
 from __future__ import annotations
 
-from capsize.checker.active_faults import at
 from capsize.checker.checker import safety_verdict
+from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Verdict

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from capsize.checker.active_faults import at
 from capsize.checker.models import FencedLock
 from capsize.cluster.system import System
 from capsize.errors import DefiniteError
+from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Anomaly

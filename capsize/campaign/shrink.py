@@ -18,10 +18,10 @@ from typing import Any
 
 from capsize.campaign.trial import Trial
 from capsize.checker.explain.smallest import fewest
-from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
+from capsize.history.timeline import RecordedFault, Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.nemesis.trigger import Failpoint, Serving

@@ -30,7 +30,7 @@ from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE, explained
 from capsize.checker.models import MODELS
 from capsize.errors import AdapterError, no_such
-from capsize.history.garbage import uncollected
+from capsize.gc_pause import uncollected
 from capsize.history.store import REPORT
 from capsize.history.store import explained as stored
 from capsize.history.verdict import Verdict

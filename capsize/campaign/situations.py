@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.timeline import Leader, RecordedFault, Timeline
 from capsize.history import store
+from capsize.history.timeline import Leader, RecordedFault, Timeline
 
 NEW_LEADER_S = 1.0
 ERRORS_MOST = 20

@@ -10,7 +10,7 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 
 if TYPE_CHECKING:
-    from capsize.history.formats.chosen import Chosen
+    from capsize.history.formats.mapping.options import Chosen
     from capsize.run.criterion import Criterion
 
 
@@ -18,7 +18,7 @@ def refuse_unordered(history: History, criterion: Criterion) -> None:
     """Raise HistoryError if a read was answered with a set or an object, where the criterion expects a list."""
     if not history.unordered_line:
         return
-    from capsize.history.formats import shapes
+    from capsize.history.formats.mapping import shapes
 
     steps = (step for steps in history.arguments("txn") if isinstance(steps, tuple) for step in steps)
     appends = "append" in history.asked or any(isinstance(step, tuple) and step[:1] == ("append",) for step in steps)
@@ -34,14 +34,14 @@ def refuse_other_shapes(history: History, criterion: Criterion) -> None:
     if criterion.model is None and criterion.options[:1] == ("--checker",):
         return
     if criterion.model is None or (type(criterion.model) in MODELS.values() and "append" not in history.asked):
-        from capsize.history.formats import shapes
+        from capsize.history.formats.mapping import shapes
 
         shapes.refuse_other_shapes(history)
 
 
 def refuse_initial_text(history: History, criterion: Criterion, chosen: Chosen | None) -> None:
     """Raise HistoryError if keys are read as one text before their first write: it may be a word for nothing."""
-    from capsize.history.formats.chosen import blank, open_word
+    from capsize.history.formats.mapping.options import blank, open_word
     from capsize.run.beginning import first_value
 
     first = first_value(history, criterion.model)

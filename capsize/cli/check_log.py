@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from capsize.errors import CapsizeError
 from capsize.history.columns import History
 from capsize.history.formats import read_history
-from capsize.history.formats.chosen import Chosen, parse_chosen
+from capsize.history.formats.mapping.options import Chosen, parse_chosen
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget

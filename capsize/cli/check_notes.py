@@ -35,7 +35,7 @@ def notes_on(path: Path, format: str, history: History, criterion: Criterion, ve
     if format != "capsize" and type(criterion.model) in MODELS.values():
         yield _unjudged_answers(history, of_events=format != "operations")
     if history.unread or verdict.valid is not True:
-        from capsize.history.formats.unread import unknown_keys, unread_note
+        from capsize.history.formats.mapping.unread import unknown_keys, unread_note
 
         yield unread_note(history.unread or (unknown_keys(path) if format == "capsize" and not history.options else ()))
     if verdict.valid is not True:
@@ -51,7 +51,7 @@ def notes_on(path: Path, format: str, history: History, criterion: Criterion, ve
         yield f"if keys start as {first}, not {usual}, use --model {option}"
     unwritten = (op.result for each in verdict.anomalies if each.name == "garbage-read" for op in each.operations)
     if format in ("operations", "json") and (text := next((each for each in unwritten if isinstance(each, str)), "")):
-        from capsize.history.formats.chosen import open_word
+        from capsize.history.formats.mapping.options import open_word
 
         yield f"if {text[:60]!r} is no value but a word of your program, add {open_word(text[:200], 'nothing', 'info')}"
     yield hint_for_nil_reads(verdict, criterion.model, format)
@@ -61,7 +61,7 @@ def _unjudged_answers(history: History, *, of_events: bool) -> str:
     """Return the note on answers that no built-in model compares, such as the number of keys that were deleted."""
     if history.asked.isdisjoint(SILENT):
         return ""
-    from capsize.history.formats.omissions import unjudged_answers
+    from capsize.history.formats.mapping.omissions import unjudged_answers
 
     columns = history.columns
     confirms = (

@@ -13,9 +13,9 @@ import numpy as np
 
 from capsize.checker.models import MODELS, Counter, KeyValue
 from capsize.history.columns import History
-from capsize.history.formats.chosen import READS, open_word
-from capsize.history.formats.omissions import shown
-from capsize.history.formats.vocabulary import is_nothing
+from capsize.history.formats.mapping.omissions import shown
+from capsize.history.formats.mapping.options import READS, open_word
+from capsize.history.formats.mapping.vocabulary import is_nothing
 from capsize.history.interning import NONE
 from capsize.history.operation import OK
 from capsize.run.beginning import first_value

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.cli.check_open_answers import explaining_words, seen_values, written_values
 from capsize.history.columns import History
-from capsize.history.formats.chosen import READS, Chosen, fields_beside, open_part, spellings
-from capsize.history.formats.field_names import part_of, unit_of
-from capsize.history.formats.vocabulary import EXPIRY, plain
+from capsize.history.formats.mapping.field_names import part_of, unit_of
+from capsize.history.formats.mapping.options import READS, Chosen, fields_beside, open_part, spellings
+from capsize.history.formats.mapping.vocabulary import EXPIRY, plain
 from capsize.history.interning import NONE
 
 if TYPE_CHECKING:

@@ -16,10 +16,10 @@ import numpy as np
 from capsize.cli.check_open_answers import is_number
 from capsize.cli.check_open_fields import SAMPLED, leaves
 from capsize.history.columns import History
-from capsize.history.formats.chosen import READS, blank, open_part, open_word, segments
-from capsize.history.formats.field_names import part_of
-from capsize.history.formats.records import records_of
-from capsize.history.formats.vocabulary import CONDITIONS, DENIALS, NO_ERROR, TRUTHS, UNANSWERED, plain
+from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.options import READS, blank, open_part, open_word, segments
+from capsize.history.formats.mapping.records import records_of
+from capsize.history.formats.mapping.vocabulary import CONDITIONS, DENIALS, NO_ERROR, TRUTHS, UNANSWERED, plain
 from capsize.history.interning import NONE
 from capsize.history.operation import INFO, OK
 

@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 
 from capsize.history.columns import History
-from capsize.history.formats.chosen import READS
-from capsize.history.formats.omissions import shown
+from capsize.history.formats.mapping.omissions import shown
+from capsize.history.formats.mapping.options import READS
 from capsize.history.interning import NONE
 from capsize.history.operation import OK
 

@@ -14,12 +14,12 @@ from typing import Any
 from capsize.checker.models import MODELS
 from capsize.errors import CapsizeError, HistoryError
 from capsize.history.formats import recognise
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen, blank, open_part, open_word
-from capsize.history.formats.omissions import shown
-from capsize.history.formats.operation_outcomes import MEANINGS, operation_name
-from capsize.history.formats.records import kind_of
-from capsize.history.formats.survey import SeenField, Survey, survey
-from capsize.history.formats.vocabulary import FIELDS, NOTHING, OUTCOMES, plain
+from capsize.history.formats.mapping.omissions import shown
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, blank, open_part, open_word
+from capsize.history.formats.mapping.records import kind_of
+from capsize.history.formats.mapping.survey import SeenField, Survey, survey
+from capsize.history.formats.mapping.vocabulary import FIELDS, NOTHING, OUTCOMES, plain
+from capsize.history.formats.table.outcomes import MEANINGS, operation_name
 
 OF_USERS = ("operations", "json", "edn", "")
 """The formats that people's own programs write; "" is an unknown one."""

@@ -27,7 +27,7 @@ from capsize.history.store import HISTORY, RUN, read_json
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
     from capsize.cli.judgement import Judgement
-    from capsize.history.formats.chosen import Chosen
+    from capsize.history.formats.mapping.options import Chosen
 
 BIG_BYTES = 64 << 20
 """From this size on, capsize announces that it reads a file: it takes seconds."""
@@ -133,7 +133,7 @@ def _chosen(fields: Sequence[str], words: Sequence[str], read: str) -> Chosen | 
     """Return what the options say about the logs; None without such options."""
     if not (fields or words or read):
         return None
-    from capsize.history.formats.chosen import parse_chosen
+    from capsize.history.formats.mapping.options import parse_chosen
 
     chosen = parse_chosen(fields, words)
     if not read:

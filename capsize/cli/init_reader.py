@@ -12,12 +12,12 @@ from capsize.cli.check_input import with_pipes_copied
 from capsize.cli.check_refusal import FIELDS_SHOWN, OPERATIONS
 from capsize.errors import HistoryError, UsageError
 from capsize.history.formats import recognise
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
-from capsize.history.formats.omissions import shown
-from capsize.history.formats.operation_outcomes import operation_name
-from capsize.history.formats.records import kind_of
-from capsize.history.formats.survey import Survey, survey
-from capsize.history.formats.vocabulary import OUTCOMES, Part, plain
+from capsize.history.formats.mapping.omissions import shown
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen
+from capsize.history.formats.mapping.records import kind_of
+from capsize.history.formats.mapping.survey import Survey, survey
+from capsize.history.formats.mapping.vocabulary import OUTCOMES, Part, plain
+from capsize.history.formats.table.outcomes import operation_name
 from capsize.history.store import explained
 
 RECORDS = {

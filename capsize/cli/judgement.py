@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 from capsize.cli.check_doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
 from capsize.cli.check_notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
+from capsize.gc_pause import uncollected
 from capsize.history.columns import History
 from capsize.history.folders import is_run
 from capsize.history.formats import read_history, recognise
-from capsize.history.garbage import uncollected
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, word_of
 from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problems, unchecked
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from capsize.checker.budget import Budget
     from capsize.cli.check_reading import Kind
     from capsize.cli.check_refusal import Refusal
-    from capsize.history.formats.chosen import Chosen
+    from capsize.history.formats.mapping.options import Chosen
     from capsize.run.criterion import Criterion
 
 Progress = Callable[[int, int], None]
@@ -303,7 +303,7 @@ def _refuse_if_in_doubt(
     from capsize.checker.budget import Budget
     from capsize.cli.check_alternatives import refuse_if_in_doubt
     from capsize.cli.check_log import CheckedLog
-    from capsize.history.formats.chosen import NOTHING_CHOSEN
+    from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
     if not valid and format == "operations" and not request.model:
         refuse_initial_text(history, criterion, request.chosen)

@@ -150,8 +150,8 @@ class History(Sequence[Operation]):
 
         Raises HistoryError with the number of the wrong event, counted from 0.
         """
-        from capsize.history.own_events import add_events  # both import this module
-        from capsize.history.pairing import Pairing
+        from capsize.history.assembly.own_events import add_events  # both import this module
+        from capsize.history.assembly.pairing import Pairing
 
         pairing, objects = Pairing(), list(map(dict, events))
         add_events(pairing, range(len(objects)), objects)

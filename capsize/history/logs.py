@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from capsize.history.formats.vocabulary import NO_ERROR, plain
+from capsize.history.formats.mapping.vocabulary import NO_ERROR, plain
 
 __all__ = ["Entry", "answer", "call", "operation"]
 

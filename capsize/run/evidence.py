@@ -9,7 +9,6 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.active_faults import ActiveFault
 from capsize.checker.alarms import judge_alarms
 from capsize.checker.budget import Budget
 from capsize.checker.checker import broken, guarded
@@ -23,15 +22,16 @@ from capsize.checker.invariants.trace import TraceEvent, parse_trace
 from capsize.checker.origin import one_clock, recorded_origin_ns
 from capsize.checker.promises import Unsynced, judge_promises
 from capsize.checker.revisions import judge_revisions
-from capsize.checker.timeline import Timeline
 from capsize.cluster.loading.declarations import stored_system
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.errors import HistoryError, StoreError, in_words
+from capsize.history.active_faults import ActiveFault
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.store import RAFT_LOG, RUN
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 RAFT = "raft-invariants"

@@ -64,8 +64,8 @@ def judge(
     from capsize.checker.progress import judge_progress
     from capsize.checker.readmission import judge_readmission
     from capsize.checker.replaced_leaders import was_asked
-    from capsize.checker.timeline import Timeline
     from capsize.config import RunConfig
+    from capsize.history.timeline import Timeline
     from capsize.run import library
     from capsize.run.evidence import Evidence
     from capsize.run.known_bugs import with_known_bugs

@@ -17,9 +17,9 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.faults import FAULTS
 
 if TYPE_CHECKING:
-    from capsize.checker.active_faults import ActiveFault
-    from capsize.checker.timeline import RecordedFault
     from capsize.cluster.backends.backend import Backend
+    from capsize.history.active_faults import ActiveFault
+    from capsize.history.timeline import RecordedFault
     from capsize.run.plan import RunPlan
 
 NAME = "untested"

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from capsize.checker.active_faults import ActiveFault, moment
 from capsize.checker.origin import MOST_PLACED, computed_origin_ns, place_of
-from capsize.checker.timeline import Timeline
+from capsize.history.active_faults import ActiveFault, moment
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.timeline import Timeline
 from capsize.text.joining import joined
 
 if TYPE_CHECKING:

@@ -7,7 +7,6 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from capsize.checker.active_faults import faults_between
 from capsize.checker.explain.anomalies.case import Case, Match, ends_before
 from capsize.checker.explain.anomalies.phrases import STALE
 from capsize.checker.explain.context import Context
@@ -18,9 +17,10 @@ from capsize.checker.explain.smallest import Allowance
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.checker.origin import place_of
-from capsize.checker.timeline import Timeline
+from capsize.history.active_faults import faults_between
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from capsize.checker.active_faults import at
 from capsize.checker.explain.forwarding import Messages, rivals_of
-from capsize.checker.status import LETTERS, Role, Status, proven_roles
-from capsize.checker.timeline import Timeline
+from capsize.history.active_faults import at
 from capsize.history.operation import Operation
+from capsize.history.status import LETTERS, Role, Status, proven_roles
+from capsize.history.timeline import Timeline
 
 if TYPE_CHECKING:
     from capsize.checker.invariants.trace import TraceEvent

@@ -18,9 +18,9 @@ from capsize.checker.checker import safety_verdict
 from capsize.checker.health import final_reads
 from capsize.checker.models.model import typed
 from capsize.checker.readmission import refusals
-from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import freeze
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 

@@ -30,12 +30,12 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.active_faults import ActiveFault, at, faults_between, may_have
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
-from capsize.checker.status import Status, proven_roles
-from capsize.checker.timeline import Timeline
+from capsize.history.active_faults import ActiveFault, at, faults_between, may_have
 from capsize.history.columns import OK, History
+from capsize.history.status import Status, proven_roles
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 

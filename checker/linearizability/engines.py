@@ -26,8 +26,8 @@ from capsize.checker.linearizability.strings_kernel import GROW_STATES, SPLIT_RE
 from capsize.checker.linearizability.unique import judge_unique
 from capsize.checker.linearizability.unique_kernel import ILLEGAL, JUDGE_UNIQUE, UNPLACED, VALID
 from capsize.checker.models import Model
+from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
-from capsize.history.ordering import own_order
 
 KERNELS = (
     *(ENCODE_ROWS, ORDER_BY_KEY, NUMBER_SLOTS, WRITTEN_ONCE, SPLIT_READINGS, GROW_STATES),

@@ -29,9 +29,9 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
 from capsize.checker.models.apart import distinguish_types
 from capsize.checker.models.model import Inconsistent, Model, typed
+from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.ordering import own_order
 
 _CONFIGURATION_BYTES = 400
 """Memory of one configuration in Python, measured with tracemalloc on small states."""

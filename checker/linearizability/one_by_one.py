@@ -10,9 +10,9 @@ from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budge
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.models import CasRegister, Counter, KeyValue, Model, Register, as_delivered
+from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Value
-from capsize.history.ordering import own_order
 
 REGISTERS: tuple[type[Model[Any]], ...] = (Register, CasRegister, KeyValue)
 """The models built into the fast engines. A subclass may behave differently, so the general engine checks it."""

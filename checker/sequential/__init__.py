@@ -26,9 +26,9 @@ from capsize.checker.sequential.explanation import cycle_anomaly, search_anomaly
 from capsize.checker.sequential.precedence import Precedence
 from capsize.checker.sequential.search import find_order
 from capsize.errors import UsageError
+from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Value
-from capsize.history.ordering import own_order
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 NAME = "sequential"

@@ -23,8 +23,8 @@ from capsize.checker.transactions.ignored import ignored_cycle
 from capsize.checker.transactions.levels import BY_KNOWLEDGE, LEVELS, REFUTED_BY, STRICT, Level, implied_by, parse_level
 from capsize.checker.transactions.table import UNKNOWN, Transactions, transactions_of
 from capsize.checker.transactions.versions import LOST_UPDATE
+from capsize.gc_pause import uncollected
 from capsize.history.columns import History
-from capsize.history.garbage import uncollected
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 __all__ = ["LEVELS", "Level", "TransactionChecker", "check_transactions", "parse_level"]

@@ -17,11 +17,11 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.models.model import plain, typed
-from capsize.checker.timeline import Timeline
 from capsize.errors import HistoryError
 from capsize.history.columns import INFO, OK, History
 from capsize.history.interning import NONE
 from capsize.history.operation import Operation, Value
+from capsize.history.timeline import Timeline
 
 Ints = npt.NDArray[np.signedinteger[Any]]
 Flags = npt.NDArray[np.bool_]

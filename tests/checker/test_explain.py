@@ -18,9 +18,9 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS, Queue
-from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis
 
 from .scripts import impossible

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.active_faults import OLD_RECORDINGS
 from capsize.checker.budget import Budget
 from capsize.checker.invariants.polled import PolledState
+from capsize.history.active_faults import OLD_RECORDINGS
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import FAULTS

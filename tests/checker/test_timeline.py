@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from capsize.checker.status import proven_roles
-from capsize.checker.timeline import Timeline
+from capsize.history.status import proven_roles
+from capsize.history.timeline import Timeline
 
 
 def tried(*phases: tuple[str, dict[str, Any]]) -> Timeline:

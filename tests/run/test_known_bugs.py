@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-from capsize.checker.timeline import Timeline
 from capsize.cli.run import as_text
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.find import load, system_words
@@ -20,6 +19,7 @@ from capsize.cluster.node import Node
 from capsize.config import RunConfig
 from capsize.history.operation import Operation
 from capsize.history.store import write_json
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict
 from capsize.nemesis.faults import FAULTS
 from capsize.report.issue import write_issue

@@ -12,7 +12,6 @@ import pytest
 
 from capsize.checker import progress
 from capsize.checker.tally import FORWARD, REFUSE, ServiceTally
-from capsize.checker.timeline import Timeline
 from capsize.cluster.client import Client
 from capsize.cluster.system import NodeStatus
 from capsize.cluster.systems.raft import ReferenceRaft
@@ -21,6 +20,7 @@ from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
+from capsize.history.timeline import Timeline
 from capsize.nemesis.connectivity import connectivity
 from capsize.run.service import ServiceWatch, declares_election_time
 

@@ -9,12 +9,12 @@ import pytest
 from fake_cluster import World, cluster_of
 
 from capsize.campaign import matrix
-from capsize.checker.active_faults import ActiveFault
-from capsize.checker.timeline import Timeline
 from capsize.cli.run import as_data, as_text
 from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig
 from capsize.errors import Refused
+from capsize.history.active_faults import ActiveFault
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.report.page.html import render

@@ -17,21 +17,21 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.errors import HistoryError, UsageError, no_such
-from capsize.history.garbage import uncollected
+from capsize.gc_pause import uncollected
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
-    from capsize.history.formats.chosen import Chosen
+    from capsize.history.formats.mapping.options import Chosen
 
 __all__ = ["FORMATS", "read_history", "recognise"]
 
 FORMATS = {
     "capsize": "jsonl:load_history",
-    "operations": "operations:read_operations",
+    "operations": "table.reader:read_operations",
     "json": "json_events:read_json_events",
-    "edn": "edn:read_edn",
-    "jepsen-text": "jepsen_text:read_jepsen_text",
-    "etcd-log": "jepsen_text:read_jepsen_text",
+    "edn": "jepsen.edn:read_edn",
+    "jepsen-text": "jepsen.printed:read_jepsen_text",
+    "etcd-log": "jepsen.printed:read_jepsen_text",
     "etcd-report": "etcd_report:read_etcd_report",
     "sessions": "sessions:read_sessions",
     "dbcop": "dbcop:read_dbcop",
@@ -97,8 +97,8 @@ def read_history(
 
 
 def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
-    from capsize.history.formats.converted import read_converted
-    from capsize.history.formats.records import kind_of
+    from capsize.history.formats.mapping.records import kind_of
+    from capsize.history.formats.mapping.user_function import read_converted
 
     return read_converted(path, "lines" if format == LINES else kind_of(path, chosen), chosen)
 
@@ -107,9 +107,9 @@ def _read_recognised(path: Path, chosen: Chosen | None) -> History:
     """Return the history in `path`. Jepsen's events with another name for the process also look like a table."""
     format = recognise(path, chosen)
     if format == "operations" and (chosen is None or chosen.places.keys().isdisjoint({"previous", "duration"})):
-        from capsize.history.formats.chosen import NOTHING_CHOSEN
         from capsize.history.formats.json_events import are_jepsen_events
-        from capsize.history.formats.records import kind_of
+        from capsize.history.formats.mapping.options import NOTHING_CHOSEN
+        from capsize.history.formats.mapping.records import kind_of
 
         with suppress(HistoryError):  # a table may have more: dates, pools, other words for outcomes
             if kind_of(path, chosen or NOTHING_CHOSEN) == "json" and are_jepsen_events(path, chosen or NOTHING_CHOSEN):
@@ -141,7 +141,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     are no histories.
     """
     from capsize.history.formats.blocks import ONLY_RETURNS, open_text
-    from capsize.history.formats.chosen import NOTHING_CHOSEN
+    from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
     with open_text(path) as file:
         head = file.read(_HEAD_BYTES)
@@ -163,7 +163,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         raise HistoryError("the file is compressed; expected it unpacked (gunzip)", where=str(path))
     if first.startswith(b"# ") and b"kind=" in first:
         return "bench"
-    from capsize.history.formats.jepsen_text import looks_like_jepsen_text
+    from capsize.history.formats.jepsen.printed import looks_like_jepsen_text
 
     if looks_like_jepsen_text(lines):
         return "jepsen-text"
@@ -177,7 +177,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     if first.startswith((b"{:", b"[", b"(", b"#jepsen")) or first == b"{":
         named = _EDN_STARTS.search(head) or (chosen is not None and "end" in chosen.places)
         return "operations" if named and not _EDN_EVENT.search(head) else "edn"
-    from capsize.history.formats.delimited import looks_like_table
+    from capsize.history.formats.table.delimited import looks_like_table
 
     if looks_like_table(head, chosen or NOTHING_CHOSEN, known_names=known_names):
         return "operations"

@@ -14,21 +14,21 @@ from pathlib import Path
 from typing import Any
 
 from capsize.errors import HistoryError
+from capsize.history.assembly.own_events import Event, add_events
+from capsize.history.assembly.pairing import Pairing
 from capsize.history.columns import History
 from capsize.history.formats import ONE_LINE, TWO_LINES
 from capsize.history.formats.blocks import in_blocks
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen
-from capsize.history.formats.edn_values import MICRO
-from capsize.history.formats.event_errors import is_empty_read
-from capsize.history.formats.event_fields import OWN, EventNames, other_name
-from capsize.history.formats.jepsen_events import events_of_maps, read_jepsen_events
+from capsize.history.formats.jepsen.edn_values import MICRO
+from capsize.history.formats.jepsen.events import events_of_maps, read_jepsen_events
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.jsonl import check_history_version
-from capsize.history.formats.omissions import Omissions
-from capsize.history.formats.unread import with_omissions
+from capsize.history.formats.mapping.event_errors import is_empty_read
+from capsize.history.formats.mapping.event_fields import OWN, EventNames, other_name
+from capsize.history.formats.mapping.omissions import Omissions
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen
+from capsize.history.formats.mapping.unread import with_omissions
 from capsize.history.operation import Unordered
-from capsize.history.own_events import Event, add_events
-from capsize.history.pairing import Pairing
 
 _NEEDED = ("type", "f", "process")
 _EXPECTED = f"expected events with type, f and process: {TWO_LINES}; or {ONE_LINE}"

@@ -12,9 +12,9 @@ import orjson
 
 from capsize.errors import HistoryError
 from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, refuse_constant
-from capsize.history.formats.chosen import NOTHING_CHOSEN, Chosen, blank, option
-from capsize.history.formats.field_names import part_of
-from capsize.history.formats.omissions import Omissions
+from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.omissions import Omissions
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, blank, option
 
 _BLANK = re.compile(r"\s*")
 _MARKER = re.compile(r"(?:#|//|[-=*`]{2}|[^\W\d][^\n{}\"]*$)[^\n]*", re.MULTILINE)

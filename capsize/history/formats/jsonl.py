@@ -13,12 +13,12 @@ from typing import Any
 import orjson
 
 from capsize.errors import HistoryError, StoreError
+from capsize.history.assembly.own_events import Event, add_events
+from capsize.history.assembly.pairing import Events, Pairing
 from capsize.history.columns import History
 from capsize.history.extras import dump_json
 from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_object
 from capsize.history.operation import NEMESIS, Operation
-from capsize.history.own_events import Event, add_events
-from capsize.history.pairing import Events, Pairing
 from capsize.history.store import check_version
 
 VERSION = 1

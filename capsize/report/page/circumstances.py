@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capsize.checker.explain.story.parts import parts_of
-from capsize.checker.timeline import Timeline
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
 from capsize.report.page.commits import commits_of, how_leaders_counted
 from capsize.report.page.diagram.knowledge import STARTS

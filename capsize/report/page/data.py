@@ -12,9 +12,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from capsize.checker.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.interning import NONE
+from capsize.history.timeline import Timeline
 from capsize.report.page.accounts import bank_value_text
 from capsize.report.page.bands import bands
 from capsize.report.page.drawings import Drawings

@@ -13,8 +13,8 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
+from capsize.history.timeline import RecordedFault, Timeline
 from capsize.text.formatting import visible
 
 RECORDED = "recorded"

@@ -19,12 +19,12 @@ from jinja2 import Template
 from markupsafe import Markup
 
 from capsize.checker.explain.story.parts import parts_of
-from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
 from capsize.report.issue import issue_of_page
 from capsize.report.known_bugs import matches

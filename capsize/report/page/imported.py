@@ -11,7 +11,7 @@ import numpy as np
 
 from capsize.history.columns import History, Ints
 from capsize.history.file_times import FileTimes
-from capsize.history.formats.omissions import shown
+from capsize.history.formats.mapping.omissions import shown
 from capsize.history.store import HISTORY
 from capsize.text.formatting import duration, seconds, visible
 

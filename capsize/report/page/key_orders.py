@@ -12,8 +12,8 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS, model_named
+from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
-from capsize.history.ordering import own_order
 from capsize.report.stored import StoredRun
 
 MOST_OF_A_KEY = 1_000

@@ -8,9 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.timeline import Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
+from capsize.history.timeline import Timeline, names
 from capsize.history.verdict import Axis, Verdict
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane

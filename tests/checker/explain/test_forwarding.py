@@ -7,8 +7,8 @@ from typing import Any
 from capsize.checker.explain.forwarding import Messages, rivals_of
 from capsize.checker.explain.roles import RoleHistory
 from capsize.checker.invariants.trace import NodeState, TraceEvent
-from capsize.checker.timeline import Timeline
 from capsize.history.operation import Operation
+from capsize.history.timeline import Timeline
 
 MS = 1_000_000
 

@@ -10,7 +10,8 @@ import pytest
 from capsize.cli.judgement import judge_path
 from capsize.errors import HistoryError
 from capsize.history.columns import History
-from capsize.history.formats import edn, read_history
+from capsize.history.formats import read_history
+from capsize.history.formats.jepsen import edn
 
 Read = Callable[..., History]
 

@@ -18,7 +18,8 @@ import pytest
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import CasRegister, Inconsistent
 from capsize.history.columns import History
-from capsize.history.formats import edn, read_history
+from capsize.history.formats import read_history
+from capsize.history.formats.jepsen import edn
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, freeze
 

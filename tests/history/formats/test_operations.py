@@ -18,7 +18,7 @@ from capsize.cli import invoke
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
-from capsize.history.formats.vocabulary import FIELDS, WORDS
+from capsize.history.formats.mapping.vocabulary import FIELDS, WORDS
 from tests.checker.oracles import OBJECTS
 from tests.checker.random_lines import bent, right_lines
 

@@ -13,9 +13,10 @@ import pytest
 
 from capsize.errors import HistoryError
 from capsize.history.columns import History
-from capsize.history.formats import edn, jepsen_text, jsonl
+from capsize.history.formats import jsonl
 from capsize.history.formats.blocks import blocks_of_lines
-from capsize.history.formats.edn_columns import read_columns
+from capsize.history.formats.jepsen import edn, printed
+from capsize.history.formats.jepsen.edn_columns import read_columns
 
 Event = dict[str, Any]
 
@@ -120,7 +121,7 @@ def told(read: Callable[[], History]) -> Any:
 
 def both(module: Any, path: Path, monkeypatch: pytest.MonkeyPatch, dice: random.Random) -> tuple[Any, Any]:
     """Read in blocks of a few lines, and event by event."""
-    reader = {edn: edn.read_edn, jsonl: jsonl.load_history, jepsen_text: jepsen_text.read_jepsen_text}[module]
+    reader = {edn: edn.read_edn, jsonl: jsonl.load_history, printed: printed.read_jepsen_text}[module]
     with monkeypatch.context() as patch:
         few = functools.partial(blocks_of_lines, block_bytes=dice.choice([200, 700, 3_000]))
         patch.setattr(module, "blocks_of_lines", few)
@@ -131,7 +132,7 @@ def both(module: Any, path: Path, monkeypatch: pytest.MonkeyPatch, dice: random.
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("module", "write"), [(edn, edn_text), (jsonl, jsonl_text), (jepsen_text, etcd_text)])
+@pytest.mark.parametrize(("module", "write"), [(edn, edn_text), (jsonl, jsonl_text), (printed, etcd_text)])
 def test_a_block_at_once_says_what_its_events_say(
     module: Any, write: Callable[[list[Event], random.Random], str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -13,12 +13,12 @@ from hypothesis import strategies as st
 
 from capsize.errors import HistoryError
 from capsize.history.formats import read_history
-from capsize.history.formats.cells import cells_of, integers_in
-from capsize.history.formats.chosen import NOTHING_CHOSEN
-from capsize.history.formats.delimited import Delimited
-from capsize.history.formats.omissions import Omissions
-from capsize.history.formats.operation_values import _typed, with_types
-from capsize.history.formats.usual_dates import local_times
+from capsize.history.formats.mapping.omissions import Omissions
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN
+from capsize.history.formats.table.cells import cells_of, integers_in
+from capsize.history.formats.table.dates import local_times
+from capsize.history.formats.table.delimited import Delimited
+from capsize.history.formats.table.values import _typed, with_types
 
 
 @given(st.lists(st.integers().map(str) | st.text("0123456789-,. e", max_size=4), max_size=4))

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from capsize.checker.majorities import PAUSES
-from capsize.checker.timeline import RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import RecordedFault, Timeline
 from capsize.report.page.nodes import ended_process, natural
 from capsize.text.formatting import visible
 from capsize.text.joining import joined

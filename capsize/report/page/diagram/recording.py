@@ -9,9 +9,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Timeline
 from capsize.report.page.diagram.knowledge import Knowledge
 from capsize.report.page.diagram.outages import Outage, outages_of
 from capsize.report.page.sequence import Event, Mark, mark_of

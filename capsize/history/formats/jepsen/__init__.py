@@ -1,0 +1,1 @@
+"""Jepsen's histories, as EDN or as printed text."""

@@ -1,0 +1,285 @@
+"""Name the fields and words of an event as capsize does: `output` is the result; `--field` and `--word` say more."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from functools import lru_cache
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from capsize.errors import HistoryError, UsageError
+from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.omissions import Omissions, shown
+from capsize.history.formats.mapping.options import READS, Chosen, blank, fields_beside, open_word, opened, scoped
+from capsize.history.formats.mapping.vocabulary import NO_ERROR, NOTHING, OUTCOMES, PARTS, TRUTHS, VERSIONS, Part, plain
+from capsize.history.operation import OUTCOME_CODES
+
+OWN = frozenset({
+    "capsize", "index", "time", "time_ns", "process", "type", "f", "key", "value", "result", "error", "node", "final",
+    "final?", "meta",
+})  # fmt: skip
+"""The fields of events in capsize's own histories and in Jepsen's."""
+NEMESES = ("nemesis", ":nemesis")
+NOT_FOR_EVENTS: dict[Part, str] = {
+    "previous": "to judge what a write replaced, return it as a cas from a function of --read",
+    "duration": "their times or their order say how long it took, so leave this option out",
+}
+"""The parts that only tables have, and what to do instead."""
+_NAMES = {"client": "process", "op": "f", "outcome": "type", "start": "time", "end": "time"}
+_HEAD: tuple[Part, ...] = ("client", "op", "outcome")
+_ON_CALLS = frozenset({"key", "value", "old"})
+_ON_ANSWERS = frozenset({"result", "found", "error"})
+_CONFIRMING = frozenset({"write", "put", "append", "enqueue", "delete", "release"})
+"""Operations whose answers say nothing about values."""
+_TYPES = ("ok", "fail", "info")
+"""The types of completions, in the order of their codes."""
+_RENUMBERED = 10**9
+"""Added to the number of a process whose operation `--word` made unknown."""
+
+
+@lru_cache(1024)
+def other_name(field: str) -> str:
+    """Return which part of an event a field with another name has; "" if it has none."""
+    part = "" if field in OWN else PARTS.get(plain(field)) or part_of(field)
+    return part if part in ("key", "value", "result", "old", "found", "client") else ""
+
+
+def may_matter(field: str) -> bool:
+    """Return whether an unread field may change a verdict; ids, comments and nodes do not."""
+    return part_of(field) not in ("ignore", "node", "client", "duration") or plain(field.rpartition(".")[2]) in VERSIONS
+
+
+class Settled(NamedTuple):
+    """The answer on a line of Jepsen's that a word has settled. Unlike its :value, it never contains a key."""
+
+    answer: bool | None
+
+
+class EventNames:
+    """Gives the events of one file our names and words.
+
+    `own`: they are those of `history.jsonl`, with the answer in `result`. Jepsen's have the answer in `value`.
+    """
+
+    def __init__(self, path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> None:
+        for part, reason in NOT_FOR_EVENTS.items():
+            for place in chosen.places.get(part, ()):
+                raise UsageError(f"{place.option}: {path} has an event for each call and each answer; {reason}")
+        self.path, self.chosen, self.omitted, self.own = path, chosen, omitted, own
+        omitted.of_events = True
+        self._paths = chosen.paths
+        self._nameless = False
+        """Whether calls have no process, so that their answers have none either."""
+        self._says_applied = False
+        """Whether `found` is the field `applied`, which also speaks of writes."""
+        self._ended = Counter[Any]()
+        self._cas_lines: dict[bool, int] = {}
+        """Whether a cas has a field with its answer -> the first line of such a cas."""
+
+    def is_marker(self, event: Mapping[str, Any], line: int) -> bool:
+        """Return whether a record without a process only marks a phase or describes the run; it is noted."""
+        if "process" in event:
+            return False
+        kind = str(event.get("type")).removeprefix(":")
+        self._nameless = self._nameless or kind == "invoke"
+        if kind in ("invoke", "ok", "fail") or (self._nameless if kind == "info" else "f" in event):
+            return False
+        self.omitted.skipped.append(line)
+        return True
+
+    def renamed(self, event: Mapping[str, Any], line: int) -> dict[str, Any] | None:
+        """Return an event with only our names for its fields; None if it is no part of an operation."""
+        named = {name: item for name, item in event.items() if name in OWN}
+        others = [name for name in event if name not in OWN] if len(named) < len(event) else []
+        if "error" in named and self.chosen.ignores("error"):
+            del named["error"]
+        unread = [name for name in others if not self._take(named, event, name)]
+        for part in _HEAD:
+            self._take_chosen(named, event, part)
+        if named.get("process") in NEMESES:
+            return named
+        meaning = self.chosen.answer(named.get("type")) if "type" in named else None
+        if meaning == "invoke":
+            named["type"], meaning = meaning, None
+        if meaning is None and self.is_marker(named, line):
+            return None
+        if self.chosen.operations and "f" in named:
+            named["f"] = self.chosen.operation(named["f"])
+            if named["f"] == "ignore":
+                return None
+        self.omitted.fields.update(dict.fromkeys(unread))
+        self._interpret(named, event, meaning, line)
+        return named
+
+    def _take(self, named: dict[str, Any], event: Mapping[str, Any], name: str) -> bool:
+        """Read a field by the table of names; return False if nothing reads or ignores it."""
+        if self.chosen.ignores(name) or any(f"{path}.".startswith(f"{name}.") for path in self._paths):
+            return True
+        part = other_name(name)
+        if not part or part in self.chosen.places or (part == "client" and "process" in named):
+            return False
+        if part in named and (part not in event or name.lower() == part):
+            problem = f"one event has several fields for the {part}, such as {name!r}"
+            raise UsageError(f"{problem}; choose with --field {part}={blank('NAME')}")
+        self._says_applied = self._says_applied or (part == "found" and plain(name) == "applied")
+        named.setdefault(_NAMES.get(part, part), event[name])
+        return True
+
+    def _take_chosen(self, named: dict[str, Any], event: Mapping[str, Any], part: Part) -> None:
+        """Read the field that `--field` names for a part."""
+        for place in self.chosen.places.get(part, ()):
+            if (found := place.within(event)) is None:
+                continue
+            item, steps = event[found[0]], found[1]
+            if (
+                part == "result"
+                and named.get("f") in READS
+                and place.lacks(item, steps, self._paths | self.chosen.ignored)
+            ):
+                problem = f"the answer {str(item)[:80]} has no {place.path!r}; expected null for nothing"
+                raise UsageError(f"--field: {problem}")
+            if place.option in self.chosen.unmatched and place.has(item, steps):
+                self.chosen.match(place.option)
+            if steps and isinstance(inside := opened(item), dict):
+                beside = (path for path, _ in fields_beside(inside, found[0], self._paths))
+                self.omitted.fields.update(dict.fromkeys(path for path in beside if not self.chosen.ignores(path)))
+            named[_NAMES.get(part, part)] = value = place.of(item, steps)
+            if value is not None:
+                return
+
+    def _interpret(self, named: dict[str, Any], event: Mapping[str, Any], meaning: str | None, line: int) -> None:
+        """Complete an event of a client. `meaning` is what the user said about its type."""
+        chosen, called = self.chosen, named.get("type") in ("invoke", ":invoke")
+        for part in chosen.places:
+            if part not in (*_HEAD, "scope") and part not in (_ON_ANSWERS if called else _ON_CALLS):
+                self._take_chosen(named, event, part)
+        if "scope" in chosen.places:
+            self._add_scopes(named, event, called=called)
+        f, old, found = str(named.get("f")).removeprefix(":"), named.pop("old", named), named.pop("found", None)
+        process = named.get("process")
+        if self._ended and (times := self._ended[str(process)]):
+            named["process"] = process + times * _RENUMBERED if isinstance(process, int) else f"{process}/{times}"
+        if called:
+            if f == "cas" and old is not named:
+                named["value"] = [old, named.get("value")]
+            if f == "cas" and chosen.answers:
+                named["value"] = self._expecting_nothing(named.get("value"))
+            return
+        if ("value" in chosen.places and "result" in chosen.places) or (f == "cas" and old is not named):
+            named.pop("value", None)
+        elif "value" in chosen.places and "result" not in named:
+            named.pop("value", None)
+            if f in READS:
+                self._take_chosen(named, event, "value")
+            if self.own and "value" in named:
+                named["result"] = named.pop("value")
+        if f == "cas" and chosen.answers and "value" in named:
+            named["value"] = self._expecting_nothing(named["value"])
+        was_info = named.get("type") in ("info", ":info")
+        self._settle(named, f, meaning, named.get("type"))
+        if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
+            self._read_answer(named, f, found, line)
+        self._settle(named, f, chosen.error(named.get("error")), None)
+        if "error" in chosen.places and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
+            self._refuse_open_error(named.get("error"), f, line)
+        if named.get("type") == "info" and not was_info:
+            self._ended[str(process)] += 1
+        if not self.own and "result" in named:
+            answer = named.pop("result")
+            if named.get("type") in ("ok", ":ok") and f not in _CONFIRMING:
+                named["value"] = answer
+
+    def _refuse_open_error(self, error: Any, f: str, line: int) -> None:
+        """Raise HistoryError if the field that the user named as the error contradicts an ok event."""
+        if plain(error) not in NO_ERROR and self.chosen.error(error) is None:
+            problem = f"this {f} is ok, but has the error {str(error)[:60]!r}"
+            raise HistoryError(f"{problem}; add {open_word(error, 'ok', 'fail', 'info')}", where=f"{self.path}:{line}")
+
+    def _add_scopes(self, named: dict[str, Any], event: Mapping[str, Any], *, called: bool) -> None:
+        """Put the scopes before the key of a call. An answer belongs to the key of its call."""
+        key = [named.pop("key")] if "key" in named else []
+        scopes: list[Any] = []
+        for place in reversed(self.chosen.places["scope"]) if called else ():
+            name, steps = place.within(event) or ("", [])
+            if name and place.has(event[name], steps):
+                self.chosen.match(place.option)
+            scopes.append(place.of(event.get(name), steps))
+        if called:
+            named["key"] = scoped(*scopes, *key)
+
+    def _expecting_nothing(self, pair: Any) -> Any:
+        """Return the argument of a cas, with None for an old value that is the user's word for nothing."""
+        if isinstance(pair, list | tuple) and len(pair) == 2 and self.chosen.answer(pair[0]) == "nothing":
+            return None, pair[1]
+        return pair
+
+    def _settle(self, named: dict[str, Any], f: str, meaning: str | None, kind: Any) -> None:
+        """Apply the user's meaning of a completion's type, answer or error."""
+        if meaning == "nothing" and f in READS:
+            self._answer_is(named, None)
+        elif meaning == "false" and f == "cas":
+            self._answer_is(named, False)
+        elif meaning in ("nothing", "false"):
+            named["type"] = "info" if kind is not None and kind not in OUTCOME_CODES else named.get("type")
+        elif meaning in OUTCOMES and (kind is not None or OUTCOMES[meaning] != OUTCOME_CODES["ok"]):
+            named["type"] = _TYPES[OUTCOMES[meaning]]
+
+    def _answer_is(self, named: dict[str, Any], answer: bool | None) -> None:
+        """Make a completion an ok event with this answer."""
+        named |= {"type": "ok", "result": answer if self.own else Settled(answer), "error": None}
+
+    def _read_answer(self, named: dict[str, Any], f: str, found: Any, line: int) -> None:
+        """Read the words in the answer of an ok event, and the field that says whether it found something."""
+        field = "result" if "result" in named or self.own else "value"
+        answer, has_field = named.get(field), found is not None or named.get("result") is not None
+        meaning = None if answer is None else self.chosen.answer(answer)
+        if f == "cas" and answer is False and meaning in ("nothing", "ok"):  # the user means other operations
+            meaning = None
+        if f in ("write", "put") and field == "result" and answer is False and meaning is None:
+            self._refuse_denial(named, f, answer, line)
+        if meaning is not None and not (f in READS and meaning in TRUTHS):
+            named[field] = TRUTHS[meaning] if meaning in TRUTHS and f not in _CONFIRMING else None
+            self._settle(named, f, "info" if meaning == "false" and f in _CONFIRMING else meaning, None)
+        elif f in _CONFIRMING and field == "result" and not self.own and not _confirms(answer, named.get("value")):
+            self.omitted.add_answer(f, answer)
+        if found is not None:
+            word = self.chosen.answer(found) or plain(found)
+            if word not in TRUTHS and word not in NOTHING and word not in OUTCOMES:
+                advice = open_word(found, "true", "false", "fail", "info")
+                raise HistoryError(f"{found!r} is neither true nor false; add {advice}", where=f"{self.path}:{line}")
+            if word not in TRUTHS and word in OUTCOMES:
+                self._settle(named, f, word, None)
+            elif f == "cas":
+                self._answer_is(named, TRUTHS.get(word, False))
+            elif f in READS and not TRUTHS.get(word):
+                self._answer_is(named, None)
+            elif not TRUTHS.get(word):
+                if self._says_applied and f in ("write", "put") and self.chosen.answer(found) is None:
+                    self._refuse_denial(named, f, found, line)
+                self.omitted.add_answer(f, found)
+        if f == "cas" and named["type"] in ("ok", ":ok") and self.chosen.error(named.get("error")) is None:
+            self._complete_cas(named, line, answered=has_field)
+
+    def _refuse_denial(self, named: dict[str, Any], f: str, answer: Any, line: int) -> None:
+        """Raise HistoryError for an ok write whose answer may say that it was refused."""
+        if named.get("value") is not False:
+            problem = f"this {f} is ok, but answered {shown(answer)}: did it happen?"
+            raise HistoryError(f"{problem} Add {open_word(answer, 'ok', 'fail', 'info')}", where=f"{self.path}:{line}")
+
+    def _complete_cas(self, named: dict[str, Any], line: int, *, answered: bool) -> None:
+        """Raise HistoryError if only some cas have a field with their answer, and `--word` does not say why."""
+        if named.get("result") is None and (meaning := self.chosen.answer(None)) in TRUTHS:
+            self._answer_is(named, TRUTHS[str(meaning)])
+        elif answered or not isinstance(named.get("value"), bool):
+            self._cas_lines.setdefault(answered, line)
+        if len(self._cas_lines) > 1:
+            problem = (
+                f"this cas has no answer, but others have one; say what it means: {open_word(None, 'true', 'false')}"
+            )
+            raise HistoryError(problem, where=f"{self.path}:{self._cas_lines[False]}")
+
+
+def _confirms(answer: Any, value: Any) -> bool:
+    """Return whether the answer to a write says no more than that it happened."""
+    return answer in (None, "", value) or (isinstance(answer, str | bool) and TRUTHS.get(plain(answer), False))

@@ -1,0 +1,65 @@
+"""The fields of a log that capsize did not read: the verdict names them, and the report shows them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from capsize.history.columns import History
+from capsize.history.formats.mapping.event_fields import NEMESES, OWN, may_matter
+from capsize.history.formats.mapping.omissions import Omissions
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, open_part
+from capsize.history.formats.mapping.records import Kind, kind_of, records_of
+
+PEEKED = 200
+"""The number of events of capsize's own format that are searched for fields."""
+SHOWN = 8
+
+
+def with_omissions(history: History, path: Path, kind: Kind, chosen: Chosen, omitted: Omissions) -> History:
+    """Return a history of events that knows what its reader left out."""
+    history.reading, history.unread = omitted.notes(), tuple(omitted.fields)
+    own = {name.partition(".")[0] for name in (*omitted.fields, *chosen.ignored)}
+    if own and kind_of(path, chosen) == kind:
+        history.own_fields = fields_by_line(history, path, kind, chosen, own.__contains__)
+    return history
+
+
+def fields_by_line(
+    history: History, path: Path, kind: Kind, chosen: Chosen, wanted: Callable[[str], bool]
+) -> Callable[[int], Mapping[str, Any]]:
+    """Return the function that gives the `wanted` fields of an operation. Its first call reads the file again."""
+    first_lines, last_lines = history.first_lines, history.last_lines
+
+    @cache
+    def records() -> dict[int, dict[str, Any]]:
+        found, times = dict[int, dict[str, Any]](), Counter[int]()
+        for line, record in records_of(path, kind, chosen):
+            fields: dict[str, Any] = record if isinstance(record, dict) else {"record": record}
+            found[line] = {name: item for name, item in fields.items() if wanted(name) and item not in (None, "")}
+            times[line] += 1
+        return {line: fields for line, fields in found.items() if times[line] == 1}
+
+    return lambda row: records().get(int(last_lines[row]), {}) | records().get(int(first_lines[row]), {})
+
+
+def unread_note(fields: Sequence[str]) -> str:
+    """Return the note on unread fields that may change a verdict, with the option to read one; "" without any."""
+    names = list(filter(may_matter, fields))
+    if not names:
+        return ""
+    listed = ", ".join(map(repr, names[:SHOWN]))
+    return (
+        f"not judged: the field{'s' if len(names) > 1 else ''} {listed}; read one with {open_part(names[0])} or --read"
+    )
+
+
+def unknown_keys(path: Path) -> tuple[str, ...]:
+    """Return the unknown keys of the first events in capsize's own format."""
+    events = (event for _, event in islice(records_of(path, "json", NOTHING_CHOSEN), 1, PEEKED))
+    of_clients = (event for event in events if event.get("process") not in NEMESES)
+    return tuple(dict.fromkeys(name for event in of_clients for name in event if name not in OWN))

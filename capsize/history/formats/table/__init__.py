@@ -1,0 +1,1 @@
+"""Logs with one row for each operation, or for each call and answer: CSV, other separators, JSON objects."""

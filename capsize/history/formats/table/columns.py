@@ -1,0 +1,179 @@
+"""Read a table of any kind into named columns: JSON objects, or text with separators."""
+
+from __future__ import annotations
+
+import re
+from array import array
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import chain, islice, repeat
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from capsize.errors import HistoryError
+from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.omissions import Omissions
+from capsize.history.formats.mapping.options import Chosen
+from capsize.history.formats.mapping.records import kind_of, record_blocks
+from capsize.history.formats.mapping.vocabulary import Part
+from capsize.history.formats.table.cells import (
+    Cells,
+    Ints,
+    Mask,
+    cells_of,
+    empty_cells,
+    integers_in,
+    is_packed,
+    unpacked,
+)
+from capsize.history.formats.table.delimited import Delimited
+
+_TEXTS = frozenset({str, type(None)})
+_DATE = re.compile(r"\d{4}-\d\d-\d\d")
+DATE_BYTES_MAX = 40
+SHARED_MAX = 1 << 12
+"""Equal texts of a column are one object, until the column has so many different ones."""
+
+
+@dataclass(frozen=True, slots=True)
+class LogTable:
+    """Named columns of equal length, and the line of each row. Cells of a `textual` table are text, without types."""
+
+    path: Path
+    columns: Mapping[str, Cells]
+    lines: Ints
+    textual: bool = False
+
+    def __len__(self) -> int:
+        return len(self.lines)
+
+    def error(self, row: int, problem: str) -> HistoryError:
+        """Return the error for a row."""
+        return HistoryError(problem, where=f"{self.path}:{self.lines[row]}")
+
+    def take(self, rows: Ints | Mask) -> LogTable:
+        """Return the table of some rows."""
+        return replace(
+            self, columns={name: cells[rows] for name, cells in self.columns.items()}, lines=self.lines[rows]
+        )
+
+
+class TableBuilder:
+    """Collects blocks of columns. A column may be missing in some blocks."""
+
+    def __init__(self, path: Path, chosen: Chosen, *, textual: bool = False) -> None:
+        self._path, self._chosen, self._textual = path, chosen, textual
+        self._lines: list[Ints] = []
+        self._blocks: dict[str, dict[int, Cells]] = {}
+        self._shared: dict[str, dict[str | None, str | None] | None] = {}
+        self._recent: dict[str, str | None] = {"": None}
+        """The latest values and answers. An answer is usually such a value, and then both are one object."""
+
+    def add(self, lines: Sequence[int], columns: Iterable[tuple[str, Sequence[Any]]]) -> None:
+        """Add rows."""
+        for name, items in columns:
+            self._blocks.setdefault(name, {})[len(self._lines)] = self._cells(name, items)
+        self._lines.append(
+            np.arange(lines.start, lines.stop) if isinstance(lines, range) else np.array(lines, dtype=int)
+        )
+
+    def _cells(self, name: str, items: Sequence[Any]) -> Cells:
+        parts: set[Part | None] = {
+            part for part, places in self._chosen.places.items() if any(name == each.path for each in places)
+        }
+        parts = parts or {part_of(name)}
+        if self._textual and parts <= {"start", "end"} and (dates := _packed_dates(items)) is not None:
+            return dates
+        if parts <= {"start", "end"} and (integers := _integers(items, are_ends=parts == {"end"})) is not None:
+            return integers
+        if self._textual and parts <= {"value", "result"}:
+            if len(self._recent) > SHARED_MAX:
+                self._recent = {"": None}
+            return np.fromiter(map(self._recent.setdefault, items, items), dtype=object, count=len(items))
+        shared = self._shared.setdefault(name, {"": None} if self._textual else {})
+        if shared is not None:
+            self._shared[name], known = None, len(shared)
+            with suppress(TypeError):  # an array or an object
+                cells = np.fromiter(map(shared.setdefault, items, items), dtype=object, count=len(items))
+                if _TEXTS.issuperset(map(type, islice(shared, known, None))):  # else true may have become 1
+                    self._shared[name] = shared if len(shared) < SHARED_MAX else None
+                    return cells
+        cells = np.fromiter(items, dtype=object, count=len(items))
+        if self._textual and not all(items):
+            cells[~cells.astype(bool)] = None
+        return cells
+
+    def finish(self) -> LogTable:
+        """Return the table."""
+        columns: dict[str, Cells] = {}
+        for name in list(self._blocks):
+            blocks = self._blocks.pop(name)
+            parts = [blocks[at] if at in blocks else empty_cells(len(lines)) for at, lines in enumerate(self._lines)]
+            columns[name] = np.concatenate(parts if all(map(is_packed, parts)) else list(map(unpacked, parts)))
+        return LogTable(self._path, columns, np.concatenate([np.zeros(0, dtype=int), *self._lines]), self._textual)
+
+
+def _packed_dates(texts: Sequence[str]) -> Cells | None:
+    """Return dates as a packed column; None for other texts."""
+    if not _DATE.match(next(filter(None, texts), "")) or (width := max(map(len, texts))) > DATE_BYTES_MAX:
+        return None
+    try:
+        return np.array(texts, dtype=f"S{width}")
+    except UnicodeEncodeError:
+        return None
+
+
+def _integers(items: Sequence[Any], *, are_ends: bool) -> Ints | None:
+    """Return whole times as numbers, with -1 for empty ends; None for others. Objects would take most of the memory."""
+    is_text = isinstance(next(filter(None, items), None), str)
+    if are_ends and not all(items):
+        items = [("-1" if is_text else -1) if item is None or item == "" else item for item in items]
+    try:
+        if is_text:
+            items = integers_in(items) or list(map(int, items, repeat(10)))
+        return np.array(array("q", items))
+    except (TypeError, ValueError, OverflowError):
+        return None
+
+
+def read_table(path: Path, chosen: Chosen, omitted: Omissions) -> LogTable:
+    """Return the table in a file of JSON objects, of EDN maps or of text with separators. Raises HistoryError."""
+    if (kind := kind_of(path, chosen)) not in ("json", "edn"):
+        text, builder = Delimited(path, chosen, omitted), TableBuilder(path, chosen, textual=True)
+        for lines, columns in text.blocks():
+            builder.add(lines, zip(text.names, columns, strict=True))
+        return builder.finish()
+    builder = TableBuilder(path, chosen)
+    for lines, records in record_blocks(path, kind, chosen, omitted):
+        if set(map(type, records)) - {dict}:
+            line, record = next(pair for pair in zip(lines, records, strict=True) if type(pair[1]) is not dict)
+            problem = f"{str(record)[:40]!r} is no object; expected one for each operation"
+            raise HistoryError(problem, where=f"{path}:{line}")
+        builder.add(lines, columns_of(records))
+    return builder.finish()
+
+
+def columns_of(records: Sequence[dict[str, Any]]) -> Iterator[tuple[str, Sequence[Any]]]:
+    """Yield the fields of records, and those of their `Input` and `Output`. In Go, "" stands for an absent value."""
+    for name, items in _fields(records):
+        if str(name).lower() not in ("input", "output", "request", "response"):
+            yield name, items
+            continue
+        if any(type(item) is not dict for item in items if item is not None):
+            yield name, [None if item == "" or type(item) is dict else item for item in items]
+        for inner, values in _fields([item if type(item) is dict else {} for item in items]):
+            yield f"{name}.{inner}", [None if value == "" else value for value in values]
+
+
+def _fields(records: Sequence[dict[str, Any]]) -> Iterator[tuple[str, list[Any]]]:
+    for name in dict.fromkeys(chain.from_iterable(dict.fromkeys(map(tuple, records)))):
+        yield name, list(map(dict.get, records, repeat(name)))
+
+
+def table_of(path: Path, records: Sequence[tuple[int, dict[str, Any]]]) -> LogTable:
+    """Return the table of some records, each given with its line."""
+    columns = {name: cells_of(items) for name, items in columns_of([record for _, record in records])}
+    return LogTable(path, columns, np.array([line for line, _ in records], dtype=int))

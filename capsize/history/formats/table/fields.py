@@ -1,0 +1,219 @@
+"""Find out which column of a table has which part of the operations: by its name, or by `--field`."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+
+from capsize.history.formats.mapping.field_names import RESPONSE, part_of
+from capsize.history.formats.mapping.options import (
+    Chosen,
+    Place,
+    blank,
+    fields_beside,
+    open_part,
+    opened,
+    scoped,
+    spellings,
+)
+from capsize.history.formats.mapping.vocabulary import MOMENTS, UNITS, VERSIONS, Part, plain
+from capsize.history.formats.table.cells import Cells, Mask, cells_of, filled, scalars
+from capsize.history.formats.table.columns import LogTable
+
+Parts = dict[Part, Cells]
+"""The column of each part of the operations."""
+
+_INVOKED = re.compile("inv|call|request")
+"""Names of starts whose end is called response."""
+_CALLS = frozenset({"invoke", "INVOKE", "Invoke"})
+PEEKED = 2000
+"""A table with lines for calls has one among its first rows."""
+
+
+@dataclass(slots=True)
+class Layout:
+    """What the columns of a table are.
+
+    names       the column of each part
+    calls       the column that says `invoke`, if calls and answers have lines of their own
+    unknown     the columns that the user must explain
+    unread      the columns that are left out although they may matter
+    twice       (part, name) of columns that mean the same as one in `names`
+    """
+
+    names: dict[Part, str] = field(default_factory=dict[Part, str])
+    calls: str = ""
+    unknown: list[str] = field(default_factory=list[str])
+    unread: list[str] = field(default_factory=list[str])
+    twice: list[tuple[Part, str]] = field(default_factory=list[tuple[Part, str]])
+
+    @property
+    def missing(self) -> list[Part]:
+        """The parts that every operation needs, and that no column has."""
+        needed: tuple[Part, ...] = ("op",) if self.calls else ("op", "start", "end")
+        missing: list[Part] = [part for part in needed if part not in self.names]
+        if "duration" in self.names and missing[-1:] in (["start"], ["end"]):
+            missing.pop()
+        return missing
+
+
+def layout_of(table: LogTable, chosen: Chosen) -> Layout:
+    """Return what the columns are, as far as their names and the options say."""
+    layout = Layout(calls=_calls_in(table, chosen))
+    names, taken = layout.names, {layout.calls}
+    for chosen_part, places in chosen.places.items():
+        for name, _ in filter(None, (place.within(table.columns) for place in places)):
+            names.setdefault(chosen_part, name)
+            if chosen_part != "previous" or part_of(name) != "result":  # else reads have their answers there
+                taken.add(name)
+    if layout.calls:
+        names["outcome"] = layout.calls
+    responses: list[str] = []
+    for name, column in table.columns.items():
+        if chosen.ignores(name) or name in taken or not name:  # pandas numbers rows without a name
+            continue
+        part = "start" if layout.calls and plain(name) in MOMENTS else part_of(name)
+        if part == "duration" or (RESPONSE.match(plain(name)) and _are_times(column[:PEEKED])):
+            responses.append(name)
+        elif part is None and not (layout.calls and plain(name).endswith("id")) and not _numbers_rows(column):
+            (layout.unread if _is_constant(column) else layout.unknown).append(name)
+        elif part in chosen.places or plain(name.rpartition(".")[2]) in VERSIONS:
+            layout.unread.append(name)
+        elif part is not None and part != "ignore":
+            _assign(layout, part, name)
+    for name in responses:  # beside an invocation, it is its end; else a duration, or an answer
+        invoked = RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
+        part = "end" if invoked and "end" not in names else "result" if plain(name) == "response" else "duration"
+        names.setdefault(part, name)
+    if {"start", "end"} <= names.keys():
+        names.pop("duration", None)
+    return layout
+
+
+def _assign(layout: Layout, part: Part, name: str) -> None:
+    names = layout.names
+    if part == "op" and "op" in names and "type" in (plain(name), plain(names["op"])):
+        if plain(name) != "type":  # beside `op`, `type` is the outcome
+            names["op"], name = name, names["op"]
+        part = "outcome"
+    if part in names:
+        layout.twice.append((part, name))
+    else:
+        names[part] = name
+
+
+def _calls_in(table: LogTable, chosen: Chosen) -> str:
+    """Return the column that says `invoke`, by the table of words or by `--word`; "" without one."""
+    calling = _CALLS | {word for word, meaning in chosen.answers.items() if plain(meaning) == "invoke"}
+    named = [place.path for place in chosen.places.get("outcome", ()) if place.path in table.columns]
+    free = [name for name in table.columns if name not in chosen.paths and part_of(name) in (None, "op", "outcome")]
+    for name in (*named, *free):
+        if any(not calling.isdisjoint(spellings(item)) for item in table.columns[name][:PEEKED].tolist()):
+            return name
+    return ""
+
+
+def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
+    """Return the column of each part. Raises HistoryError for unknown, missing and ambiguous columns."""
+    for places in chosen.places.values():
+        if absent := next((place for place in places if place.within(table.columns) is None), None):
+            raise table.error(0, f"--field: no {absent.path!r} among {_listed(table.columns)}")
+    for part, name in layout.twice:
+        problem = f"{layout.names[part]!r} and {name!r} both mean the {part}"
+        raise table.error(0, f"{problem}; choose with --field {part}={blank(layout.names[part], name)}")
+    if layout.missing:
+        problem = f"no {' and no '.join(map(repr, layout.missing))} among {_listed(table.columns)}"
+        options = " ".join(f"--field {part}={blank('NAME')}" for part in layout.missing)
+        raise table.error(0, f"{problem}; add {options}")
+    if layout.unknown:
+        problem = f"unknown column{'s' if len(layout.unknown) > 1 else ''} {_listed(layout.unknown)}"
+        raise table.error(0, f"{problem}; say what each is, as in {open_part(layout.unknown[0])}")
+    parts: Parts = {part: table.columns[name] for part, name in layout.names.items()}
+    scopes: list[Cells] = []
+    for part, places in chosen.places.items():
+        columns = [_cells_at(table, place, chosen) for place in places]
+        if part == "scope":
+            scopes = columns[::-1]
+        elif part in parts and not (part == "outcome" and layout.calls):
+            parts[part] = columns[0]
+            for other in columns[1:]:
+                parts[part] = np.where(filled(parts[part]), parts[part], other)
+    if parts.pop("scope", None) is not None:
+        parts["key"] = cells_of(map(scoped, *scopes, *([parts["key"]] if "key" in parts else [])))
+    return parts
+
+
+def _cells_at(table: LogTable, place: Place, chosen: Chosen) -> Cells:
+    """Return the cells that a `--field` names."""
+    name, steps = place.within(table.columns) or ("", [])
+    column = table.columns[name]
+    if any(place.has(item, steps) for item in column):
+        chosen.match(place.option)
+    if not steps and place.pattern in ("", *UNITS):
+        return column
+    items = (place.of(item, steps) for item in column.tolist())
+    return cells_of(map(_as_cell, items) if table.textual else items)
+
+
+def markers(table: LogTable, layout: Layout) -> Mask:
+    """Return the rows that only mark a phase or describe the run: they have no operation, key, value or answer."""
+    if "op" not in layout.names or (rows := ~filled(table.columns[layout.names["op"]])).all():
+        return np.zeros(len(table), dtype=bool)
+    for part in ("key", "value", "result", *(["client"] if layout.calls else [])):
+        if part in layout.names and rows.any():
+            rows &= ~filled(table.columns[layout.names[part]])
+    if layout.calls and "client" not in layout.names:  # an answer may have only the id of its call
+        for name in table.columns:
+            if plain(name).endswith("id"):
+                rows &= ~filled(table.columns[name])
+    return rows
+
+
+def unread_parts(table: LogTable, chosen: Chosen) -> dict[str, dict[int, Any]]:
+    """Return the fields of objects that `--field` reads only in part: path -> row -> value."""
+    paths, unread = chosen.paths, dict[str, dict[int, Any]]()
+    found = (place.within(table.columns) for places in chosen.places.values() for place in places)
+    for name in dict.fromkeys(name for name, steps in filter(None, found) if steps and name not in paths):
+        for row, item in enumerate(table.columns[name]):
+            for path, value in fields_beside(opened(item), name, paths):
+                unread.setdefault(path, {})[row] = value
+    return {path: values for path, values in unread.items() if not chosen.ignores(path)}
+
+
+def refuse_lacking(table: LogTable, chosen: Chosen, reads: Mask) -> None:
+    """Raise HistoryError if the answer to a read is an object without the part that `--field` names."""
+    places, read = chosen.places.get("result", ()), chosen.paths | chosen.ignored
+    found = [(place, *within) for place in places if (within := place.within(table.columns))]
+    for row in np.flatnonzero(reads).tolist() if any(steps for _, _, steps in found) else ():
+        if all(place.lacks(table.columns[name][row], steps, read) for place, name, steps in found):
+            place, name, _ = found[0]
+            problem = f"the answer {str(table.columns[name][row])[:80]} has no {place.path!r}"
+            raise table.error(row, f"{problem}; expected null if there was nothing")
+
+
+def _listed(names: Iterable[str]) -> str:
+    return ", ".join(map(repr, list(names)[:12]))
+
+
+def _as_cell(item: Any) -> str | None:
+    return None if item in (None, "") else item if isinstance(item, str) else json.dumps(item)
+
+
+def _are_times(column: Cells) -> bool:
+    """Return whether these may be times: numbers or dates, most of them different."""
+    items = scalars(column[filled(column)])
+    return all(str(item).lstrip("-")[:1].isdigit() for item in items) and len(set(items)) * 2 > len(column)
+
+
+def _is_constant(column: Cells) -> bool:
+    return all(item == column[0] for item in column)
+
+
+def _numbers_rows(column: Cells) -> bool:
+    first = str(column[0])
+    return first in ("0", "1") and all(str(item) == str(number) for number, item in enumerate(column, int(first)))

@@ -1,0 +1,215 @@
+"""What happened to the cluster during a run: the nemesis lines of its history, read once (docs/history-format.md).
+
+Lines may come from other tools or from a damaged file, so reading never fails: a line without an object as its value
+is skipped, and a field of the wrong type counts as missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+from weakref import WeakKeyDictionary
+
+from capsize.history.active_faults import OLD_RECORDINGS, ActiveFault
+from capsize.history.status import Status, integer
+
+if TYPE_CHECKING:
+    from capsize.history.columns import History
+
+
+class Line(NamedTuple):
+    """One nemesis line; `word` is its `f`."""
+
+    time_ns: int
+    word: str
+    value: Mapping[str, Any]
+
+    @property
+    def fault_id(self) -> str | None:
+        """The fault that the line belongs to; None if it is about something else. Without an id, the name counts."""
+        if "phase" not in self.value or self.word in ("phase", "nemesis"):
+            return None
+        return str(self.value.get("id", self.word))
+
+    @property
+    def detail(self) -> Mapping[str, Any]:
+        detail = self.value.get("detail")
+        return detail if isinstance(detail, Mapping) else {}
+
+
+class Leader(NamedTuple):
+    """The leader from `time_ns` on; `node` is None while there is none."""
+
+    time_ns: int
+    node: str | None
+    term: int | None
+
+
+@dataclass(slots=True)
+class RecordedFault:
+    """One fault of a run. If the nemesis tried it several times, the last try counts."""
+
+    name: str
+    lines: list[Line] = field(default_factory=list[Line])
+    last: dict[str, Line] = field(default_factory=dict[str, Line])
+    """The last line of each phase: intend, inject, probe, heal, heal-probe, skip, error."""
+    targets: tuple[str, ...] = ()
+    aimed_at: tuple[str, ...] = ()
+    """The targets of all tries."""
+    plan: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    """The fault as the schedule has it."""
+    does: frozenset[str] | None = None
+    landed: bool | None = None
+    """Whether a probe has seen the fault; None if none has looked."""
+    healed: bool | None = None
+    """Whether a probe has seen its end; None if none has looked."""
+    recorded: bool = False
+    """Another tool's history names the fault; no probe checked it."""
+    over_ns: int | None = None
+    """When the nemesis was done with it."""
+
+    def add(self, line: Line) -> None:
+        """Take the next line of this fault."""
+        value, phase = line.value, str(line.value["phase"])
+        self.lines.append(line)
+        self.last[phase] = line
+        if targets := names(value.get("targets")):
+            self.targets, self.aimed_at = targets, tuple(dict.fromkeys((*self.aimed_at, *targets)))
+        if isinstance(value.get("fault"), Mapping):
+            self.plan = value["fault"]
+        if isinstance(value.get("does"), list | tuple):
+            self.does = frozenset(names(value["does"]))
+        elif self.does is None:
+            self.does = OLD_RECORDINGS.get(str(self.plan.get("fault")))
+        self.recorded |= value.get("proof") == "recorded"
+        if phase == "probe" or (phase == "inject" and value.get("landed") is not None):
+            self.landed = value.get("landed") is True
+        if phase == "heal-probe":
+            self.healed = value.get("landed") is True
+        if phase in ("heal-probe", "skip", "error"):
+            self.over_ns = line.time_ns
+
+    def time_ns(self, phase: str) -> int | None:
+        """Return the time of a phase; None if it was not recorded."""
+        return self.last[phase].time_ns if phase in self.last else None
+
+    def detail(self, phase: str) -> Mapping[str, Any]:
+        """Return what the nemesis recorded about a phase, such as what a probe saw."""
+        return self.last[phase].detail if phase in self.last else {}
+
+    @property
+    def start_ns(self) -> int:
+        """When the nemesis began to inject it, or gave it up. The line `inject` is written only when that is done."""
+        intent = self.last.get("intend")
+        if intent is None or "armed" in intent.detail:  # at a failpoint it strikes later
+            return (self.last.get("inject") or intent or self.lines[0]).time_ns
+        return intent.time_ns
+
+    @property
+    def skipped(self) -> str:
+        """Why the nemesis gave it up before it landed; "" if it did not."""
+        return str(self.detail("skip").get("reason") or "no target") if "skip" in self.last and not self.landed else ""
+
+    @property
+    def errors(self) -> list[Line]:
+        """The lines in which capsize itself failed."""
+        return [line for line in self.lines if line.value["phase"] == "error"]
+
+
+class Timeline:
+    """The faults, phases, leaders and polled statuses of a run, in the order of their lines."""
+
+    def __init__(self, events: Iterable[Mapping[str, Any]] = ()) -> None:
+        self.faults: dict[str, RecordedFault] = {}
+        """By id."""
+        self.phases: dict[str, Line] = {}
+        """The line with which each phase began: load, recover, final, done …"""
+        self.leaders: list[Leader] = []
+        self.statuses: list[Status] = []
+        self.words: set[str] = set()
+        """The words of all lines, even of those that are skipped."""
+        self._lines: dict[str, list[Line]] = {}
+        self._time_ns = 0
+        for event in events:
+            self.add(event)
+
+    @staticmethod
+    def of(history: History) -> Timeline:
+        """Return the timeline of a history. All callers get the same one, so they must not add to it."""
+        if history not in _OF_HISTORY:
+            _OF_HISTORY[history] = Timeline(history.faults)
+        return _OF_HISTORY[history]
+
+    def add(self, event: Mapping[str, Any]) -> Line | None:
+        """Take the next line and return it; None if it is skipped. Without a time, it gets that of the line before."""
+        time_ns, word, value = integer(event.get("time_ns")), str(event.get("f", "fault")), event.get("value")
+        self.words.add(word)
+        if not isinstance(value, Mapping):
+            return None
+        self._time_ns = self._time_ns if time_ns is None else time_ns
+        line = Line(self._time_ns, word, value)
+        if line.fault_id is not None:
+            self.faults.setdefault(line.fault_id, RecordedFault(word)).add(line)
+            return line
+        self._lines.setdefault(word, []).append(line)
+        if word == "phase":
+            self.phases.setdefault(str(value.get("phase")), line)
+        elif word == "leader":
+            node = str(value["leader"]) if value.get("leader") else None
+            self.leaders.append(Leader(line.time_ns, node, integer(value.get("term"))))
+        elif word == "status" and isinstance(value.get("node"), str):
+            self.statuses.append(Status.of(value, line.time_ns))
+        return line
+
+    @property
+    def leader(self) -> Leader:
+        """The leader after the last line."""
+        return self.leaders[-1] if self.leaders else Leader(0, None, None)
+
+    @property
+    def errors(self) -> list[Line]:
+        """The lines in which the nemesis itself failed, outside any fault."""
+        return [line for line in self.lines("nemesis") if line.value.get("phase") == "error"]
+
+    def lines(self, word: str) -> list[Line]:
+        """Return the lines that belong to no fault, by their word: crash, starved, members …"""
+        return self._lines.get(word, [])
+
+    def began_ns(self, phase: str) -> int | None:
+        """Return when a phase of the run began; None if it never did."""
+        return self.phases[phase].time_ns if phase in self.phases else None
+
+    def crashes_ns(self, node: str) -> list[int]:
+        """Return the times at which the node's process was found to have ended by itself."""
+        return [line.time_ns for line in self.lines("crash") if line.value.get("node") == node]
+
+    def landed(self) -> list[ActiveFault]:
+        """Return the faults that landed, by a probe or another tool's record, each from its injection to its heal."""
+        faults = [
+            ActiveFault(fault.name, fault.targets, fault.start_ns, fault.time_ns("heal"), proven=bool(fault.landed))
+            for fault in self.faults.values()
+            if fault.landed or fault.recorded
+        ]
+        return sorted(faults, key=lambda fault: fault.start_ns)
+
+    def intended(self) -> list[ActiveFault]:
+        """Return every fault that began, from its intent to the end of its heal: even a failed one may have an effect.
+
+        `landed` is not enough to find what faults may have caused: for example, preparing a fault that then did not
+        land may have killed and restarted a node.
+        """
+        faults = [
+            ActiveFault(fault.name, fault.aimed_at, fault.lines[0].time_ns, fault.over_ns, does=fault.does)
+            for fault in self.faults.values()
+            if fault.last.keys() != {"skip"}
+        ]
+        return sorted(faults, key=lambda fault: fault.start_ns)
+
+
+_OF_HISTORY: WeakKeyDictionary[History, Timeline] = WeakKeyDictionary()
+
+
+def names(value: Any) -> tuple[str, ...]:
+    """Return the names in a field of a line; none if it is not a list."""
+    return tuple(map(str, value)) if isinstance(value, list | tuple) else ()
