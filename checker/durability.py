@@ -17,13 +17,13 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.invariants.trace import TraceEvent
 from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.joining import joined
+from capsize.trace.events import TraceEvent
 
 NAME = "durability"
 VOTES = "votes-on-disk"

@@ -14,7 +14,6 @@ from typing import Any
 from capsize.campaign.real_nodes import anomaly_names
 from capsize.checker.explain import explained
 from capsize.checker.explain.story import in_order
-from capsize.checker.invariants.trace import TraceEvent
 from capsize.checker.models import MODELS
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.history import store
@@ -24,6 +23,7 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import Schedule
 from capsize.report.stored import FINDING
 from capsize.run.provenance import origin
+from capsize.trace.events import TraceEvent
 
 TRACE = "trace.jsonl"
 

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import click
 
-from capsize.checker.invariants.causality import causal_order
-from capsize.checker.invariants.trace import TraceEvent, one_by_one, parse_trace
 from capsize.cli import options
 from capsize.errors import StoreError, UsageError
 from capsize.history.store import explained, run_folder
 from capsize.report.entry.output import as_html, as_text
 from capsize.report.entry.output import as_json as as_object
 from capsize.report.entry.trace import commands, trace_entry
+from capsize.trace.causality import causal_order
+from capsize.trace.events import TraceEvent, one_by_one, parse_trace
 
 
 @click.command("trace")
@@ -62,7 +62,7 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 
     Reads only files below the run's folder.
     """
-    from capsize.checker.invariants.clock_offsets import on_one_clock, one_way_delays
+    from capsize.trace.clock_offsets import on_one_clock, one_way_delays
 
     files = sorted(run_folder(folder).glob("nodes/*/trace.jsonl"))
     if not files:

@@ -7,13 +7,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from capsize.checker.invariants.election_log import read_log
 from capsize.cluster.loading.described import DescribedSystem
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.outcomes import PATIENCE_S, outcome_of
 from capsize.doctor.survivors import survivors
 from capsize.errors import AdapterError
+from capsize.trace.election_log import read_log
 
 SETTLED_S = 6.0
 

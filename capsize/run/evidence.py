@@ -16,10 +16,6 @@ from capsize.checker.durability import Synced, judge_durability, judge_votes
 from capsize.checker.explain.common import INSTALLED, NodeEvent
 from capsize.checker.explain.snapshot_lines import installations_ns
 from capsize.checker.invariants import RaftInvariants, dumped
-from capsize.checker.invariants.clock_offsets import ClockOffset, on_one_clock, one_way_delays
-from capsize.checker.invariants.election_log import RULES, election_traces, read_log
-from capsize.checker.invariants.trace import TraceEvent, parse_trace
-from capsize.checker.origin import one_clock, recorded_origin_ns
 from capsize.checker.promises import Unsynced, judge_promises
 from capsize.checker.revisions import judge_revisions
 from capsize.cluster.loading.declarations import stored_system
@@ -33,6 +29,10 @@ from capsize.history.json_object import JsonObject
 from capsize.history.store import RAFT_LOG, RUN
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.trace.clock_offsets import ClockOffset, on_one_clock, one_way_delays
+from capsize.trace.election_log import RULES, election_traces, read_log
+from capsize.trace.events import TraceEvent, parse_trace
+from capsize.trace.origin import one_clock, recorded_origin_ns
 
 RAFT = "raft-invariants"
 ELECTIONS = "Raft's rules for elections"

@@ -13,8 +13,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from capsize.checker.invariants.trace import NOTHING
 from capsize.history.operation import Operation, Outcome, freeze
+from capsize.trace.events import NOTHING
 
 if TYPE_CHECKING:
     from capsize.simulator.node import SimulatedNode

@@ -9,9 +9,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.explain.stalls import as_anomaly
 from capsize.checker.invariants import InvariantChecker
 from capsize.checker.invariants.application import AppliedAgreement
-from capsize.checker.invariants.causality import SOME_APPLIED, EventKind
 from capsize.checker.invariants.elections import ElectionSafety
-from capsize.checker.invariants.trace import one_by_one
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
 from capsize.checker.stall import DID_NOT_RECOVER
@@ -21,6 +19,8 @@ from capsize.simulator.disagreement import why_entries_differ
 from capsize.simulator.elections import why_both_led
 from capsize.simulator.last_words import shortened, signature
 from capsize.simulator.run import Run
+from capsize.trace.causality import SOME_APPLIED, EventKind
+from capsize.trace.events import one_by_one
 
 BUDGET = Budget(steps=30_000)
 """Enough for nearly every key. The few others would take longer than many runs."""

@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from capsize.checker.invariants.trace import NodeState
 from capsize.simulator.disk import Disk
 from capsize.simulator.elections import Candidacy
+from capsize.trace.events import NodeState
 
 
 class Failpoint:

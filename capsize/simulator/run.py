@@ -20,8 +20,6 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Any
 
-from capsize.checker.invariants.causality import SOME_APPLIED
-from capsize.checker.invariants.trace import NOTHING, NodeState, TraceEvent
 from capsize.errors import AdapterError
 from capsize.history.columns import History
 from capsize.nemesis.schedule import Schedule
@@ -37,6 +35,8 @@ from capsize.simulator.orders import ORDERS
 from capsize.simulator.successes import AGAIN, AGAIN_US, Successes
 from capsize.simulator.tracing import in_true_time
 from capsize.simulator.traffic import LOOK_US, Flood, Traffic
+from capsize.trace.causality import SOME_APPLIED
+from capsize.trace.events import NOTHING, NodeState, TraceEvent
 
 NODES_MOST = 64
 """Nodes of one run have numbers below this; so `node // 64` is the run."""

@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from capsize.checker.invariants.trace import NOTHING, OWN_CLOCK, NodeState, TraceEvent
 from capsize.raft.log import Entry
 from capsize.raft.messages import Message, describe
 from capsize.raft.trace import Tracer, seen_of, shown_entry, state_of
+from capsize.trace.events import NOTHING, OWN_CLOCK, NodeState, TraceEvent
 
 SHOWN_MOST = 4096
 

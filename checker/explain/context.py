@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from capsize.checker.origin import MOST_PLACED, computed_origin_ns, place_of
 from capsize.history.active_faults import ActiveFault, moment
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.text.joining import joined
+from capsize.trace.origin import MOST_PLACED, computed_origin_ns, place_of
 
 if TYPE_CHECKING:
-    from capsize.checker.invariants.trace import Entry, TraceEvent
+    from capsize.trace.events import Entry, TraceEvent
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,15 +16,15 @@ from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.explain.smallest import Allowance
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
-from capsize.checker.origin import place_of
 from capsize.history.active_faults import faults_between
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.trace.origin import place_of
 
 if TYPE_CHECKING:
-    from capsize.checker.invariants.trace import TraceEvent
+    from capsize.trace.events import TraceEvent
 
 MOST_EXPLAINED = 200
 """Anomalies of a verdict that are explained; the others stay as the engine returned them."""

@@ -15,7 +15,7 @@ from capsize.checker.models.model import typed
 from capsize.history.operation import Operation
 
 if TYPE_CHECKING:
-    from capsize.checker.invariants.trace import TraceEvent
+    from capsize.trace.events import TraceEvent
 
 OF_RAFT = re.compile(r"append|vote|heartbeat|snapshot|timeout", re.IGNORECASE)
 """Messages that carry no request of a client."""

@@ -18,7 +18,7 @@ from capsize.history.status import LETTERS, Role, Status, proven_roles
 from capsize.history.timeline import Timeline
 
 if TYPE_CHECKING:
-    from capsize.checker.invariants.trace import TraceEvent
+    from capsize.trace.events import TraceEvent
 
 MARGIN_NS = 5_000_000
 """A role must hold this much longer than the operation, because the clocks of several hosts are aligned by messages."""

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from capsize.checker.invariants.application import AppliedAgreement, ApplyOrder, Ordering, ReplicaDeterminism, Session
-from capsize.checker.invariants.causality import EventKind, TraceContents, causal_order
 from capsize.checker.invariants.commitment import CommitRule, CommittedStays, LeaderCompleteness, QuorumCommit
 from capsize.checker.invariants.configuration import Configurations
 from capsize.checker.invariants.durability import Monotonic, PersistBeforeSend, Recovery
@@ -32,9 +31,10 @@ from capsize.checker.invariants.leases import LeaseKept
 from capsize.checker.invariants.logs import FittingEntriesTaken, LeaderAppendOnly, LogMatching, TruncateOnConflict
 from capsize.checker.invariants.reads import ReadIndex
 from capsize.checker.invariants.refusals import RefusedForGood
-from capsize.checker.invariants.replica import Replica, TracedCluster
-from capsize.checker.invariants.trace import TraceEvent, follows
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.trace.causality import EventKind, TraceContents, causal_order
+from capsize.trace.events import TraceEvent, follows
+from capsize.trace.replica import Replica, TracedCluster
 
 INVARIANTS: dict[str, type[Invariant]] = {
     invariant.id: invariant

@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Remembered, Replica, TracedCluster, same
-from capsize.checker.invariants.trace import Entry, TraceEvent
 from capsize.text.joining import joined
+from capsize.trace.events import Entry, TraceEvent
+from capsize.trace.replica import Remembered, Replica, TracedCluster, same
 
 DISORDER = {
     "snapshot": "had a snapshot beyond the entries that it had applied",

@@ -7,8 +7,8 @@ breaks the rule in most runs, but rarely loses an entry.
 from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Replica, TracedCluster, same
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
+from capsize.trace.replica import Replica, TracedCluster, same
 
 
 class LeaderCompleteness(Invariant):

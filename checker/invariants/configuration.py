@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Replica, TracedCluster
-from capsize.checker.invariants.trace import Entry, Position, TraceEvent
+from capsize.trace.events import Entry, Position, TraceEvent
+from capsize.trace.replica import Replica, TracedCluster
 
 Voters = tuple[str, ...]
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.invariants.causality import VOTE_SHOWN
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Replica, TracedCluster
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.causality import VOTE_SHOWN
+from capsize.trace.events import TraceEvent
+from capsize.trace.replica import Replica, TracedCluster
 
 PROMISES = frozenset({"RV", "RVR", "AE", "AER", "IS", "ISR"})
 """Messages that bind their sender to its term. Others (pre-votes, forwarded requests) may carry a volatile term."""

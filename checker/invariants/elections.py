@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.invariants.causality import VOTE_SHOWN
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Replica, TracedCluster
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.causality import VOTE_SHOWN
+from capsize.trace.events import TraceEvent
+from capsize.trace.replica import Replica, TracedCluster
 
 TELLS_TERM = frozenset({"AE", "AER", "IS", "ISR", "RVR", "PVR", "TN"})
 

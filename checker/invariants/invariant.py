@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, ClassVar, TypeVar
 
-from capsize.checker.invariants.causality import EventKind
-from capsize.checker.invariants.replica import Remembered, Replica, TracedCluster
-from capsize.checker.invariants.trace import TraceEvent
 from capsize.history.verdict import Anomaly
+from capsize.trace.causality import EventKind
+from capsize.trace.events import TraceEvent
+from capsize.trace.replica import Remembered, Replica, TracedCluster
 
 Handler = Callable[[TraceEvent, Replica], None]
 V = TypeVar("V")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import deque
 
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Replica, TracedCluster
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
+from capsize.trace.replica import Replica, TracedCluster
 
 
 class ReadIndex(Invariant):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant
-from capsize.checker.invariants.replica import Replica, TracedCluster
-from capsize.checker.invariants.trace import Entry, TraceEvent
+from capsize.trace.events import Entry, TraceEvent
+from capsize.trace.replica import Replica, TracedCluster
 
 
 class RefusedForGood(Invariant):

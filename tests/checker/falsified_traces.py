@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
 
 Events = list[TraceEvent]
 

@@ -12,9 +12,9 @@ from dataclasses import replace
 from itertools import groupby
 
 from capsize.checker.invariants import RaftInvariants
-from capsize.checker.invariants.causality import TraceContents
-from capsize.checker.invariants.trace import NodeState, TraceEvent
 from capsize.history.verdict import Verdict
+from capsize.trace.causality import TraceContents
+from capsize.trace.events import NodeState, TraceEvent
 
 Trace = list[TraceEvent]
 SECOND = 1_000_000_000

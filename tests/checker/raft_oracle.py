@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
 
 Log = dict[int, tuple[int, str | None]]
 """index -> (term, hash of the payload)."""

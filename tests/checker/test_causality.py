@@ -8,9 +8,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from capsize.checker.invariants import RaftInvariants, causality
-from capsize.checker.invariants.causality import causal_order
-from capsize.checker.invariants.trace import TraceEvent, parse_trace
+from capsize.checker.invariants import RaftInvariants
+from capsize.trace import causality
+from capsize.trace.causality import causal_order
+from capsize.trace.events import TraceEvent, parse_trace
 
 
 def event(node: str, lc: int, ev: str, message: str = "", mono: int = 0) -> TraceEvent:

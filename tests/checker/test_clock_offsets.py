@@ -7,8 +7,8 @@ from collections.abc import Mapping
 import hypothesis.strategies as st
 from hypothesis import given
 
-from capsize.checker.invariants.clock_offsets import ClockOffset, OneWayDelays, on_one_clock, one_way_delays
-from capsize.checker.invariants.trace import NodeState, TraceEvent
+from capsize.trace.clock_offsets import ClockOffset, OneWayDelays, on_one_clock, one_way_delays
+from capsize.trace.events import NodeState, TraceEvent
 
 MS = 1_000_000
 AHEAD = {"n1": 0, "n2": 10**15, "n3": -(10**14)}

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from capsize.checker.invariants import RaftInvariants
-from capsize.checker.invariants.election_log import RULES, election_traces, read_log
 from capsize.history.verdict import Verdict
+from capsize.trace.election_log import RULES, election_traces, read_log
 
 NODES = {"n1": 0xA1, "n2": 0xA2, "n3": 0xA3, "n4": 0xA4, "n5": 0xA5}
 

@@ -13,7 +13,6 @@ from capsize.checker.explain import explain, explained
 from capsize.checker.explain.context import Context
 from capsize.checker.explain.shrinking import shrunk
 from capsize.checker.explain.smallest import Allowance
-from capsize.checker.invariants.trace import NodeState, TraceEvent
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
@@ -22,6 +21,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis
+from capsize.trace.events import NodeState, TraceEvent
 
 from .scripts import impossible
 

@@ -6,7 +6,8 @@ import time
 
 import pytest
 
-from capsize.checker.invariants import InvariantChecker, RaftInvariants, replica
+from capsize.checker.invariants import InvariantChecker, RaftInvariants
+from capsize.trace import replica
 
 from .tracelang import judge, script
 

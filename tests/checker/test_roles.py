@@ -6,12 +6,12 @@ from typing import Any
 
 from capsize.checker.explain import explain
 from capsize.checker.explain.roles import MARGIN_NS, RoleHistory
-from capsize.checker.invariants.trace import NodeState, TraceEvent
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
+from capsize.trace.events import NodeState, TraceEvent
 
 MS = 1_000_000
 BASE = 10**12

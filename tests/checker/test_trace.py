@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.invariants.trace import Entry, parse_trace
 from capsize.errors import HistoryError
+from capsize.trace.events import Entry, parse_trace
 
 FIRST = {"v": 1, "node": "n1", "inc": 1, "lc": 1, "ev": "recover", "st": {"term": 3, "vote": None, "last": [4, 2]}}
 

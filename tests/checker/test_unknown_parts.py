@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsize.checker.invariants import RaftInvariants
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
 
 from .tracelang import judge, script
 

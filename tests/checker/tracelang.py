@@ -22,9 +22,9 @@ from __future__ import annotations
 from typing import Any
 
 from capsize.checker.invariants import InvariantChecker
-from capsize.checker.invariants.causality import TraceContents
-from capsize.checker.invariants.trace import NodeState, TraceEvent
 from capsize.history.verdict import Verdict
+from capsize.trace.causality import TraceContents
+from capsize.trace.events import NodeState, TraceEvent
 
 ROLES = {"become_leader": "L", "become_follower": "F", "become_candidate": "C"}
 POSITIONS = {"last", "base", "dur"}

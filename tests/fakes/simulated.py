@@ -12,7 +12,6 @@ from directed.manual import ManualSimulation
 from capsize.campaign import simulated_run
 from capsize.campaign.simulated_core import simulated_core
 from capsize.campaign.trial import Trial
-from capsize.checker.invariants.trace import TraceEvent, one_by_one
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
@@ -20,6 +19,7 @@ from capsize.simulator.judge import judge
 from capsize.simulator.many import SideBySide, Start
 from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
+from capsize.trace.events import TraceEvent, one_by_one
 
 MOST_SEEDS = 80
 LASTING = ("minority", "claim", "converges")

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.invariants.trace import events_of
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.local import LocalBackend
@@ -27,6 +26,7 @@ from capsize.nemesis.admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
 from capsize.run.observe import StatusPoller
+from capsize.trace.events import events_of
 
 pytestmark = pytest.mark.slow
 Lines = list[tuple[str, Mapping[str, Any]]]
@@ -307,7 +307,7 @@ def traces(cluster: Cluster) -> dict[str, list[dict[str, Any]]]:
 def judged(cluster: Cluster) -> list[str]:
     """Return the rules of Raft that the nodes' traces break."""
     from capsize.checker.invariants import RaftInvariants
-    from capsize.checker.invariants.trace import parse_trace
+    from capsize.trace.events import parse_trace
 
     read = []
     for node in cluster.nodes:

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 import capsize.raft
-from capsize.checker.invariants.trace import events_of
 from capsize.raft.client import NotDone, RaftClient
+from capsize.trace.events import events_of
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 

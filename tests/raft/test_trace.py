@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.invariants.trace import events_of, parse_trace
 from capsize.raft import trace_lines, wire
 from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
@@ -38,6 +37,7 @@ from capsize.raft.messages import (
 from capsize.raft.settings import Settings
 from capsize.raft.trace import Tracer, state_changes, state_of
 from capsize.raft.trace_lines import LineTracer
+from capsize.trace.events import events_of, parse_trace
 
 ODD = 'n"1\\é\n'
 HEADS = ("v", "node", "inc", "lc", "mono", "wall")

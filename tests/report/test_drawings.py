@@ -22,9 +22,9 @@ from capsize.history.verdict import Anomaly
 from capsize.report.page.cycle import OVER, READ, START, TIME, shortest_cycle
 from capsize.report.page.drawings import Drawings, _draw_orders
 from capsize.report.page.meaning import MEANINGS, meaning_of
-from capsize.report.page.traces import events_between
 from capsize.report.page.witness import Bar
 from capsize.report.page.witness import place as place_bars
+from capsize.trace.reader import events_between
 
 MODEL = MODELS["cas-register"]()
 

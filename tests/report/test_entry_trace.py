@@ -10,10 +10,10 @@ import pytest
 from directed import SCENARIOS, play
 from directed.manual import ManualSimulation
 
-from capsize.checker.invariants.trace import TraceEvent, parse_trace
 from capsize.cli import invoke
 from capsize.report.entry.output import as_html, as_json, as_text, diagram, phase_rows, summary
 from capsize.report.entry.trace import EntryTrace, commands, trace_entry
+from capsize.trace.events import TraceEvent, parse_trace
 
 
 def events_of(scenario: str) -> list[TraceEvent]:

@@ -17,7 +17,7 @@ from capsize.history.formats import read_history
 from capsize.report.page.faults import fault_rows
 from capsize.report.page.html import embedded, render, write_html
 from capsize.report.page.lanes import lay_out
-from capsize.report.page.traces import origin_ns
+from capsize.trace.reader import origin_ns
 
 HOSTILE = '</script><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/passwd'
 

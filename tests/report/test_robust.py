@@ -14,7 +14,7 @@ import pytest
 
 from capsize.report.page import cycle, drawings, html
 from capsize.report.page.html import render, write_html
-from capsize.report.page.traces import events_between
+from capsize.trace.reader import events_between
 
 Build = Callable[..., Path]
 HOSTILE = '</script></svg><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/x'

@@ -8,9 +8,9 @@ from typing import Any
 
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.stuck import what_is_stuck
+from capsize.trace.recording import Traces
 
 END_NS = 10**10
 STATE = {"term": 2, "commit": 5, "applied": 5, "last": [9, 2], "dur": [9, 2], "cfg": ["n1", "n2", "n3"]}

@@ -21,16 +21,16 @@ from truth_of_pictures import diagrams, traces_of, untrue_in_diagram, untrue_in_
 from truth_of_scene import untrue
 from watched import Watched, watched
 
-from capsize.checker.invariants.trace import TraceEvent
 from capsize.history.columns import History
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
-from capsize.report.page.diagram.requests import Request
 from capsize.report.page.html import render
 from capsize.report.page.messages import Traces, around_operations
 from capsize.report.page.nodes import node_lanes
-from capsize.report.page.traces import read_events
+from capsize.trace.events import TraceEvent
+from capsize.trace.reader import read_events
+from capsize.trace.requests import Request
 
 PLAYED = {
     "read.leader_local": "two_halves_and_a_bridge",

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.invariants.trace import TraceEvent
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
 from capsize.history.operation import Operation
+from capsize.trace.events import TraceEvent
 
 MOST = 12
 TOLD = re.compile(r"(p\d+)(?: on (n\d+))? [^()]*\(#(\d+)([^()]*)\)")

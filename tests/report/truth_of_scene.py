@@ -9,7 +9,7 @@ from itertools import pairwise
 
 from simulated import Simulated
 
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
 
 MS = 1_000_000
 BAND = re.compile(r'left:([\d.]+)%;width:([\d.]+)%" title="([^"]*), ([\d.]+) s to ([\d.]+) s"')

@@ -15,12 +15,12 @@ import simulated
 from simulated import healed_at_once
 
 from capsize.campaign.simulated_core import simulated_core
-from capsize.checker.invariants.trace import one_by_one
 from capsize.simulator import reference
 from capsize.simulator.judge import judge
 from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run
 from capsize.simulator.tracing import EventTracer
+from capsize.trace.events import one_by_one
 
 
 class Inside(NamedTuple):

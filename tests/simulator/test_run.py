@@ -10,7 +10,6 @@ import pytest
 from primary_core import HELLO, Primary
 
 from capsize.checker.invariants import RaftInvariants
-from capsize.checker.invariants.trace import parse_trace
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.report.page.faults import fault_rows
@@ -19,6 +18,7 @@ from capsize.simulator.core import About, about_from
 from capsize.simulator.judge import judge
 from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
+from capsize.trace.events import parse_trace
 
 ABOUT = about_from(HELLO)
 POWER = {"fault": "power-loss", "target": "n1"}

@@ -8,8 +8,8 @@ from typing import Any
 from capsize.report.entry.trace import PHASES, EntryTrace
 from capsize.report.page.diagram.steps import Diagram, Step, connect
 from capsize.report.page.diagram.svg import as_svg
-from capsize.report.page.sequence import Mark
 from capsize.report.templates import templates
+from capsize.trace.sequence import Mark
 
 
 def as_text(trace: EntryTrace, clocks: str = "") -> str:
@@ -61,7 +61,7 @@ def as_html(trace: EntryTrace) -> str:
 def summary(trace: EntryTrace) -> str:
     """Return the entry's fate in one sentence.
 
-    >>> from capsize.checker.invariants.trace import Entry
+    >>> from capsize.trace.events import Entry
     >>> summary(EntryTrace(Entry(2, 1, "ab"), "n1", ("n1", "n2", "n3"), (), False))
     'Appended by n1, but not committed within these traces. No client got an answer.'
     """

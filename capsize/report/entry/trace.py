@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from capsize.checker.invariants.trace import Entry, TraceEvent
-from capsize.report.page.sequence import Event, mark_of
+from capsize.trace.events import Entry, TraceEvent
+from capsize.trace.sequence import Event, mark_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,12 +11,12 @@ from capsize.checker.explain.story import Chapter
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.circumstances import Labelled, command_of
-from capsize.report.page.diagram.knowledge import STARTS
-from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.diagram.requests import session_of
-from capsize.report.page.sequence import ROLES
 from capsize.text.formatting import count, visible, word_text
 from capsize.text.joining import joined
+from capsize.trace.knowledge import STARTS
+from capsize.trace.recording import Traces
+from capsize.trace.requests import session_of
+from capsize.trace.sequence import ROLES
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")

@@ -9,15 +9,15 @@ from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
 from capsize.report.page.commits import commits_of, how_leaders_counted
-from capsize.report.page.diagram.knowledge import STARTS
-from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.diagram.requests import open_requests, request_ids
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.lease_use import lease_use
-from capsize.report.page.sequence import Event
-from capsize.report.page.traces import MOST_LINES
 from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
 from capsize.text.joining import joined
+from capsize.trace.knowledge import STARTS
+from capsize.trace.reader import MOST_LINES
+from capsize.trace.recording import Traces
+from capsize.trace.requests import open_requests, request_ids
+from capsize.trace.sequence import Event
 
 ROUNDED_NS = 500_000
 """Sentences have times to the millisecond."""

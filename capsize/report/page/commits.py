@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.sequence import Event
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
+from capsize.trace.recording import Traces
+from capsize.trace.sequence import Event
 
 ENOUGH = 5
 """So many commits make a pattern."""

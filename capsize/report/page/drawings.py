@@ -24,13 +24,13 @@ from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
-from capsize.report.page.diagram.requests import Request
 from capsize.report.page.diagram.stepping import as_attribute, logs_key, step_data
 from capsize.report.page.diagram.steps import Diagram
 from capsize.report.page.diagram.svg import as_svg, lanes_key
 from capsize.report.page.messages import Traces, around_operations, before_a_breach
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.text.formatting import visible
+from capsize.trace.requests import Request
 
 if TYPE_CHECKING:
     from capsize.report.page.cycle import Arrow

@@ -9,12 +9,12 @@ import numpy as np
 from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
 from capsize.report.page.circumstances import REACH_NS
-from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.diagram.requests import Request, request_ids, session_of
 from capsize.report.page.event_words import entry_text
-from capsize.report.page.sequence import Event
 from capsize.report.page.witness import ShownAnomaly
 from capsize.text.formatting import duration, seconds, visible
+from capsize.trace.recording import Traces
+from capsize.trace.requests import Request, request_ids, session_of
+from capsize.trace.sequence import Event
 
 MOST_FAILED = 12
 """Failed increments that are looked for in the logs, if a counter is too high."""

@@ -30,7 +30,6 @@ from capsize.report.issue import issue_of_page
 from capsize.report.known_bugs import matches
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
-from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.drawings import Drawings, draw, tried
 from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.file_terms import in_file_times, use_file_terms
@@ -41,13 +40,14 @@ from capsize.report.page.nodes import node_lanes
 from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline, what_the_traces_add
 from capsize.report.page.sources import TEMPLATES, joined_sources
 from capsize.report.page.timeline import shown_timeline
-from capsize.report.page.traces import trace_files
 from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
 from capsize.text.formatting import command_line, count, several_lines, value_text, visible, word_text
+from capsize.trace.reader import trace_files
+from capsize.trace.recording import Traces
 
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `unavailability` explains."""

@@ -12,20 +12,12 @@ from typing import Any
 
 from capsize.history.json_object import JsonObject
 from capsize.report.page.diagram.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
-from capsize.report.page.diagram.knowledge import STARTS
-from capsize.report.page.diagram.outages import listed
-from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.diagram.requests import (
-    Request,
-    appended,
-    client_marks,
-    named,
-    open_requests,
-    request_ids,
-    sessions_of,
-)
 from capsize.report.page.diagram.steps import Diagram
-from capsize.report.page.sequence import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
+from capsize.trace.knowledge import STARTS
+from capsize.trace.outages import listed
+from capsize.trace.recording import Traces
+from capsize.trace.requests import Request, appended, client_marks, named, open_requests, request_ids, sessions_of
+from capsize.trace.sequence import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
 
 __all__ = ["Traces", "around_operations", "before_a_breach"]
 

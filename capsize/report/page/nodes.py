@@ -12,14 +12,14 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.origin import one_clock
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.status import Status
 from capsize.history.timeline import RecordedFault, Timeline
 from capsize.report.page.faults import FaultRow
-from capsize.report.page.traces import host_shifts, origin_ns, read_changes, trace_files
 from capsize.text.formatting import count, visible
+from capsize.trace.origin import one_clock
+from capsize.trace.reader import host_shifts, origin_ns, read_changes, trace_files
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
 MOST_EVENTS = 3_000_000

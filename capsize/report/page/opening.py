@@ -15,7 +15,6 @@ from capsize.report.page.accounts import accounts, banking_text
 from capsize.report.page.applications import OF_DATA, what_was_applied
 from capsize.report.page.bands import bands
 from capsize.report.page.circumstances import circumstances
-from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.difference import Difference, difference, name_the_gaps
 from capsize.report.page.fates import contradicted_answer
 from capsize.report.page.faults import FaultRow
@@ -28,6 +27,7 @@ from capsize.report.page.witness import ShownAnomaly, add_operations
 from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 from capsize.text.formatting import visible
+from capsize.trace.recording import Traces
 
 CAUSE = "Earlier, and able to cause it"
 SAME_EVENT = "In the same step"

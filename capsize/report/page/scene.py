@@ -10,11 +10,11 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from capsize.report.page.diagram.outages import Outage
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene_bands import Band, faults_of, outages_of_node, roles_of
 from capsize.report.page.scene_steps import Step
+from capsize.trace.outages import Outage
 
 FIRST, LAST = 10.0, 64.0
 """Where steps may stand: roles need room before the first one, and words need room after the last one."""

@@ -7,10 +7,10 @@ from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from capsize.checker.majorities import PAUSES
-from capsize.report.page.diagram.outages import Link, Outage, listed
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene_steps import Step
+from capsize.trace.outages import Link, Outage, listed
 
 ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")
 """Parts of the names of faults that end a process at once."""

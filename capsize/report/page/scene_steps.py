@@ -11,14 +11,14 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.page.applications import OF_DATA
 from capsize.report.page.circumstances import ROUNDED_NS, at_its_start, command_of, crash_ns, is_replayed
-from capsize.report.page.diagram.knowledge import STARTS
-from capsize.report.page.diagram.outages import outage_at
-from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import event_facts, event_text, reaction, went_back
 from capsize.report.page.nodes import ROLES, NodeLane
-from capsize.report.page.trail import Trail, place_of
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.text.formatting import duration, visible
+from capsize.trace.knowledge import STARTS
+from capsize.trace.outages import outage_at
+from capsize.trace.recording import Traces
+from capsize.trace.trail import Trail, place_of
 
 MOST_OPERATIONS, MOST_EVENTS, MOST_VOTES = 6, 4, 4
 LATEST = 1 << 60

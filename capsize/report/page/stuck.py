@@ -9,13 +9,13 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from capsize.report.page.commits import commits_of, needed_before
-from capsize.report.page.diagram.recording import Traces
 from capsize.report.page.event_words import entry_text
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.sequence import Event, sent_entries
-from capsize.report.page.traces import MOST_LINES
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
+from capsize.trace.reader import MOST_LINES
+from capsize.trace.recording import Traces
+from capsize.trace.sequence import Event, sent_entries
 
 PERIODS_NS = (5_000_000_000, 200_000_000)
 """The end of the run that is looked at; the shorter one if the longer one has too many events."""

@@ -9,8 +9,8 @@ from capsize.checker.explain.anomalies.case import Case, Match, Proof, ends_befo
 from capsize.checker.explain.anomalies.phrases import STALE, client, counted, server, short
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.effects import READS, observed, written
-from capsize.checker.origin import place_of
 from capsize.history.operation import Operation
+from capsize.trace.origin import place_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,8 +14,8 @@ from capsize.checker.explain.anomalies.case import Case, ends_before
 from capsize.checker.explain.anomalies.phrases import name, short
 from capsize.checker.explain.effects import observed, written
 from capsize.checker.models.model import same
-from capsize.checker.origin import place_of
 from capsize.history.operation import Operation, Value
+from capsize.trace.origin import place_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from capsize.checker.invariants.causality import causal_order
-from capsize.checker.invariants.trace import Entry, TraceEvent, parse_trace
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.run import evidence
 from capsize.run.judge import judge
 from capsize.run.runner import Finished, run
+from capsize.trace.causality import causal_order
+from capsize.trace.events import Entry, TraceEvent, parse_trace
 
 
 def traced(folder: Path) -> list[TraceEvent]:

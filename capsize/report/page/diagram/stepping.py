@@ -6,11 +6,11 @@ import json
 from collections.abc import Hashable, Mapping
 from typing import Any
 
-from capsize.report.page.diagram.knowledge import Entry, Known
-from capsize.report.page.diagram.outages import cut_text
 from capsize.report.page.diagram.steps import Diagram, Step, sentence
-from capsize.report.page.sequence import ROLES
 from capsize.text.formatting import visible
+from capsize.trace.knowledge import Entry, Known
+from capsize.trace.outages import cut_text
+from capsize.trace.sequence import ROLES
 
 ABSENT, UNKNOWN, IN_SNAPSHOT = "", "?", "S"
 

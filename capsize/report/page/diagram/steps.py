@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 
-from capsize.report.page.diagram.knowledge import Entry, Known
-from capsize.report.page.diagram.outages import Outage, listed
-from capsize.report.page.sequence import Mark
 from capsize.text.formatting import duration, visible
+from capsize.trace.knowledge import Entry, Known
+from capsize.trace.outages import Outage, listed
+from capsize.trace.sequence import Mark
 
 LONGEST = 50
 """Characters of a row; what is longer continues in the next row."""

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import accumulate, groupby, pairwise
 
-from capsize.report.page.diagram.knowledge import Known
-from capsize.report.page.diagram.outages import Link
 from capsize.report.page.diagram.steps import OUTAGE, Diagram, Flight, Step, label
-from capsize.report.page.sequence import ROLES
 from capsize.text.formatting import visible
+from capsize.trace.knowledge import Known
+from capsize.trace.outages import Link
+from capsize.trace.sequence import ROLES
 
 ROW, NUMBERED_ROW, TOP, LEFT = 23, 34, 58, 50
 """Pixels: height of a row and of a numbered row, the middle of the first row, the margin for times."""

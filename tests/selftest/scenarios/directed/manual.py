@@ -18,7 +18,6 @@ from dataclasses import replace
 from typing import Any
 
 from capsize.checker.invariants import InvariantChecker
-from capsize.checker.invariants.trace import NOTHING, TraceEvent, one_by_one
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
@@ -32,6 +31,7 @@ from capsize.simulator.network import Trouble
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
+from capsize.trace.events import NOTHING, TraceEvent, one_by_one
 
 NEVER_MS = 10_000_000
 STILL: Mapping[str, Any] = {

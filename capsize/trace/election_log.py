@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from capsize.checker.invariants.trace import NOTHING, NodeState, Position, TraceEvent
+from capsize.trace.events import NOTHING, NodeState, Position, TraceEvent
 
 RULES = ("I1", "I2", "I5", "I13", "I21")
 """The rules that such a log has enough events for."""

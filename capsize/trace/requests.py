@@ -11,9 +11,9 @@ import numpy as np
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
-from capsize.report.page.diagram.knowledge import LATEST
-from capsize.report.page.sequence import Event, Mark
 from capsize.text.formatting import answer_text, middle_out, value_text, visible, word_text
+from capsize.trace.knowledge import LATEST
+from capsize.trace.sequence import Event, Mark
 
 MOST_OPEN = 200
 """Operations that were called last before a request are compared with it."""

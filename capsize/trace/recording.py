@@ -12,10 +12,10 @@ from typing import Any
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
-from capsize.report.page.diagram.knowledge import Knowledge
-from capsize.report.page.diagram.outages import Outage, outages_of
-from capsize.report.page.sequence import Event, Mark, mark_of
-from capsize.report.page.traces import MOST_LINES, events_between, message_event
+from capsize.trace.knowledge import Knowledge
+from capsize.trace.outages import Outage, outages_of
+from capsize.trace.reader import MOST_LINES, events_between, message_event
+from capsize.trace.sequence import Event, Mark, mark_of
 
 
 @dataclass(frozen=True)

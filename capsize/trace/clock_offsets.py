@@ -12,7 +12,7 @@ import heapq
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
 
 ONE_CLOCK_NS = 5_000_000
 """A node reads the clock before it writes a line, so a receipt may seem this much earlier than its sending."""

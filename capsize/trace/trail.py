@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.page.diagram.recording import Traces
-from capsize.report.page.traces import MOST_LINES, events_between, message_event
+from capsize.trace.reader import MOST_LINES, events_between, message_event
+from capsize.trace.recording import Traces
 
 REACH_NS = (0, 100_000_000, 1_000_000_000, 8_000_000_000)
 """How far from an event its neighbours are searched; most are near."""

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capsize.report.page.traces import read_changes
+from capsize.trace.reader import read_changes
 
 Moment = tuple[int, int, int]
 """The time of an event, its boot and its number: the order of one node's events."""

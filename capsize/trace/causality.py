@@ -16,7 +16,7 @@ from math import inf
 
 import numpy as np
 
-from capsize.checker.invariants.trace import TraceEvent
+from capsize.trace.events import TraceEvent
 
 EventKind = tuple[str, str | None]
 """An event's name, with its message type or the kind of data that it persisted."""

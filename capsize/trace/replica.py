@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from sys import intern
 from typing import Any
 
-from capsize.checker.invariants.causality import EventKind
-from capsize.checker.invariants.trace import Entry, NodeState, TraceEvent
+from capsize.trace.causality import EventKind
+from capsize.trace.events import Entry, NodeState, TraceEvent
 
 ACKNOWLEDGEMENTS = ("AER", "ISR")
 WHOLE = 50_000
