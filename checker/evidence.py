@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model
-from capsize.checker.polls import are_parts, shows_a_message
+from capsize.checker.workloads.kafka import are_parts, shows_a_message
 from capsize.history.columns import OK, History
 
 

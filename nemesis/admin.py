@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from capsize.checker.readmission import MIN_REFUSED_S
+from capsize.checker.cluster.readmission import MIN_REFUSED_S
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.cluster.probes import LinkQuality

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from capsize.checker.progress import hold_s
+from capsize.checker.liveness.progress import hold_s
 from capsize.cluster.system import System
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss

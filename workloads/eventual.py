@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from capsize.checker.eventual import everything_arrives, everything_is_counted
+from capsize.checker.workloads.eventual import everything_arrives, everything_is_counted
 from capsize.history.operation import Invocation, Value
 from capsize.workloads.workload import Workload
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from capsize.checker.log import nothing_is_skipped
+from capsize.checker.workloads.log import nothing_is_skipped
 from capsize.history.operation import Invocation
 from capsize.workloads.workload import Workload
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
-from capsize.checker.changes import every_change_once
+from capsize.checker.workloads.watch import every_change_once
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import READY_KEY
 from capsize.history.operation import Invocation, Reply, Value

@@ -18,7 +18,7 @@ from typing import Any
 
 from capsize.campaign.shrink import Candidate, Memory, Shrinker, Tally, seen_at_s
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
-from capsize.checker.stall import LEFT_BEHIND, STALLS
+from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
 from capsize.history import store
 from capsize.text.formatting import count
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.trial import Trial
-from capsize.checker.explain.smallest import fewest
+from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store

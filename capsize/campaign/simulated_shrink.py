@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from capsize.campaign.shrink import Candidate, Shrinker
-from capsize.checker.explain.smallest import fewest
+from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.simulator.run import Run
 
 TRIES_MOST = 150

@@ -78,7 +78,7 @@ def _reports(pipe: BinaryIO) -> Iterator[tuple[bool, Verdict | CapsizeError]]:
 
 def _report(judge: Judge, confirm: Confirm | None, budget: Budget, limit_s: float, pipe: BinaryIO) -> NoReturn:
     """Judge in the child process, write each verdict to `pipe`, and exit."""
-    from capsize.checker.linearizability.compiled import compile_in_background
+    from capsize.checker.linearizability.jit.compiled import compile_in_background
 
     def send(report: Verdict | CapsizeError, *, is_final: bool = False) -> None:
         pipe.write(pickle.dumps((is_final, report)))

@@ -71,7 +71,7 @@ class Criterion:
             )
         if self.workload is None or self.model is not None:
             return
-        from capsize.checker.polls import written_in_parts
+        from capsize.checker.workloads.kafka import written_in_parts
         from capsize.workloads.bank import Banks
         from capsize.workloads.log import Logs
 

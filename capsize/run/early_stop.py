@@ -19,7 +19,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import plain
-from capsize.checker.prefix import PrefixChecker
+from capsize.checker.online import PrefixChecker
 from capsize.errors import in_words
 from capsize.history.operation import freeze
 from capsize.history.verdict import Axis

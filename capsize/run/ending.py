@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.invariants.digests import STILL_S
+from capsize.checker.cluster.digests import STILL_S
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
@@ -83,7 +83,7 @@ def look_for_starvation(cluster: Cluster, recorder: Recorder) -> None:
 
 
 def record_refused_members(active: ActiveFaults, recorder: Recorder) -> None:
-    """Record the removed nodes that the system refused to take back; `checker/readmission.py` judges them."""
+    """Record the removed nodes that the system refused to take back; `checker/cluster/readmission.py` judges them."""
     refused = active.notes(MembershipNotes).refused
     if not refused:
         return
@@ -108,7 +108,7 @@ def compare_replicas(
     """Wait until all replicas have the same index and digest, at most `within_s`, and record them as `replicas`.
 
     Replicas catch up and compact at different times, so only a difference that lasts counts. A replica that is behind
-    and stands still has `recovery_s` to catch up, if that is longer. `checker/invariants/digests.py` judges the line.
+    and stands still has `recovery_s` to catch up, if that is longer. `checker/cluster/digests.py` judges the line.
     Does nothing if the system has no replica().
     """
     if "replica" not in cluster.system.capabilities():
@@ -199,7 +199,7 @@ def kept_logs(cluster: Cluster, folder: Path) -> str:
 def dump_logs(cluster: Cluster, folder: Path) -> list[str]:
     """Write `folder`/<node>/raft-log.jsonl for every stopped node; return a sentence for each log that failed.
 
-    Evidence level L2: `checker/invariants/dumped.py` judges it.
+    Evidence level L2: `checker/cluster/dumped.py` judges it.
     """
     if "dump_log" not in cluster.system.capabilities():
         return []

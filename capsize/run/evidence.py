@@ -9,15 +9,16 @@ from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.alarms import judge_alarms
 from capsize.checker.budget import Budget
 from capsize.checker.checker import broken, guarded
-from capsize.checker.durability import Synced, judge_durability, judge_votes
+from capsize.checker.cluster import dumped
+from capsize.checker.cluster.alarms import judge_alarms
+from capsize.checker.cluster.durability import Synced, judge_durability, judge_votes
+from capsize.checker.cluster.unsynced_files import Unsynced, judge_promises
 from capsize.checker.explain.common import INSTALLED, NodeEvent
 from capsize.checker.explain.snapshot_lines import installations_ns
-from capsize.checker.invariants import RaftInvariants, dumped
-from capsize.checker.promises import Unsynced, judge_promises
-from capsize.checker.revisions import judge_revisions
+from capsize.checker.invariants import RaftInvariants
+from capsize.checker.workloads.revisions import judge_revisions
 from capsize.cluster.loading.declarations import stored_system
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.loading.typed_values import WrongValueError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from capsize.checker.eventual import NOT_MARKED
+from capsize.checker.workloads.eventual import NOT_MARKED
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.timeline import Timeline

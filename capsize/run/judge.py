@@ -37,9 +37,10 @@ OnVerdict = Callable[[Verdict], object]
 def import_checkers() -> None:
     """Import what `judge` needs. It does so itself; this is for a caller that has time before."""
     for module in (
-        "checker.crashed", "checker.health", "checker.invariants.digests", "checker.invariants.dumped",
-        "checker.invariants.polled", "checker.linearizability.engines", "checker.progress", "checker.readmission",
-        "checker.replaced_leaders", "history.formats.jsonl", "run.evidence", "run.known_bugs",
+        "checker.cluster.crashed", "checker.cluster.health", "checker.cluster.digests", "checker.cluster.dumped",
+        "checker.cluster.polled", "checker.linearizability.engines", "checker.liveness.progress",
+        "checker.cluster.readmission", "checker.cluster.replaced_leaders", "history.formats.jsonl", "analysis.evidence",
+        "analysis.known_bugs",
     ):  # fmt: skip
         import_module(f"capsize.{module}")
 
@@ -57,13 +58,13 @@ def judge(
     If the history ends in an incomplete line because capsize was killed, the rest is judged.
     Raises StoreError or HistoryError if the files cannot be read.
     """
-    from capsize.checker.crashed import judge_crashes
-    from capsize.checker.health import Health
-    from capsize.checker.invariants.digests import ReplicaDigests
-    from capsize.checker.invariants.polled import PolledState
-    from capsize.checker.progress import judge_progress
-    from capsize.checker.readmission import judge_readmission
-    from capsize.checker.replaced_leaders import was_asked
+    from capsize.checker.cluster.crashed import judge_crashes
+    from capsize.checker.cluster.digests import ReplicaDigests
+    from capsize.checker.cluster.health import Health
+    from capsize.checker.cluster.polled import PolledState
+    from capsize.checker.cluster.readmission import judge_readmission
+    from capsize.checker.cluster.replaced_leaders import was_asked
+    from capsize.checker.liveness.progress import judge_progress
     from capsize.config import RunConfig
     from capsize.history.timeline import Timeline
     from capsize.run import library

@@ -2,7 +2,7 @@
 
 A `leader` line names the current leader. A `status` line has the answer of one node. The first two equal answers are
 recorded: a node may read its role and its term at two different moments, but two equal answers prove that both were
-true together. `checker/invariants/polled.py` judges them. A `crash` line reports a process that ended without a fault.
+true together. `checker/cluster/polled.py` judges them. A `crash` line reports a process that ended without a fault.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Find out whether the cluster takes writes, and record the evidence that `checker/progress.py` judges.
+"""Find out whether the cluster takes writes, and record the evidence that `checker/liveness/progress.py` judges.
 
 While the workload's writes succeed, this costs nothing. If a working majority, or one of its nodes, has acknowledged
 none for an election time, capsize sends writes of its own (`write-probe` lines) and measures the machine (`vitals`
@@ -17,8 +17,8 @@ from concurrent.futures import Future, wait
 from functools import partial
 from typing import Any
 
-from capsize.checker import progress
-from capsize.checker.tally import ServiceTally
+from capsize.checker.liveness import progress
+from capsize.checker.liveness.tally import ServiceTally
 from capsize.cluster.client import BoundedClient, in_background
 from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster, leading
 from capsize.cluster.node import Node

@@ -14,7 +14,7 @@ from typing import Any
 from capsize.campaign.scripted_trials import plain_trials
 from capsize.campaign.simulated_core import simulated_core
 from capsize.campaign.workers import InProcess, Workers, in_order
-from capsize.checker.stall import STALLS
+from capsize.checker.liveness.stall import STALLS
 from capsize.raft import mutants
 from capsize.simulator.script import all_scripts, named_script
 

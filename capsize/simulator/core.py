@@ -24,7 +24,7 @@ from typing import Any, Protocol
 
 import orjson
 
-from capsize.checker.majorities import CLAIMS
+from capsize.checker.liveness.majorities import CLAIMS
 from capsize.errors import AdapterError, UsageError
 from capsize.simulator.last_words import NOTHING
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields
 from typing import Any
 
-from capsize.checker.majorities import PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.nemesis.faults import FAULTS as KNOWN
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.hand_over import HandOver

@@ -11,8 +11,8 @@ from capsize.checker.invariants import InvariantChecker
 from capsize.checker.invariants.application import AppliedAgreement
 from capsize.checker.invariants.elections import ElectionSafety
 from capsize.checker.linearizability import check_linearizable
+from capsize.checker.liveness.stall import DID_NOT_RECOVER
 from capsize.checker.models import MODELS
-from capsize.checker.stall import DID_NOT_RECOVER
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge
 from capsize.simulator.disagreement import why_entries_differ

@@ -11,9 +11,9 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from capsize.checker.majorities import PARTIAL_PARTITION, STALLED_DISK
-from capsize.checker.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
-from capsize.checker.tally import ServiceTally
+from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
+from capsize.checker.liveness.tally import ServiceTally
 from capsize.seed import stream
 from capsize.simulator.core import Answer, Event
 

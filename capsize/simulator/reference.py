@@ -15,7 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.majorities import PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, in_words
 from capsize.raft import mutants
 from capsize.raft.configuration import Configuration

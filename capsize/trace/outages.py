@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
-from capsize.checker.majorities import PAUSES
+from capsize.checker.liveness.majorities import PAUSES
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import RecordedFault, Timeline
 from capsize.report.page.nodes import ended_process, natural

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import numpy as np
 
 from capsize.checker.explain.story.consequences import LOSSES
-from capsize.checker.majorities import steady_effect
+from capsize.checker.liveness.majorities import steady_effect
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline

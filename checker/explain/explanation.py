@@ -11,9 +11,9 @@ from capsize.checker.explain.anomalies.case import Case, Match, ends_before
 from capsize.checker.explain.anomalies.phrases import STALE
 from capsize.checker.explain.context import Context
 from capsize.checker.explain.effects import READS
+from capsize.checker.explain.minimize.ddmin import Allowance
 from capsize.checker.explain.proof import NOT_LINEARIZABLE, smallest_proof
 from capsize.checker.explain.roles import ROLES, RoleHistory
-from capsize.checker.explain.smallest import Allowance
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.history.active_faults import faults_between

@@ -15,7 +15,7 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import MOST_STEPS, Case, Match, ends_before
 from capsize.checker.explain.anomalies.phrases import counted, listed
 from capsize.checker.explain.effects import PLAIN_WRITES, READS, observed, reads_and_writes_only, written
-from capsize.checker.explain.smallest import Allowance
+from capsize.checker.explain.minimize.ddmin import Allowance
 from capsize.checker.models.model import Model, plain, same
 from capsize.history.operation import Operation, Value
 
@@ -59,7 +59,7 @@ def _recognised(case: Case, model: Model[Any], allowance: Allowance) -> Match | 
 def _in_registers(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
     """Return the smallest proof as registers, explained by a pattern of registers if one fits."""
     from capsize.checker.explain.anomalies import register_patterns, transition_patterns
-    from capsize.checker.explain.shrinking import shrunk
+    from capsize.checker.explain.minimize.registers import shrunk
 
     proof = shrunk(case.happened, model, case.until, allowance)
     # Each operation as it was claims more than what was judged of it, so these are impossible, too.
@@ -78,7 +78,7 @@ def _in_registers(case: Case, model: Model[Any], allowance: Allowance) -> Match 
 
 def _narrowed(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
     """Return the proof by rules that hold for any model; for a queue or a list it keeps only a few values."""
-    from capsize.checker.explain.narrowing import CONTAINERS, narrowed
+    from capsize.checker.explain.minimize.generic import CONTAINERS, narrowed
 
     proof = narrowed(case.happened, model, case.until, allowance)
     if proof is None:

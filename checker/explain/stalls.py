@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from capsize.checker.majorities import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
-from capsize.checker.stall import DID_NOT_RECOVER, LEFT_BEHIND, MAJORITY_STALLED, Stall
+from capsize.checker.liveness.majorities import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, MAJORITY_STALLED, Stall
 from capsize.history.active_faults import at
 from capsize.history.verdict import Anomaly
 from capsize.text.joining import joined

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from capsize.checker.explain.smallest import Item
+from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models import CasRegister, Counter, Inconsistent, KeyValue, Model, MultiRegister, Register, Set
 from capsize.checker.models.maps import appended
 from capsize.checker.models.model import typed

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, replace
 import numpy as np
 import numpy.typing as npt
 
-from capsize.checker.linearizability import strings_kernel as kernel
-from capsize.checker.linearizability.compiled import sealed, worth_compiling
+from capsize.checker.linearizability.jit.compiled import sealed, worth_compiling
+from capsize.checker.linearizability.kernels import strings as kernel
 from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, WRITE, KeyColumns, Slots
 from capsize.checker.linearizability.states import ABSENT, UNSEEN, Appends
 from capsize.checker.linearizability.strings import COMPILE_FROM, Texts, hash_table, texts_of, values_of

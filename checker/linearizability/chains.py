@@ -14,9 +14,9 @@ from dataclasses import dataclass, replace
 import numpy as np
 import numpy.typing as npt
 
-from capsize.checker.linearizability import strings_kernel as kernel
-from capsize.checker.linearizability.compiled import sealed, worth_compiling
 from capsize.checker.linearizability.encoding import by_key
+from capsize.checker.linearizability.jit.compiled import sealed, worth_compiling
+from capsize.checker.linearizability.kernels import strings as kernel
 from capsize.checker.linearizability.key_columns import (
     APPEND,
     CAS,

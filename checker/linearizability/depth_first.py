@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from capsize.checker.linearizability import depth_first_kernel as kernel
 from capsize.checker.linearizability.automaton import Automaton
-from capsize.checker.linearizability.compiled import in_threads, sealed, usable_cores, worth_compiling
+from capsize.checker.linearizability.jit.compiled import in_threads, sealed, usable_cores, worth_compiling
+from capsize.checker.linearizability.kernels import depth_first as kernel
 from capsize.checker.linearizability.key_columns import Ints, Mask, Slots
 
 COMPILE_FROM = 2_000

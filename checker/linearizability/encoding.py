@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import numpy as np
 
-from capsize.checker.linearizability import encoding_kernel as kernel
-from capsize.checker.linearizability.compiled import sealed, worth_compiling
+from capsize.checker.linearizability.jit.compiled import sealed, worth_compiling
+from capsize.checker.linearizability.kernels import encoding as kernel
 from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE, KeyColumns, Mask, Slots
 from capsize.history.columns import History
 from capsize.history.operation import Value

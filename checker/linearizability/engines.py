@@ -11,20 +11,20 @@ import numpy as np
 from capsize.checker.budget import STEPS_DEFAULT, Budget
 from capsize.checker.linearizability.automaton import Automaton, register_automaton, string_automaton
 from capsize.checker.linearizability.chains import unchain
-from capsize.checker.linearizability.compiled import compilation_allowed, in_threads, usable_cores
 from capsize.checker.linearizability.depth_first import find_orders
-from capsize.checker.linearizability.depth_first_kernel import FIND_ORDERS, GROUP_EVENTS
 from capsize.checker.linearizability.encoding import KINDS, by_key, encode, slotted
-from capsize.checker.linearizability.encoding_kernel import ENCODE_ROWS, NUMBER_SLOTS, ORDER_BY_KEY
 from capsize.checker.linearizability.frontier import COMPILE_FROM, judge_frontier
-from capsize.checker.linearizability.frontier_kernel import ADVANCE
 from capsize.checker.linearizability.general import decide_general
+from capsize.checker.linearizability.jit.compiled import compilation_allowed, in_threads, usable_cores
+from capsize.checker.linearizability.kernels.depth_first import FIND_ORDERS, GROUP_EVENTS
+from capsize.checker.linearizability.kernels.encoding import ENCODE_ROWS, NUMBER_SLOTS, ORDER_BY_KEY
+from capsize.checker.linearizability.kernels.frontier import ADVANCE
+from capsize.checker.linearizability.kernels.strings import GROW_STATES, SPLIT_READINGS, WRITTEN_ONCE
+from capsize.checker.linearizability.kernels.unique import ILLEGAL, JUDGE_UNIQUE, UNPLACED, VALID
 from capsize.checker.linearizability.key_columns import Ints, KeyColumns, Mask
 from capsize.checker.linearizability.one_by_one import GENERAL, HARD_KEYS, REGISTERS, KeyOutcome, judge_apart
 from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
-from capsize.checker.linearizability.strings_kernel import GROW_STATES, SPLIT_READINGS, WRITTEN_ONCE
 from capsize.checker.linearizability.unique import judge_unique
-from capsize.checker.linearizability.unique_kernel import ILLEGAL, JUDGE_UNIQUE, UNPLACED, VALID
 from capsize.checker.models import Model
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History

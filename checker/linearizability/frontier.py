@@ -8,9 +8,9 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability import frontier_kernel as kernel
 from capsize.checker.linearizability.automaton import Automaton
-from capsize.checker.linearizability.compiled import compilation_allowed, sealed, worth_compiling
+from capsize.checker.linearizability.jit.compiled import compilation_allowed, sealed, worth_compiling
+from capsize.checker.linearizability.kernels import frontier as kernel
 from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ, Ints, distinct
 from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
 

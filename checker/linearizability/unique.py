@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.linearizability import unique_kernel as kernel
-from capsize.checker.linearizability.compiled import worth_compiling
+from capsize.checker.linearizability.jit.compiled import worth_compiling
+from capsize.checker.linearizability.kernels import unique as kernel
 from capsize.checker.linearizability.key_columns import CAS, WRITE, Ints, KeyColumns
 from capsize.checker.linearizability.outcome import Illegal
 

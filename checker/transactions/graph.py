@@ -8,7 +8,7 @@ from functools import cached_property
 
 import numpy as np
 
-from capsize.checker.linearizability.compiled import worth_compiling
+from capsize.checker.linearizability.jit.compiled import worth_compiling
 from capsize.checker.transactions import kernels
 from capsize.checker.transactions.table import Ints
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.jit.compiled import Kernel
 
 INTERNAL, FUZZY, FUTURE = 1, 2, 3
 """Contradictions inside one transaction; docs/transactions.md describes them."""

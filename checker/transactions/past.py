@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from capsize.checker.linearizability.compiled import worth_compiling
+from capsize.checker.linearizability.jit.compiled import worth_compiling
 from capsize.checker.transactions import past_kernels as kernels
 from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.kernels import COMPILE_FROM

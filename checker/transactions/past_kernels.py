@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.jit.compiled import Kernel
 
 
 def join_chains(heads: Any, sources: Any, order: Any, following: Any, led: Any) -> None:

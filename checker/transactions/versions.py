@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import numpy as np
 import numpy.typing as npt
 
-from capsize.checker.linearizability.compiled import worth_compiling
+from capsize.checker.linearizability.jit.compiled import worth_compiling
 from capsize.checker.linearizability.key_columns import distinct
 from capsize.checker.transactions import kernels
 from capsize.checker.transactions.table import FOREIGN, INITIAL, PLACE, Flags, Ints, Transactions

@@ -17,15 +17,15 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
-from capsize.checker.invariants.digests import ReplicaDigests
-from capsize.checker.invariants.dumped import judge_logs
-from capsize.checker.invariants.polled import PolledState
+from capsize.checker.cluster.digests import ReplicaDigests
+from capsize.checker.cluster.dumped import judge_logs
+from capsize.checker.cluster.polled import PolledState
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
-from capsize.checker.prefix import PrefixChecker
+from capsize.checker.online import PrefixChecker
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of

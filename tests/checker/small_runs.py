@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.crashed import judge_crashes
-from capsize.checker.health import Health
-from capsize.checker.readmission import judge_readmission
+from capsize.checker.cluster.crashed import judge_crashes
+from capsize.checker.cluster.health import Health
+from capsize.checker.cluster.readmission import judge_readmission
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.faults.membership import RemoveMember

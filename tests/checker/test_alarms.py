@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.alarms import judge_alarms
+from capsize.checker.cluster.alarms import judge_alarms
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 

@@ -15,10 +15,10 @@ from capsize.checker.explain.anomalies import counter_patterns, register_pattern
 from capsize.checker.explain.anomalies.case import Case, as_they_are
 from capsize.checker.explain.anomalies.phrases import short
 from capsize.checker.explain.context import Context
-from capsize.checker.explain.narrowing import matched, narrowed
+from capsize.checker.explain.minimize.ddmin import Allowance, Item
+from capsize.checker.explain.minimize.generic import matched, narrowed
+from capsize.checker.explain.minimize.registers import shrunk
 from capsize.checker.explain.proof import PATTERNS
-from capsize.checker.explain.shrinking import shrunk
-from capsize.checker.explain.smallest import Allowance, Item
 from capsize.checker.explain.transitions import as_transitions, judged_as_transitions
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general

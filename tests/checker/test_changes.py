@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.changes import changes_of, every_change_once
+from capsize.checker.workloads.watch import changes_of, every_change_once
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 

@@ -13,7 +13,7 @@ import pytest
 LOOPS = """
 import collections, resource, sys
 import numpy as np
-from capsize.checker.linearizability.compiled import Kernel, worth_compiling
+from capsize.checker.linearizability.jit.compiled import Kernel, worth_compiling
 
 Sum = collections.namedtuple("Sum", "out limit")
 

@@ -16,7 +16,7 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models import MODELS, as_delivered
-from capsize.checker.prefix import PrefixChecker
+from capsize.checker.online import PrefixChecker
 from capsize.cli.judgement import judge_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl

@@ -9,10 +9,10 @@ import numpy as np
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability import depth_first_kernel
 from capsize.checker.linearizability.automaton import Automaton, register_automaton, string_automaton
 from capsize.checker.linearizability.depth_first import find_orders
 from capsize.checker.linearizability.encoding import encode, slotted
+from capsize.checker.linearizability.kernels import depth_first
 from capsize.checker.linearizability.key_columns import CAS
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.linearizability.states import follow
@@ -138,5 +138,5 @@ def test_the_compiled_form_agrees_with_the_oracle() -> None:
 def test_it_is_shown_wrong_when_a_rule_is_broken(
     monkeypatch: pytest.MonkeyPatch, helper: str, broken: Callable[..., bool]
 ) -> None:
-    monkeypatch.setattr(depth_first_kernel, helper, broken)
+    monkeypatch.setattr(depth_first, helper, broken)
     assert disagreements(600)[0] > 0

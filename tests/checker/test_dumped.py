@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsize.checker.invariants.dumped import Entry, judge_logs
+from capsize.checker.cluster.dumped import Entry, judge_logs
 from capsize.history.verdict import Verdict
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsize.checker.durability import Synced, judge_durability
+from capsize.checker.cluster.durability import Synced, judge_durability
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 

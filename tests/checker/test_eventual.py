@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.eventual import everything_arrives, everything_is_counted
-from capsize.checker.log import nothing_is_skipped
+from capsize.checker.workloads.eventual import everything_arrives, everything_is_counted
+from capsize.checker.workloads.log import nothing_is_skipped
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation

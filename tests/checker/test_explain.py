@@ -11,8 +11,8 @@ import pytest
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explain, explained
 from capsize.checker.explain.context import Context
-from capsize.checker.explain.shrinking import shrunk
-from capsize.checker.explain.smallest import Allowance
+from capsize.checker.explain.minimize.ddmin import Allowance
+from capsize.checker.explain.minimize.registers import shrunk
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl

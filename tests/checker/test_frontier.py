@@ -10,10 +10,11 @@ from pathlib import Path
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability import check_linearizable, frontier, frontier_kernel
+from capsize.checker.linearizability import check_linearizable, frontier
 from capsize.checker.linearizability.automaton import Automaton, register_automaton, string_automaton
 from capsize.checker.linearizability.encoding import encode
 from capsize.checker.linearizability.frontier import BEAMS, Frontier, judge_frontier
+from capsize.checker.linearizability.kernels import frontier as frontier_kernel
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.health import Health, lack_of_evidence, longest_gap_s
+from capsize.checker.cluster.health import Health, lack_of_evidence, longest_gap_s
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict, merge

@@ -8,10 +8,11 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability import Linearizability, check_linearizable, frontier_kernel
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability import Linearizability, check_linearizable
+from capsize.checker.linearizability.jit.compiled import Kernel
+from capsize.checker.linearizability.kernels import frontier
 from capsize.checker.models import CasRegister, Counter, KeyValue, Register
-from capsize.checker.prefix import PrefixChecker
+from capsize.checker.online import PrefixChecker
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value, freeze
 from capsize.history.verdict import Axis
@@ -40,14 +41,14 @@ def test_unique_values_are_judged_by_the_linear_engine_and_repeated_ones_by_the_
 
 
 def test_a_short_history_that_no_order_explains_does_not_wait_for_a_compiler(monkeypatch: pytest.MonkeyPatch) -> None:
-    advance = frontier_kernel.ADVANCE
-    monkeypatch.setattr(frontier_kernel, "ADVANCE", Kernel(advance.function, advance.helpers))
+    advance = frontier.ADVANCE
+    monkeypatch.setattr(frontier, "ADVANCE", Kernel(advance.function, advance.helpers))
     asked = [("write", 1, None), ("cas", (1, 2), False), ("read", None, 1)]
     operations = [
         Operation(0, f, None, value, 2 * at, 2 * at + 1, "ok", told) for at, (f, value, told) in enumerate(asked)
     ]
     assert check_linearizable(History.of(operations), CasRegister()).valid is False
-    assert not frontier_kernel.ADVANCE.is_compiled
+    assert not frontier.ADVANCE.is_compiled
 
 
 def test_a_counter_in_a_map_leaves_its_other_keys_to_the_fast_engines() -> None:

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain.narrowing import narrowed
-from capsize.checker.explain.smallest import Allowance
+from capsize.checker.explain.minimize.ddmin import Allowance
+from capsize.checker.explain.minimize.generic import narrowed
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Illegal, Legal
 from capsize.checker.models import MODELS, Model, Mutex, Register

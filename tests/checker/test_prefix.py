@@ -10,7 +10,7 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.checker.models import MODELS, MultiRegister, Register
-from capsize.checker.prefix import PrefixChecker
+from capsize.checker.online import PrefixChecker
 from capsize.history.operation import Operation
 from capsize.workloads import WORKLOADS
 
@@ -101,7 +101,7 @@ def test_every_workload_can_be_watched_key_by_key(name: str) -> None:
 
 
 def test_what_is_remembered_has_a_bound_and_a_key_that_comes_back_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.checker.prefix.KEPT_MOST", 100)
+    monkeypatch.setattr("capsize.checker.online.KEPT_MOST", 100)
     checker = PrefixChecker(Register(), every=8)
     for number in range(400):
         key, at = number // 10, 20 * number

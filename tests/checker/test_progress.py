@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.progress import judge_progress
+from capsize.checker.liveness.progress import judge_progress
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 

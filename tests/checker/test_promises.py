@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.promises import Unsynced, judge_promises
+from capsize.checker.cluster.unsynced_files import Unsynced, judge_promises
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 

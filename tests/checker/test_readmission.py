@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.health import Health
-from capsize.checker.readmission import judge_readmission
+from capsize.checker.cluster.health import Health
+from capsize.checker.cluster.readmission import judge_readmission
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.replaced_leaders import was_asked
+from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.history import History
 
 S = 10**9

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.revisions import judge_revisions
+from capsize.checker.workloads.revisions import judge_revisions
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 

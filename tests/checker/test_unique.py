@@ -8,11 +8,12 @@ from collections.abc import Callable
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability import check_linearizable, unique_kernel
+from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.encoding import encode, slotted
+from capsize.checker.linearizability.kernels import unique
+from capsize.checker.linearizability.kernels.unique import ILLEGAL, NOT_UNIQUE, UNPLACED, VALID
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.linearizability.unique import UniqueAnswer, judge_unique
-from capsize.checker.linearizability.unique_kernel import ILLEGAL, NOT_UNIQUE, UNPLACED, VALID
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
@@ -177,5 +178,5 @@ def test_the_compiled_form_agrees_with_the_oracle() -> None:
 def test_it_is_shown_wrong_when_a_rule_is_broken(
     monkeypatch: pytest.MonkeyPatch, helper: str, broken: Callable[..., bool]
 ) -> None:
-    monkeypatch.setattr(unique_kernel, helper, broken)
+    monkeypatch.setattr(unique, helper, broken)
     assert disagreements(600) > 0

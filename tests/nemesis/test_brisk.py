@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from fake_cluster import FakeSystem, World, nodes_of
 
-from capsize.checker.progress import hold_s
+from capsize.checker.liveness.progress import hold_s
 from capsize.cluster.agent.polling import wait_until
 from capsize.config import SchedulePattern
 from capsize.history.clock import MonotonicClock

@@ -374,7 +374,7 @@ def test_a_container_that_is_removed_by_hand_during_a_partition_is_told_and_the_
     tmp_path: Any,
 ) -> None:
     """In the field a host dies under the tool: the rest is healed, and the verdict is not valid."""
-    from capsize.checker.health import Health
+    from capsize.checker.cluster.health import Health
     from capsize.history import load_history
 
     label = f"test-half-{os.getpid()}"

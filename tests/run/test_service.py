@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from capsize.checker import progress
-from capsize.checker.tally import FORWARD, REFUSE, ServiceTally
+from capsize.checker.liveness import progress
+from capsize.checker.liveness.tally import FORWARD, REFUSE, ServiceTally
 from capsize.cluster.client import Client
 from capsize.cluster.system import NodeStatus
 from capsize.cluster.systems.raft import ReferenceRaft

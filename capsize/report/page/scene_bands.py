@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
-from capsize.checker.majorities import PAUSES
+from capsize.checker.liveness.majorities import PAUSES
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene_steps import Step

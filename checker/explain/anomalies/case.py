@@ -16,7 +16,7 @@ from typing import Any
 from capsize.checker.explain.anomalies.ledger import Ledger, register_ledger
 from capsize.checker.explain.anomalies.phrases import action, client, counted
 from capsize.checker.explain.context import Context, fate_of
-from capsize.checker.explain.smallest import Item
+from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
 from capsize.history.active_faults import at
 from capsize.history.operation import Operation, Value

@@ -17,7 +17,7 @@ from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger, Read
 from capsize.checker.explain.anomalies.phrases import STALE, VERBS, clients, name, quoted, times
 from capsize.checker.explain.anomalies.sources import from_nowhere
 from capsize.checker.explain.effects import READS
-from capsize.checker.explain.smallest import Item
+from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation
 

@@ -16,7 +16,7 @@ from capsize.checker.explain.anomalies.case import (
     returned,
 )
 from capsize.checker.explain.anomalies.phrases import clients, counted, name
-from capsize.checker.explain.smallest import Item, cut
+from capsize.checker.explain.minimize.ddmin import Item, cut
 from capsize.checker.explain.transitions import Transition, judged_as_transitions, proof_by_transitions
 from capsize.checker.models import FencedLock, Model, Mutex
 from capsize.checker.models.locks import token_of

@@ -22,7 +22,7 @@ from capsize.checker.explain.anomalies.phrases import clients, short
 from capsize.checker.explain.anomalies.sources import from_nowhere
 from capsize.checker.explain.anomalies.write_order import Evidence, in_log_order, order_of
 from capsize.checker.explain.effects import as_write, observed, reads_and_writes_only, written
-from capsize.checker.explain.smallest import Item
+from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation
 

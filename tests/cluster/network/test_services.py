@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.eventual import everything_is_counted
+from capsize.checker.workloads.eventual import everything_is_counted
 from capsize.cluster.network.services import STATES, Services
 from capsize.history.columns import History
 from capsize.history.operation import Operation

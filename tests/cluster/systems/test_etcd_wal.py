@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.checker.invariants.dumped import judge_logs
+from capsize.checker.cluster.dumped import judge_logs
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.systems import etcd_wal

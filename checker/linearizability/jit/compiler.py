@@ -1,6 +1,6 @@
 """Compile the hot loops with Numba. As a program, compile and store those that its arguments name:
 
-python -m capsize.checker.linearizability.compiler '[["capsize.checker.…_kernel", "function", ["helper"], ["i4C"]]]'
+python -m capsize.checker.linearizability.jit.compiler '[["capsize.checker.…_kernel", "function", ["helper"], ["i4C"]]]'
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.linearizability import machine_code
-from capsize.checker.linearizability.compiled import Kernel
-from capsize.checker.linearizability.machine_code import INT
+from capsize.checker.linearizability.jit import machine_code
+from capsize.checker.linearizability.jit.compiled import Kernel
+from capsize.checker.linearizability.jit.machine_code import INT
 
 SECONDS_MAX = 300
 """Processor time after which the program gives up."""

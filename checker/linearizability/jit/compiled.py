@@ -25,7 +25,7 @@ from typing import Any, TypeVar
 import numpy as np
 
 import capsize
-from capsize.checker.linearizability import machine_code
+from capsize.checker.linearizability.jit import machine_code
 
 log = logging.getLogger(__name__)
 _lock = threading.RLock()
@@ -144,7 +144,7 @@ class Kernel:
 
     def store(self, numba: Any, types: tuple[str, ...]) -> bytes:
         """Compile the function for arguments of these types, store the machine code if possible, and return it."""
-        from capsize.checker.linearizability.compiler import compile_loop
+        from capsize.checker.linearizability.jit.compiler import compile_loop
 
         code = compile_loop(numba, self.function, self.helpers, types)
         machine_code.store(self._source, machine_code.file_name(self.function.__name__, self._print, types), code)
@@ -242,7 +242,7 @@ def compile_in_background() -> None:
 
     place = str(Path(capsize.__file__).parents[1])
     paths = os.pathsep.join([place, *filter(None, [os.environ.get("PYTHONPATH")])])
-    argv = [sys.executable, "-P", "-m", "capsize.checker.linearizability.compiler", json.dumps(_later)]
+    argv = [sys.executable, "-P", "-m", "capsize.checker.linearizability.jit.compiler", json.dumps(_later)]
     _later.clear()
     try:
         subprocess.Popen(

@@ -22,7 +22,7 @@ from itertools import accumulate
 from typing import Any
 
 from capsize.checker.explain.effects import as_write, written
-from capsize.checker.explain.smallest import Allowance, Item, cut, smallest
+from capsize.checker.explain.minimize.ddmin import Allowance, Item, cut, smallest
 from capsize.checker.explain.transitions import Transition, as_transitions, judged_as_transitions
 from capsize.checker.models.model import Model, typed
 from capsize.history.operation import Operation, Value

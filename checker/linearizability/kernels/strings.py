@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.jit.compiled import Kernel
 from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE
 from capsize.checker.linearizability.states import ABSENT, UNSEEN, Appends
 

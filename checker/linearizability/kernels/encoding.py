@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.jit.compiled import Kernel
 from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ
 from capsize.history.operation import FAIL, INFO, OK
 

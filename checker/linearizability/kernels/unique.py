@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.jit.compiled import Kernel
 
 VALID, ILLEGAL, NOT_UNIQUE, UNPLACED = 0, 1, 2, 3
 NEVER_WRITTEN, TWO_CAS, NO_HEAD, TOO_EARLY, OVERLAP, INSIDE = 1, 2, 3, 4, 5, 6

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from capsize.checker.linearizability.compiled import Kernel
+from capsize.checker.linearizability.jit.compiled import Kernel
 from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, WRITE
 from capsize.checker.linearizability.states import IMPOSSIBLE, Appends, follow
 

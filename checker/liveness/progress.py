@@ -20,12 +20,12 @@ from typing import Any
 
 import numpy as np
 
+from capsize.checker.cluster.digests import STILL_S
+from capsize.checker.cluster.readmission import refusals
 from capsize.checker.explain.stalls import as_anomaly, as_note, headline
 from capsize.checker.failures import NO_ANSWER, UNREACHABLE, reason_of
-from capsize.checker.invariants.digests import STILL_S
-from capsize.checker.majorities import CLAIMS, Period, periods, steady_effect
-from capsize.checker.readmission import refusals
-from capsize.checker.stall import (
+from capsize.checker.liveness.majorities import CLAIMS, Period, periods, steady_effect
+from capsize.checker.liveness.stall import (
     DID_NOT_RECOVER,
     LEFT_BEHIND,
     MAJORITY_STALLED,
@@ -33,7 +33,7 @@ from capsize.checker.stall import (
     Stall,
     frequent_errors,
 )
-from capsize.checker.tally import is_excused
+from capsize.checker.liveness.tally import is_excused
 from capsize.history.columns import INFO, OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Line, Timeline

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from capsize.checker.models.model import plain
-from capsize.checker.polls import logs_of, may_have_taken, written_in_parts
+from capsize.checker.workloads.kafka import logs_of, may_have_taken, written_in_parts
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value

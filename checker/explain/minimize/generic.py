@@ -23,7 +23,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from capsize.checker.explain.smallest import Allowance, Item, cut, smallest
+from capsize.checker.explain.minimize.ddmin import Allowance, Item, cut, smallest
 from capsize.checker.models import AppendOnlyList, AtLeastOnceQueue, Model, Queue
 from capsize.checker.models.model import typed
 from capsize.history.operation import Operation, Value

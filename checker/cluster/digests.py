@@ -15,9 +15,9 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
-from capsize.checker.health import final_reads
+from capsize.checker.cluster.health import final_reads
+from capsize.checker.cluster.readmission import refusals
 from capsize.checker.models.model import typed
-from capsize.checker.readmission import refusals
 from capsize.history.columns import History
 from capsize.history.operation import freeze
 from capsize.history.timeline import Timeline

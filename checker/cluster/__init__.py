@@ -1,0 +1,1 @@
+"""Checkers of the cluster itself: crashes, disks, replicas, members, and whether a run proved anything."""

@@ -1,0 +1,1 @@
+"""Reduce an impossible history to a small witness."""

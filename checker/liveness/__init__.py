@@ -1,0 +1,1 @@
+"""A majority that works must serve."""

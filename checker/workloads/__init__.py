@@ -1,0 +1,1 @@
+"""Checkers of workloads that have no sequential model: watches, logs, eventual consistency, revisions."""
