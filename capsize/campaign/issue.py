@@ -8,11 +8,11 @@ from capsize.campaign.finding import HuntFinding
 from capsize.campaign.real_nodes import anomaly_names
 from capsize.campaign.shrink import SETTINGS
 from capsize.campaign.trial import TRIAL
-from capsize.checker.explain.story.parts import without_rule
+from capsize.diagnosis.catalog import anomaly_name, meaning_of, meaning_of_finding
+from capsize.diagnosis.root_cause.parts import without_rule
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.report.issue import known_bugs, proof, to_repeat, where, write_issue
-from capsize.report.page.meaning import anomaly_name, meaning_of, meaning_of_finding
 from capsize.report.stored import FINDING, StoredRun
 from capsize.text.formatting import count, visible
 

@@ -13,9 +13,9 @@ from typing import Any
 
 from capsize.campaign.real_nodes import anomaly_names
 from capsize.checker.explain import explained
-from capsize.checker.explain.story import in_order
 from capsize.checker.models import MODELS
 from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.diagnosis.root_cause import in_order
 from capsize.history import store
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history.store import read_json
 from capsize.nemesis.schedule import Schedule, parse
-from capsize.report.page.meaning import anomaly_name
 from capsize.run.ignoring import first_ignored
 from capsize.text.formatting import count
 

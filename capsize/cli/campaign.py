@@ -135,7 +135,7 @@ def table(
     outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[str] = ()
 ) -> str:  # fmt: skip
     """Return the text for stdout. Each line names the system if there are `several`."""
-    from capsize.report.known_bugs import matches
+    from capsize.diagnosis.known_bugs import matches
     from capsize.report.text import faults_landed, first_line, operations_of
 
     verdicts = [outcome.finished.verdict for outcome in outcomes if outcome.finished is not None]

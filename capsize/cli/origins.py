@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from capsize.checker.explain.story.parts import parts_of
+from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.columns import History
 
 _PROCESS = re.compile(r"\bp(\d+)\b")

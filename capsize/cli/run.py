@@ -120,7 +120,7 @@ def _on_repeating(finished: Finished) -> str:
 
 def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
     """Return the verdict and the paths of a run, for --json."""
-    from capsize.checker.explain.story import tell
+    from capsize.diagnosis.root_cause import tell
 
     ignored = Ignored.of(finished.verdict, ignore)
     return finished.verdict.to_json() | {

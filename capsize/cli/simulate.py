@@ -23,10 +23,10 @@ from capsize.cli.progress import Progress
 from capsize.cli.simulate_results import Results
 from capsize.cluster.loading.find import load
 from capsize.config import parse_options
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history.store import explained, read_json
 from capsize.raft.mutants import UnknownMutant, find
-from capsize.report.page.meaning import anomaly_name
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
 from capsize.text.formatting import count

@@ -8,8 +8,8 @@ from typing import Any
 
 from capsize.campaign.fruitless import Fruitless
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
-from capsize.report.page.meaning import anomaly_name
 from capsize.report.result import Result
 from capsize.text.formatting import count
 

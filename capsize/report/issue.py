@@ -8,13 +8,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from capsize.checker.explain.story import Chapter, Story
 from capsize.config import RunConfig
+from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.known_bugs import matches
+from capsize.diagnosis.root_cause import Chapter, Story
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
-from capsize.report.known_bugs import matches
-from capsize.report.page.meaning import meaning_of
 from capsize.report.stored import Files, StoredRun, files_in
 from capsize.report.text import counted_names
 from capsize.text.formatting import command_line, several_lines, visible

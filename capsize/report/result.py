@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from capsize.checker.explain.story import tell
+from capsize.diagnosis.root_cause import tell
 from capsize.history.verdict import Verdict, word_of
 from capsize.report.text import anomaly_line, problems
 from capsize.text.formatting import visible

@@ -16,7 +16,7 @@ from capsize.history.verdict import Verdict, word_of
 from capsize.text.formatting import visible
 
 if TYPE_CHECKING:
-    from capsize.checker.explain.story import Story
+    from capsize.diagnosis.root_cause import Story
 
 FINDING = "finding"
 """The key in run.json for the name of the finding that the run was kept for."""
@@ -62,7 +62,7 @@ class StoredRun:
     @cached_property
     def story(self) -> Story:
         """The anomalies by cause, the run's finding first; as one chapter if their details are damaged."""
-        from capsize.checker.explain.story import Chapter, Story, opening_with, tell  # lists do without the models
+        from capsize.diagnosis.root_cause import Chapter, Story, opening_with, tell  # lists do without the models
 
         try:
             return opening_with(tell(self.verdict), self.facts.text(FINDING))

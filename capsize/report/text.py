@@ -7,10 +7,10 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from capsize.diagnosis.known_bugs import matches
 from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
 from capsize.history.verdict import Anomaly, Axis, Verdict, word_of
-from capsize.report.known_bugs import matches
 from capsize.text.formatting import count, visible
 
 ANOMALIES_SHOWN = 5
@@ -126,7 +126,7 @@ def _known_lines(verdict: Verdict) -> list[str]:
 
 def reasons_of(verdict: Verdict, axis: Axis) -> list[str]:
     """Return the reasons of an axis; if the verdict is unknown, each names the checker that gave it."""
-    from capsize.checker.explain.story.parts import LONGEST_KEY, with_short_keys
+    from capsize.diagnosis.root_cause.parts import LONGEST_KEY, with_short_keys
 
     unknown = verdict.valid == "unknown"
     long = [anomaly for anomaly in verdict.anomalies[:MOST_KEYS] if len(str(anomaly.key)) > LONGEST_KEY]
@@ -151,7 +151,7 @@ def _story_lines(verdict: Verdict, in_full: int, rest: str) -> list[str]:
 
     Of a cause and what clients saw of it, the latter is explained in full.
     """
-    from capsize.checker.explain.story import tell
+    from capsize.diagnosis.root_cause import tell
 
     lines: list[str] = []
     shown = 0
@@ -176,7 +176,7 @@ def _explained(anomaly: Anomaly, *, in_full: bool) -> list[str]:
 
 def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
     """Return an anomaly's name, key and first reason, or `sentence`. The time of a broken rule is added."""
-    from capsize.checker.explain.story.parts import short_key, with_short_keys
+    from capsize.diagnosis.root_cause.parts import short_key, with_short_keys
 
     key = "" if anomaly.key is None else f"  key {short_key(anomaly.key)}"
     first = (sentence or next(iter(anomaly.because), "(no reason given)")).removeprefix(f"key {anomaly.key}: ")
@@ -218,7 +218,7 @@ def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
     client = JsonObject.of(run.get("client"))
     if verdict.valid is not False or not client or not any(anomaly.operations for anomaly in verdict.anomalies):
         return ""
-    from capsize.checker.explain.story.consequences import blames_servers
+    from capsize.diagnosis.root_cause.consequences import blames_servers
 
     if any(blames_servers(anomaly.name) for anomaly in verdict.anomalies):
         return ""

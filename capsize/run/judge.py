@@ -201,7 +201,7 @@ def _in_order(verdict: Verdict) -> Verdict:
     """Return `verdict` with its anomalies ordered by cause."""
     if not verdict.anomalies:
         return verdict
-    from capsize.checker.explain.story import in_order
+    from capsize.diagnosis.root_cause import in_order
 
     return in_order(verdict)
 

@@ -14,10 +14,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.errors import StoreError
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.report.page.meaning import anomaly_name, meaning_of_finding
 
 SUMS = "library.json"
 FOLDER = "library"

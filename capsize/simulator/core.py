@@ -25,8 +25,8 @@ from typing import Any, Protocol
 import orjson
 
 from capsize.checker.liveness.majorities import CLAIMS
+from capsize.diagnosis.crash_output import NOTHING
 from capsize.errors import AdapterError, UsageError
-from capsize.simulator.last_words import NOTHING
 
 PROTOCOL = 1
 Event = Sequence[Any]

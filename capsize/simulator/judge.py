@@ -13,11 +13,11 @@ from capsize.checker.invariants.elections import ElectionSafety
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.liveness.stall import DID_NOT_RECOVER
 from capsize.checker.models import MODELS
+from capsize.diagnosis.crash_output import shortened, signature
+from capsize.diagnosis.disagreement import why_entries_differ
+from capsize.diagnosis.elections import why_both_led
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge
-from capsize.simulator.disagreement import why_entries_differ
-from capsize.simulator.elections import why_both_led
-from capsize.simulator.last_words import shortened, signature
 from capsize.simulator.run import Run
 from capsize.trace.causality import SOME_APPLIED, EventKind
 from capsize.trace.events import one_by_one

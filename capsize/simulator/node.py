@@ -6,8 +6,8 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from capsize.diagnosis.elections import Candidacy
 from capsize.simulator.disk import Disk
-from capsize.simulator.elections import Candidacy
 from capsize.trace.events import NodeState
 
 

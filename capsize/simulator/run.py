@@ -20,13 +20,13 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Any
 
+from capsize.diagnosis.disagreement import Leadership, Loss, Reports
+from capsize.diagnosis.elections import Candidacy
 from capsize.errors import AdapterError
 from capsize.history.columns import History
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.clients import Clients, Load
 from capsize.simulator.core import About, Answer, Event
-from capsize.simulator.disagreement import Leadership, Loss, Reports
-from capsize.simulator.elections import Candidacy
 from capsize.simulator.liveness import Liveness
 from capsize.simulator.nemesis import RARE, SimulatedNemesis, kind_of
 from capsize.simulator.network import Disturbance, Network

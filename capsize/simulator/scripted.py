@@ -14,9 +14,9 @@ from functools import partial
 from itertools import chain, combinations
 from typing import Any
 
+from capsize.diagnosis.elections import Candidacy
 from capsize.simulator.clients import Request
 from capsize.simulator.core import About, Answer, Event
-from capsize.simulator.elections import Candidacy
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.run import NODES_MOST, TICK_LATE_US, Run, Settings
 from capsize.simulator.script import ON, Action, Line, Script

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from capsize.checker.explain.story.consequences import LOSSES
 from capsize.checker.liveness.majorities import steady_effect
+from capsize.diagnosis.root_cause.consequences import LOSSES
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline

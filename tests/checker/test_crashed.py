@@ -10,7 +10,7 @@ import pytest
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import judge_crashes
 from capsize.checker.cluster.health import Health
-from capsize.checker.explain.story import tell
+from capsize.diagnosis.root_cause import tell
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Verdict

@@ -17,11 +17,11 @@ import pytest
 from capsize.checker.explain.linearizations import partial_linearizations
 from capsize.checker.models import MODELS
 from capsize.checker.models.model import Inconsistent
+from capsize.diagnosis.catalog import MEANINGS, meaning_of
 from capsize.history.operation import Operation, Outcome, Value
 from capsize.history.verdict import Anomaly
 from capsize.report.page.cycle import OVER, READ, START, TIME, shortest_cycle
 from capsize.report.page.drawings import Drawings, _draw_orders
-from capsize.report.page.meaning import MEANINGS, meaning_of
 from capsize.report.page.witness import Bar
 from capsize.report.page.witness import place as place_bars
 from capsize.trace.reader import events_between

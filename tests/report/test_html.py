@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.explain.story.parts import parts_of
+from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.report.page.faults import fault_rows

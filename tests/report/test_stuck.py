@@ -6,10 +6,10 @@ import json
 from pathlib import Path
 from typing import Any
 
+from capsize.diagnosis.stuck import what_is_stuck
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.report.page.nodes import NodeLane
-from capsize.report.page.stuck import what_is_stuck
 from capsize.trace.recording import Traces
 
 END_NS = 10**10

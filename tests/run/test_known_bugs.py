@@ -17,6 +17,7 @@ from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.node import Node
 from capsize.config import RunConfig
+from capsize.diagnosis.catalog import meaning_of
 from capsize.history.operation import Operation
 from capsize.history.store import write_json
 from capsize.history.timeline import Timeline
@@ -24,7 +25,6 @@ from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdic
 from capsize.nemesis.faults import FAULTS
 from capsize.report.issue import write_issue
 from capsize.report.page.html import render
-from capsize.report.page.meaning import meaning_of
 from capsize.report.text import problems
 from capsize.run.judge import judge
 from capsize.run.known_bugs import with_known_bugs

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from capsize.campaign.simulated_core import SimulatedCore, open_core, words_for
+from capsize.diagnosis.disagreement import Applied, Leadership, Loss, Reports, why_entries_differ
+from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
 from capsize.simulator.clients import Load
-from capsize.simulator.disagreement import Applied, Leadership, Loss, Reports, why_entries_differ
-from capsize.simulator.elections import Candidacy
 from capsize.simulator.judge import judge
 from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings

@@ -7,8 +7,8 @@ import traceback
 import pytest
 
 from capsize.campaign.real_nodes import anomaly_names
+from capsize.diagnosis.crash_output import SHOWN, shortened, signature
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.simulator.last_words import SHOWN, shortened, signature
 
 ABORTED, FAILED = "The process was ended by signal 6. ", "The process ended with exit code 1. "
 GO_STACK = """

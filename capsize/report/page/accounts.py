@@ -7,10 +7,7 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from capsize.checker.bank import Amount, amount_text, balances, is_own
-from capsize.history.columns import History
-from capsize.history.operation import Operation, Value
-from capsize.report.page.difference import Cell, Difference
-from capsize.report.page.transfers import (
+from capsize.diagnosis.bank_transfers import (
     Balances,
     Leg,
     Read,
@@ -19,7 +16,10 @@ from capsize.report.page.transfers import (
     ends_before,
     explained_by_legs,
     fitting_legs,
-)  # fmt: skip
+)
+from capsize.history.columns import History
+from capsize.history.operation import Operation, Value
+from capsize.report.page.difference import Cell, Difference
 from capsize.report.page.witness import ShownAnomaly, transaction_parts
 from capsize.text.formatting import middle_out, visible, word_text
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import islice
 
-from capsize.checker.explain.story import Story
+from capsize.diagnosis.root_cause import Story
 from capsize.report.page.witness import ShownAnomaly
 from capsize.text.formatting import count
 

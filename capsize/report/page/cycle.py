@@ -20,8 +20,8 @@ from itertools import pairwise
 import networkx as nx
 
 from capsize.checker.explain import effects
-from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import same
+from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.operation import Operation, Value
 from capsize.report.page.witness import Bar, transaction_parts
 from capsize.text.formatting import middle_out, visible

@@ -9,8 +9,8 @@ from itertools import combinations
 from typing import NamedTuple
 
 from capsize.checker.explain.anomalies.phrases import first_difference
-from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import plain, typed
+from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.operation import Value
 from capsize.report.page.witness import Bar, ShownAnomaly, transaction_parts
 from capsize.text.formatting import middle_out, visible

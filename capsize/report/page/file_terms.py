@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from capsize.checker.explain.story.parts import Part, parts_of
+from capsize.diagnosis.root_cause.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.report.page.drawings import Drawings
 from capsize.report.page.imported import has_lines, is_imported, own_fields, own_times, place_text, time_text

@@ -18,7 +18,10 @@ from typing import Any
 from jinja2 import Template
 from markupsafe import Markup
 
-from capsize.checker.explain.story.parts import parts_of
+from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.known_bugs import matches
+from capsize.diagnosis.root_cause.parts import parts_of
+from capsize.diagnosis.unavailability import unavailability
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
@@ -27,7 +30,6 @@ from capsize.history.store import HISTORY, REPORT, SCHEDULE
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
 from capsize.report.issue import issue_of_page
-from capsize.report.known_bugs import matches
 from capsize.report.page.chapters import ShownChapter, chapters, counted
 from capsize.report.page.data import chosen, page_data
 from capsize.report.page.drawings import Drawings, draw, tried
@@ -35,12 +37,10 @@ from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.page.file_terms import in_file_times, use_file_terms
 from capsize.report.page.imported import length_text, time_text
 from capsize.report.page.key_orders import key_orders
-from capsize.report.page.meaning import meaning_of
 from capsize.report.page.nodes import node_lanes
 from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline, what_the_traces_add
 from capsize.report.page.sources import TEMPLATES, joined_sources
 from capsize.report.page.timeline import shown_timeline
-from capsize.report.page.unavailability import unavailability
 from capsize.report.page.witness import ShownAnomaly, shown_anomalies
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates

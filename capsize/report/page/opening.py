@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from capsize.checker.explain.story import Chapter, Story, first_sentence
-from capsize.checker.explain.story.consequences import can_cause
-from capsize.checker.explain.story.parts import Part, parts_of
+from capsize.diagnosis.apply import OF_DATA, what_was_applied
+from capsize.diagnosis.crash_context import circumstances
+from capsize.diagnosis.root_cause import Chapter, Story, first_sentence
+from capsize.diagnosis.root_cause.consequences import can_cause
+from capsize.diagnosis.root_cause.parts import Part, parts_of
+from capsize.diagnosis.stuck import what_is_stuck
+from capsize.diagnosis.write_outcomes import contradicted_answer
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.page.accounts import accounts, banking_text
-from capsize.report.page.applications import OF_DATA, what_was_applied
 from capsize.report.page.bands import bands
-from capsize.report.page.circumstances import circumstances
 from capsize.report.page.difference import Difference, difference, name_the_gaps
-from capsize.report.page.fates import contradicted_answer
 from capsize.report.page.faults import FaultRow
 from capsize.report.page.file_terms import in_file_times
 from capsize.report.page.nodes import NodeLane
 from capsize.report.page.scene import Lane, scene
 from capsize.report.page.scene_steps import STOPPED, steps_of
-from capsize.report.page.stuck import what_is_stuck
 from capsize.report.page.witness import ShownAnomaly, add_operations
 from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client

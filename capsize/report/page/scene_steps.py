@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from capsize.checker.explain.story.parts import hash_names, parts_of
+from capsize.diagnosis.apply import OF_DATA
+from capsize.diagnosis.crash_context import ROUNDED_NS, at_its_start, command_of, crash_ns, is_replayed
+from capsize.diagnosis.event_words import event_facts, event_text, reaction, went_back
+from capsize.diagnosis.root_cause.parts import hash_names, parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
-from capsize.report.page.applications import OF_DATA
-from capsize.report.page.circumstances import ROUNDED_NS, at_its_start, command_of, crash_ns, is_replayed
-from capsize.report.page.event_words import event_facts, event_text, reaction, went_back
 from capsize.report.page.nodes import ROLES, NodeLane
 from capsize.report.page.witness import Bar, ShownAnomaly
 from capsize.text.formatting import duration, visible

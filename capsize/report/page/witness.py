@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from capsize.checker.explain.story.parts import Part, in_plain_words, parts_of, short_key
+from capsize.diagnosis.event_words import event_text
+from capsize.diagnosis.root_cause.parts import Part, in_plain_words, parts_of, short_key
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
-from capsize.report.page.event_words import event_text
 from capsize.report.page.nodes import ROLES
 from capsize.text.formatting import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
 from capsize.trace.recording import Traces

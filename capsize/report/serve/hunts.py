@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.errors import StoreError
 from capsize.history.store import ISSUE
-from capsize.report.page.meaning import anomaly_name, meaning_of_finding
 from capsize.report.serve.confined import Absent, Confined
 from capsize.text.formatting import command_line, visible
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.checker import invariants
-from capsize.checker.explain.story import in_order, in_plural, tell
+from capsize.diagnosis.root_cause import in_order, in_plural, tell
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 

@@ -10,9 +10,9 @@ from typing import Any
 from capsize.checker.explain.anomalies.phrases import sentence
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.roles import ROLES
-from capsize.checker.explain.story.consequences import LOSSES
-from capsize.checker.explain.story.parts import short_key
 from capsize.checker.models.model import plain
+from capsize.diagnosis.root_cause.consequences import LOSSES
+from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.active_faults import at
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from capsize.report.page.commits import commits_of, needed_before
-from capsize.report.page.event_words import entry_text
+from capsize.diagnosis.commits import commits_of, needed_before
+from capsize.diagnosis.event_words import entry_text
 from capsize.report.page.nodes import NodeLane
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from capsize.simulator.elections import Candidacy
+from capsize.diagnosis.elections import Candidacy
 from capsize.text.joining import joined
 
 Key = tuple[int, str]

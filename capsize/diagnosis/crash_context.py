@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from capsize.checker.explain.story.parts import parts_of
+from capsize.diagnosis.commits import commits_of, how_leaders_counted
+from capsize.diagnosis.leases import lease_use
+from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
-from capsize.report.page.commits import commits_of, how_leaders_counted
 from capsize.report.page.faults import FaultRow
-from capsize.report.page.lease_use import lease_use
 from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
 from capsize.text.joining import joined
 from capsize.trace.knowledge import STARTS

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import islice
 
-from capsize.checker.explain.story import Chapter
+from capsize.diagnosis.crash_context import Labelled, command_of
+from capsize.diagnosis.root_cause import Chapter
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
-from capsize.report.page.circumstances import Labelled, command_of
 from capsize.text.formatting import count, visible, word_text
 from capsize.text.joining import joined
 from capsize.trace.knowledge import STARTS

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
+from capsize.diagnosis.crash_context import REACH_NS
+from capsize.diagnosis.event_words import entry_text
 from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
-from capsize.report.page.circumstances import REACH_NS
-from capsize.report.page.event_words import entry_text
 from capsize.report.page.witness import ShownAnomaly
 from capsize.text.formatting import duration, seconds, visible
 from capsize.trace.recording import Traces

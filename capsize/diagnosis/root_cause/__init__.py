@@ -16,9 +16,9 @@ from itertools import product
 from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import sentence
-from capsize.checker.explain.story.answers import what_clients_saw
-from capsize.checker.explain.story.consequences import DISKS, ENDS, READS, STOPPED, can_cause
-from capsize.checker.explain.story.parts import in_plain_words, with_short_keys
+from capsize.diagnosis.root_cause.answers import what_clients_saw
+from capsize.diagnosis.root_cause.consequences import DISKS, ENDS, READS, STOPPED, can_cause
+from capsize.diagnosis.root_cause.parts import in_plain_words, with_short_keys
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.text.joining import joined

@@ -1,0 +1,1 @@
+"""From the facts of a verdict and the traces to sentences: what each anomaly means, and what probably caused it."""
