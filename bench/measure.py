@@ -411,7 +411,7 @@ def report(folder: Path, *, operations: int = 100_000) -> int:
     """Write a large run's page and open it in Chromium."""
     from playwright.sync_api import sync_playwright
 
-    from capsize.report.page.html import write_html
+    from capsize.report.html.page import write_html
 
     sys.path.insert(0, str(HERE.parent))
     # Ten clients wait 10 ms, then 4 ms for an answer; about a tenth of the run is lost to faults.

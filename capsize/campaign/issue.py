@@ -53,7 +53,7 @@ def open_report_with(finding: HuntFinding) -> None:
         return
     store.write_json(folder / store.RUN, {**run.facts, FINDING: finding.name})
     if StoredRun.read(folder).story != run.story:
-        from capsize.report.page.html import write_html
+        from capsize.report.html.page import write_html
 
         with store.explained(folder, "write the report"):
             if (folder / store.ISSUE).is_file():

@@ -255,7 +255,7 @@ class SimulatedCore:
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
         """Write a trial as a run of the store, with its report. Raises EndedEarly after a signal."""
         from capsize.campaign.simulated_run import keep
-        from capsize.report.page.html import write_html
+        from capsize.report.html.page import write_html
 
         # A hunt may use the other driver at the same time.
         side = SideBySide(partial(open_core, self.core), meanwhile=give_up_if_ended)

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, explained
+from capsize.report.html import page as html
 from capsize.report.issue import write_issue
-from capsize.report.page import html
 from capsize.run.judge import write_verdict
 
 if TYPE_CHECKING:

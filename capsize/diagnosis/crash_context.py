@@ -10,7 +10,7 @@ from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
-from capsize.report.page.faults import FaultRow
+from capsize.report.html.timeline.faults import FaultRow
 from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
 from capsize.text.joining import joined
 from capsize.trace.knowledge import STARTS

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from capsize.diagnosis.commits import commits_of, needed_before
 from capsize.diagnosis.event_words import entry_text
-from capsize.report.page.nodes import NodeLane
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
 from capsize.trace.reader import MOST_LINES

@@ -12,9 +12,9 @@ from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
 from capsize.history.timeline import Timeline, names
 from capsize.history.verdict import Axis, Verdict
-from capsize.report.page.faults import FaultRow
-from capsize.report.page.nodes import NodeLane
-from capsize.report.page.witness import Bar, ShownAnomaly, linked, place
+from capsize.report.html.anomaly.witness import Bar, ShownAnomaly, linked, place
+from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.text.formatting import count, seconds, visible
 from capsize.text.joining import joined
 

@@ -10,7 +10,7 @@ from capsize.diagnosis.crash_context import REACH_NS
 from capsize.diagnosis.event_words import entry_text
 from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
-from capsize.report.page.witness import ShownAnomaly
+from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.text.formatting import duration, seconds, visible
 from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, request_ids, session_of

@@ -455,8 +455,8 @@ class ClusterSession:
         write_verdict(self.folder, verdict)
         log.info("judged: %s", verdict.valid)
         try:
+            from capsize.report.html.page import write_html
             from capsize.report.issue import write_issue
-            from capsize.report.page.html import write_html
 
             try:
                 write_issue(self.folder)  # first, because the page offers its text
@@ -493,6 +493,6 @@ class ClusterSession:
 def _prepare_judgement() -> None:
     """Import what the judgement and the report need, and compile the page's template, while the clients are busy."""
     import_checkers()
-    from capsize.report.page.html import template
+    from capsize.report.html.page import template
 
     template()

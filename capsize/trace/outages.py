@@ -14,7 +14,7 @@ from itertools import groupby
 from capsize.checker.liveness.majorities import PAUSES
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import RecordedFault, Timeline
-from capsize.report.page.nodes import ended_process, natural
+from capsize.report.html.timeline.nodes import ended_process, natural
 from capsize.text.formatting import visible
 from capsize.text.joining import joined
 

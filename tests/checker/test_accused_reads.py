@@ -19,7 +19,7 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS, Inconsistent, Model
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.page.drawings import _accusing  # pyright: ignore[reportPrivateUsage]
+from capsize.report.html.anomaly.drawings import _accusing  # pyright: ignore[reportPrivateUsage]
 
 from .random_histories import answer
 from .scripts import history

@@ -173,7 +173,7 @@ def test_a_page_that_breaks_leaves_the_verdict(
     def broken(*_: object) -> str:
         raise KeyError("font")
 
-    monkeypatch.setattr("capsize.report.page.html.render", broken)
+    monkeypatch.setattr("capsize.report.html.page.render", broken)
     (tmp_path / "good.edn").write_text(GOOD)
     assert check(tmp_path / "good.edn", "--report", tmp_path / "page.html") == 0
     told = capsys.readouterr()

@@ -55,7 +55,7 @@ class Reports(dict[str, Path]):
         self.root, self.build = root, build
 
     def __missing__(self, kind: str) -> Path:
-        from capsize.report.page.html import write_html
+        from capsize.report.html.page import write_html
 
         self[kind] = write_html(self.build(self.root / kind, kind, pace_s=0.06))
         return self[kind]

@@ -1,7 +1,7 @@
 """The bands above the timeline."""
 
-from capsize.report.page.bands import bands
-from capsize.report.page.faults import FaultRow
+from capsize.report.html.timeline.bands import bands
+from capsize.report.html.timeline.faults import FaultRow
 
 
 def row(start, end, state="healed", **plan):

@@ -11,10 +11,10 @@ import pytest
 
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.page.diagram.stepping import as_attribute, logs_key, step_data
-from capsize.report.page.diagram.steps import Diagram, in_order, sentence
-from capsize.report.page.diagram.svg import as_svg, walls_of
-from capsize.report.page.messages import Traces, around_operations, before_a_breach
+from capsize.report.html.sequence.selection import Traces, around_operations, before_a_breach
+from capsize.report.html.sequence.stepping import as_attribute, logs_key, step_data
+from capsize.report.html.sequence.steps import Diagram, in_order, sentence
+from capsize.report.html.sequence.svg import as_svg, walls_of
 from capsize.trace.knowledge import LATEST
 from capsize.trace.requests import Request, request_ids
 from capsize.trace.sequence import Mark

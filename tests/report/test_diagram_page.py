@@ -12,7 +12,7 @@ import pytest
 from simulated import keep
 from watched import watched
 
-from capsize.report.page.html import write_html
+from capsize.report.html.page import write_html
 
 pytestmark = [pytest.mark.slow, pytest.mark.browser]
 OpenPage = Callable[..., Any]

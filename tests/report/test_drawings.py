@@ -20,10 +20,10 @@ from capsize.checker.models.model import Inconsistent
 from capsize.diagnosis.catalog import MEANINGS, meaning_of
 from capsize.history.operation import Operation, Outcome, Value
 from capsize.history.verdict import Anomaly
-from capsize.report.page.cycle import OVER, READ, START, TIME, shortest_cycle
-from capsize.report.page.drawings import Drawings, _draw_orders
-from capsize.report.page.witness import Bar
-from capsize.report.page.witness import place as place_bars
+from capsize.report.html.anomaly.cycle import OVER, READ, START, TIME, shortest_cycle
+from capsize.report.html.anomaly.drawings import Drawings, _draw_orders
+from capsize.report.html.anomaly.witness import Bar
+from capsize.report.html.anomaly.witness import place as place_bars
 from capsize.trace.reader import events_between
 
 MODEL = MODELS["cas-register"]()

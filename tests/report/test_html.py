@@ -14,9 +14,9 @@ import pytest
 from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.columns import History
 from capsize.history.formats import read_history
-from capsize.report.page.faults import fault_rows
-from capsize.report.page.html import embedded, render, write_html
-from capsize.report.page.lanes import lay_out
+from capsize.report.html.page import embedded, render, write_html
+from capsize.report.html.timeline.faults import fault_rows
+from capsize.report.html.timeline.lanes import lay_out
 from capsize.trace.reader import origin_ns
 
 HOSTILE = '</script><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/passwd'
@@ -193,7 +193,7 @@ def test_the_command_to_repeat_stands_in_the_report(reports: dict[str, Path]) ->
 
 def test_over_ssh_every_node_is_placed_by_its_own_answers(build: Callable[..., Path], tmp_path: Path) -> None:
     """Each host has a clock of its own: one origin for all would draw them hours apart."""
-    from capsize.report.page.nodes import node_lanes
+    from capsize.report.html.timeline.nodes import node_lanes
 
     folder = build(tmp_path, "valid", pace_s=0.3)
     run = json.loads((folder / "run.json").read_text()) | {"backend": {"name": "ssh"}}
@@ -216,7 +216,7 @@ def test_over_ssh_every_node_is_placed_by_its_own_answers(build: Callable[..., P
 def test_without_traces_the_lanes_show_what_the_nodes_said_when_polled(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:
-    from capsize.report.page.nodes import node_lanes
+    from capsize.report.html.timeline.nodes import node_lanes
 
     folder = build(tmp_path, "valid", pace_s=0.5)
     shutil.rmtree(folder / "nodes")
@@ -245,7 +245,7 @@ def test_without_traces_the_lanes_show_what_the_nodes_said_when_polled(
 def test_of_a_node_that_was_silent_for_long_nobody_says_that_it_still_leads(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:
-    from capsize.report.page.nodes import node_lanes
+    from capsize.report.html.timeline.nodes import node_lanes
 
     folder = build(tmp_path, "valid", pace_s=0.5)
     shutil.rmtree(folder / "nodes")

@@ -10,8 +10,8 @@ from capsize.cli import invoke
 from capsize.history.operation import Operation
 from capsize.history.store import read_json, write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.report.html.page import render
 from capsize.report.issue import write_issue
-from capsize.report.page.html import render
 from capsize.report.text import suspect_client
 
 from .runs import build

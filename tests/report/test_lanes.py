@@ -5,7 +5,7 @@ from random import Random
 
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.page.lanes import lay_out
+from capsize.report.html.timeline.lanes import lay_out
 
 
 def read(process, call, end, node):

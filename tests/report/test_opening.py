@@ -17,9 +17,9 @@ from capsize.campaign.issue import open_report_with
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.history.store import read_json, write_json
 from capsize.nemesis.schedule import Schedule
+from capsize.report.html.page import SCRIPTS, render, write_html
+from capsize.report.html.sources import TEMPLATES
 from capsize.report.issue import write_issue
-from capsize.report.page.html import SCRIPTS, render, write_html
-from capsize.report.page.sources import TEMPLATES
 
 OpenPage = Callable[..., Any]
 

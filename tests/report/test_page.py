@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from simulated import first_run, keep
 
-from capsize.report.page.html import write_html
+from capsize.report.html.page import write_html
 
 pytestmark = pytest.mark.browser
 OpenPage = Callable[..., Any]

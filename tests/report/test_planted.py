@@ -14,7 +14,7 @@ from simulated import first_run, keep, keep_simulation, simulated
 
 from capsize.checker.budget import Budget
 from capsize.history.verdict import Anomaly
-from capsize.report.page.html import render, write_html
+from capsize.report.html.page import render, write_html
 
 CLIENTS = (
     "read.follower_local", "reply.before_commit", "dedup.none", "sm.random", "apply.twice_after_restart",

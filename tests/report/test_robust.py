@@ -12,8 +12,9 @@ from typing import Any
 
 import pytest
 
-from capsize.report.page import cycle, drawings, html
-from capsize.report.page.html import render, write_html
+from capsize.report.html import page as html
+from capsize.report.html.anomaly import cycle, drawings
+from capsize.report.html.page import render, write_html
 from capsize.trace.reader import events_between
 
 Build = Callable[..., Path]

@@ -12,8 +12,8 @@ import pytest
 from simulated import Simulated, keep, simulated
 from truth_of_scene import untrue
 
-from capsize.report.page.html import render
-from capsize.report.page.scene_bands import _cut_text
+from capsize.report.html.page import render
+from capsize.report.html.summary.mini_timeline_bands import _cut_text
 
 
 @cache
@@ -91,7 +91,7 @@ def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path:
 
 def test_a_page_that_is_too_large_loses_folded_proofs_only(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = page_of("commit.regress", tmp_path)
-    monkeypatch.setattr("capsize.report.page.html.LARGEST_SIMULATED", len(whole.encode()) - 1)
+    monkeypatch.setattr("capsize.report.html.page.LARGEST_SIMULATED", len(whole.encode()) - 1)
     smaller = render(tmp_path)
     assert len(smaller) < len(whole)
     assert smaller.partition("</article>")[0] == whole.partition("</article>")[0]

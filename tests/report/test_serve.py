@@ -20,7 +20,7 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.report.page.html import write_html
+from capsize.report.html.page import write_html
 from capsize.report.serve import logs
 from capsize.report.serve.app import grid
 from capsize.report.serve.catalogue import Catalogue, choose

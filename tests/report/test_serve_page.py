@@ -20,7 +20,7 @@ Visit = Callable[..., Any]
 
 @pytest.fixture(scope="module")
 def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) -> Path:
-    from capsize.report.page.html import write_html
+    from capsize.report.html.page import write_html
 
     root = tmp_path_factory.mktemp("pages") / "store"
     for seed, kind in enumerate(("valid", "invalid", "unknown"), 1):

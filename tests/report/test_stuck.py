@@ -9,7 +9,7 @@ from typing import Any
 from capsize.diagnosis.stuck import what_is_stuck
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.page.nodes import NodeLane
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.trace.recording import Traces
 
 END_NS = 10**10

@@ -25,9 +25,9 @@ from capsize.history.columns import History
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
-from capsize.report.page.html import render
-from capsize.report.page.messages import Traces, around_operations
-from capsize.report.page.nodes import node_lanes
+from capsize.report.html.page import render
+from capsize.report.html.sequence.selection import Traces, around_operations
+from capsize.report.html.timeline.nodes import node_lanes
 from capsize.trace.events import TraceEvent
 from capsize.trace.reader import read_events
 from capsize.trace.requests import Request

@@ -13,13 +13,13 @@ from watched import Inside, Watched, WatchedRun
 
 from capsize.history.formats import read_history
 from capsize.history.verdict import Verdict
-from capsize.report.page.diagram.stepping import step_data
-from capsize.report.page.diagram.steps import Diagram, Step
-from capsize.report.page.diagram.svg import as_svg
-from capsize.report.page.drawings import MOST_PICTURES, diagram_for
-from capsize.report.page.messages import Traces
-from capsize.report.page.nodes import NodeLane
-from capsize.report.page.witness import shown_anomalies
+from capsize.report.html.anomaly.drawings import MOST_PICTURES, diagram_for
+from capsize.report.html.anomaly.witness import shown_anomalies
+from capsize.report.html.sequence.selection import Traces
+from capsize.report.html.sequence.stepping import step_data
+from capsize.report.html.sequence.steps import Diagram, Step
+from capsize.report.html.sequence.svg import as_svg
+from capsize.report.html.timeline.nodes import NodeLane
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate"}
 CLAIMS = (

@@ -23,8 +23,8 @@ from capsize.history.store import write_json
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict
 from capsize.nemesis.faults import FAULTS
+from capsize.report.html.page import render
 from capsize.report.issue import write_issue
-from capsize.report.page.html import render
 from capsize.report.text import problems
 from capsize.run.judge import judge
 from capsize.run.known_bugs import with_known_bugs

@@ -17,7 +17,7 @@ from capsize.history.active_faults import ActiveFault
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.report.page.html import render
+from capsize.report.html.page import render
 from capsize.report.summary import markdown
 from capsize.report.text import not_tested
 from capsize.run.plan import Place, RunPlan, as_it_runs, fit, plan_run

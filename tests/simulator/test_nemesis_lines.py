@@ -12,8 +12,8 @@ from primary_core import HELLO, Primary
 
 from capsize.campaign import simulated_run
 from capsize.nemesis.schedule import Schedule, parse
-from capsize.report.page.faults import fault_rows
-from capsize.report.page.html import write_html
+from capsize.report.html.page import write_html
+from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.clients import Load
 from capsize.simulator.core import about_from
 from capsize.simulator.judge import judge

@@ -10,7 +10,7 @@ from primary_core import HELLO, Primary
 
 from capsize.errors import AdapterError
 from capsize.nemesis.schedule import parse
-from capsize.report.page.faults import fault_rows
+from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.clients import Load
 from capsize.simulator.core import about_from
 from capsize.simulator.drawing import draw

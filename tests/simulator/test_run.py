@@ -12,7 +12,7 @@ from primary_core import HELLO, Primary
 from capsize.checker.invariants import RaftInvariants
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
-from capsize.report.page.faults import fault_rows
+from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.clients import Load
 from capsize.simulator.core import About, about_from
 from capsize.simulator.judge import judge

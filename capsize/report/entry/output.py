@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from capsize.report.entry.trace import PHASES, EntryTrace
-from capsize.report.page.diagram.steps import Diagram, Step, connect
-from capsize.report.page.diagram.svg import as_svg
+from capsize.report.html.sequence.steps import Diagram, Step, connect
+from capsize.report.html.sequence.svg import as_svg
 from capsize.report.templates import templates
 from capsize.trace.sequence import Mark
 

@@ -32,7 +32,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from capsize.errors import StoreError
 from capsize.history.store import REPORT
-from capsize.report.page.html import render
+from capsize.report.html.page import render
 from capsize.report.serve import logs
 from capsize.report.serve.catalogue import SORTS, STATES, Catalogue, RunRow, choose
 from capsize.report.serve.compare import compare

@@ -13,7 +13,7 @@ from capsize.history.formats import read_history
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY
 from capsize.history.verdict import Verdict
-from capsize.report.page.faults import FaultRow, fault_rows
+from capsize.report.html.timeline.faults import FaultRow, fault_rows
 from capsize.report.serve.catalogue import Catalogue, RunRow
 from capsize.report.serve.confined import Confined
 from capsize.report.text import ShownAxis, axes_of

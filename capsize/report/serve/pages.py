@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from capsize.report.page.sources import TEMPLATES
+from capsize.report.html.sources import TEMPLATES
 from capsize.report.templates import templates
 
 HERE = Path(__file__).parent / "templates"

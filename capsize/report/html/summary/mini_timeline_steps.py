@@ -12,8 +12,8 @@ from capsize.diagnosis.event_words import event_facts, event_text, reaction, wen
 from capsize.diagnosis.root_cause.parts import hash_names, parts_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
-from capsize.report.page.nodes import ROLES, NodeLane
-from capsize.report.page.witness import Bar, ShownAnomaly
+from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
+from capsize.report.html.timeline.nodes import ROLES, NodeLane
 from capsize.text.formatting import duration, visible
 from capsize.trace.knowledge import STARTS
 from capsize.trace.outages import outage_at

@@ -24,16 +24,16 @@ from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
-from capsize.report.page.diagram.stepping import as_attribute, logs_key, step_data
-from capsize.report.page.diagram.steps import Diagram
-from capsize.report.page.diagram.svg import as_svg, lanes_key
-from capsize.report.page.messages import Traces, around_operations, before_a_breach
-from capsize.report.page.witness import Bar, ShownAnomaly
+from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
+from capsize.report.html.sequence.selection import Traces, around_operations, before_a_breach
+from capsize.report.html.sequence.stepping import as_attribute, logs_key, step_data
+from capsize.report.html.sequence.steps import Diagram
+from capsize.report.html.sequence.svg import as_svg, lanes_key
 from capsize.text.formatting import visible
 from capsize.trace.requests import Request
 
 if TYPE_CHECKING:
-    from capsize.report.page.cycle import Arrow
+    from capsize.report.html.anomaly.cycle import Arrow
 
 log = logging.getLogger(__name__)
 MOST_PICTURES = 6
@@ -158,7 +158,10 @@ def _line(order: PartialLinearization, bars: Sequence[Bar]) -> OrderLine:
 
 
 def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], history: History) -> None:
-    from capsize.report.page.cycle import cycle_svg, shortest_cycle  # networkx takes longer to load than most pages
+    from capsize.report.html.anomaly.cycle import (  # networkx takes longer to load than most pages
+        cycle_svg,
+        shortest_cycle,
+    )
 
     names = [bar.name for bar in bars]
     cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle(
@@ -171,7 +174,7 @@ def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], history: 
 
 def _other_changes(bars: Sequence[Bar], history: History) -> Iterator[Operation]:
     """Yield the other operations on the keys of these bars that may have written before one of them ended."""
-    from capsize.report.page.cycle import WRITES
+    from capsize.report.html.anomaly.cycle import WRITES
 
     columns, rows = history.columns, [bar.row for bar in bars if bar.row is not None]
     words = [code for code, word in enumerate(history.words) if word in (*WRITES, "txn")]
@@ -183,7 +186,7 @@ def _other_changes(bars: Sequence[Bar], history: History) -> Iterator[Operation]
 
 def _cycle_of_transactions(anomaly: Anomaly, names: Sequence[str]) -> list[Arrow]:
     """Return the cycle that the checker of transactions recorded, each arrow with its sentence."""
-    from capsize.report.page.cycle import OVER, READ, TIME, Arrow
+    from capsize.report.html.anomaly.cycle import OVER, READ, TIME, Arrow
 
     steps = JsonObject(anomaly.details).children("cycle")
     if len(anomaly.because) <= len(steps):

@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from capsize.report.page.faults import FaultRow
-from capsize.report.page.nodes import NodeLane
-from capsize.report.page.scene_bands import Band, faults_of, outages_of_node, roles_of
-from capsize.report.page.scene_steps import Step
+from capsize.report.html.summary.mini_timeline_bands import Band, faults_of, outages_of_node, roles_of
+from capsize.report.html.summary.mini_timeline_steps import Step
+from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.trace.outages import Outage
 
 FIRST, LAST = 10.0, 64.0

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import accumulate, groupby, pairwise
 
-from capsize.report.page.diagram.steps import OUTAGE, Diagram, Flight, Step, label
+from capsize.report.html.sequence.steps import OUTAGE, Diagram, Flight, Step, label
 from capsize.text.formatting import visible
 from capsize.trace.knowledge import Known
 from capsize.trace.outages import Link

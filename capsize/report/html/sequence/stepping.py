@@ -6,7 +6,7 @@ import json
 from collections.abc import Hashable, Mapping
 from typing import Any
 
-from capsize.report.page.diagram.steps import Diagram, Step, sentence
+from capsize.report.html.sequence.steps import Diagram, Step, sentence
 from capsize.text.formatting import visible
 from capsize.trace.knowledge import Entry, Known
 from capsize.trace.outages import cut_text

@@ -29,19 +29,24 @@ from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
+from capsize.report.html.anomaly.drawings import Drawings, draw, tried
+from capsize.report.html.anomaly.witness import ShownAnomaly, shown_anomalies
+from capsize.report.html.data import chosen, page_data
+from capsize.report.html.file_terms import in_file_times, use_file_terms
+from capsize.report.html.imported import length_text, time_text
+from capsize.report.html.key_orders import key_orders
+from capsize.report.html.sources import TEMPLATES, joined_sources
+from capsize.report.html.summary.first_screen import (
+    difference_of,
+    lines_under_the_headline,
+    small_timeline,
+    what_the_traces_add,
+)
+from capsize.report.html.summary.groups import ShownChapter, chapters, counted
+from capsize.report.html.timeline.faults import RECORDED, FaultRow, fault_rows
+from capsize.report.html.timeline.nodes import node_lanes
+from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page
-from capsize.report.page.chapters import ShownChapter, chapters, counted
-from capsize.report.page.data import chosen, page_data
-from capsize.report.page.drawings import Drawings, draw, tried
-from capsize.report.page.faults import RECORDED, FaultRow, fault_rows
-from capsize.report.page.file_terms import in_file_times, use_file_terms
-from capsize.report.page.imported import length_text, time_text
-from capsize.report.page.key_orders import key_orders
-from capsize.report.page.nodes import node_lanes
-from capsize.report.page.opening import difference_of, lines_under_the_headline, small_timeline, what_the_traces_add
-from capsize.report.page.sources import TEMPLATES, joined_sources
-from capsize.report.page.timeline import shown_timeline
-from capsize.report.page.witness import ShownAnomaly, shown_anomalies
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked

@@ -15,15 +15,15 @@ from capsize.diagnosis.write_outcomes import contradicted_answer
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
-from capsize.report.page.accounts import accounts, banking_text
-from capsize.report.page.bands import bands
-from capsize.report.page.difference import Difference, difference, name_the_gaps
-from capsize.report.page.faults import FaultRow
-from capsize.report.page.file_terms import in_file_times
-from capsize.report.page.nodes import NodeLane
-from capsize.report.page.scene import Lane, scene
-from capsize.report.page.scene_steps import STOPPED, steps_of
-from capsize.report.page.witness import ShownAnomaly, add_operations
+from capsize.report.html.anomaly.accounts import accounts, banking_text
+from capsize.report.html.anomaly.difference import Difference, difference, name_the_gaps
+from capsize.report.html.anomaly.witness import ShownAnomaly, add_operations
+from capsize.report.html.file_terms import in_file_times
+from capsize.report.html.summary.mini_timeline import Lane, scene
+from capsize.report.html.summary.mini_timeline_steps import STOPPED, steps_of
+from capsize.report.html.timeline.bands import bands
+from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 from capsize.text.formatting import visible

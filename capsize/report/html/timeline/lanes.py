@@ -13,7 +13,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from capsize.history.columns import INFO, History
-from capsize.report.page.nodes import natural
+from capsize.report.html.timeline.nodes import natural
 from capsize.text.formatting import visible
 
 MOST_OWN_LANES = 25

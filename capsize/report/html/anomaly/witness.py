@@ -16,7 +16,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
-from capsize.report.page.nodes import ROLES
+from capsize.report.html.timeline.nodes import ROLES
 from capsize.text.formatting import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
 from capsize.trace.recording import Traces
 from capsize.trace.sequence import Event

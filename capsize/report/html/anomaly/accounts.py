@@ -19,8 +19,8 @@ from capsize.diagnosis.bank_transfers import (
 )
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.report.page.difference import Cell, Difference
-from capsize.report.page.witness import ShownAnomaly, transaction_parts
+from capsize.report.html.anomaly.difference import Cell, Difference
+from capsize.report.html.anomaly.witness import ShownAnomaly, transaction_parts
 from capsize.text.formatting import middle_out, visible, word_text
 
 REACH = 2_000

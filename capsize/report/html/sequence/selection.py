@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.page.diagram.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
-from capsize.report.page.diagram.steps import Diagram
+from capsize.report.html.sequence.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
+from capsize.report.html.sequence.steps import Diagram
 from capsize.trace.knowledge import STARTS
 from capsize.trace.outages import listed
 from capsize.trace.recording import Traces

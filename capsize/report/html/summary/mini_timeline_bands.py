@@ -7,9 +7,9 @@ from itertools import groupby, pairwise
 from typing import NamedTuple
 
 from capsize.checker.liveness.majorities import PAUSES
-from capsize.report.page.faults import FaultRow
-from capsize.report.page.nodes import NodeLane
-from capsize.report.page.scene_steps import Step
+from capsize.report.html.summary.mini_timeline_steps import Step
+from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.trace.outages import Link, Outage, listed
 
 ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")

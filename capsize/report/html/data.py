@@ -15,14 +15,14 @@ import numpy.typing as npt
 from capsize.history.columns import OK, History
 from capsize.history.interning import NONE
 from capsize.history.timeline import Timeline
-from capsize.report.page.accounts import bank_value_text
-from capsize.report.page.bands import bands
-from capsize.report.page.drawings import Drawings
-from capsize.report.page.faults import FaultRow
-from capsize.report.page.imported import file_columns, file_data, is_imported, own_fields
-from capsize.report.page.lanes import lay_out
-from capsize.report.page.nodes import NodeLane
-from capsize.report.page.witness import ShownAnomaly
+from capsize.report.html.anomaly.accounts import bank_value_text
+from capsize.report.html.anomaly.drawings import Drawings
+from capsize.report.html.anomaly.witness import ShownAnomaly
+from capsize.report.html.imported import file_columns, file_data, is_imported, own_fields
+from capsize.report.html.timeline.bands import bands
+from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.lanes import lay_out
+from capsize.report.html.timeline.nodes import NodeLane
 from capsize.text.formatting import LONGEST, answer_text, value_text, visible, word_text
 
 MOST_SHOWN = 250_000

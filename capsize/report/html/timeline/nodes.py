@@ -16,7 +16,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.status import Status
 from capsize.history.timeline import RecordedFault, Timeline
-from capsize.report.page.faults import FaultRow
+from capsize.report.html.timeline.faults import FaultRow
 from capsize.text.formatting import count, visible
 from capsize.trace.origin import one_clock
 from capsize.trace.reader import host_shifts, origin_ns, read_changes, trace_files

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import count, pairwise
 from math import ceil
 
-from capsize.report.page.diagram.steps import ARRIVAL, LATE_NS, OUTAGE, Diagram, Step, connect, in_order, steps_of
+from capsize.report.html.sequence.steps import ARRIVAL, LATE_NS, OUTAGE, Diagram, Step, connect, in_order, steps_of
 from capsize.trace.knowledge import LATEST, Known
 from capsize.trace.outages import Outage, cut_text, listed, outage_at
 from capsize.trace.recording import Traces

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from capsize.diagnosis.root_cause import Story
-from capsize.report.page.witness import ShownAnomaly
+from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.text.formatting import count
 
 Fold = list[tuple[str, list[int]]]

@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.history.columns import History
-from capsize.report.page.bands import bands, grouped
-from capsize.report.page.faults import RECORDED, FaultRow, measure_effects
-from capsize.report.page.imported import time_text
+from capsize.report.html.imported import time_text
+from capsize.report.html.timeline.bands import bands, grouped
+from capsize.report.html.timeline.faults import RECORDED, FaultRow, measure_effects
 from capsize.text.formatting import visible, word_text
 
 FEWEST_PLOTTED = 30

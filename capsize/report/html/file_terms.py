@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sequence
 
 from capsize.diagnosis.root_cause.parts import Part, parts_of
 from capsize.history.columns import History
-from capsize.report.page.drawings import Drawings
-from capsize.report.page.imported import has_lines, is_imported, own_fields, own_times, place_text, time_text
-from capsize.report.page.witness import Bar, ShownAnomaly
+from capsize.report.html.anomaly.drawings import Drawings
+from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
+from capsize.report.html.imported import has_lines, is_imported, own_fields, own_times, place_text, time_text
 from capsize.text.formatting import seconds
 
 _READ = re.compile(r"Client p\d+ (?:on \S+ )?read ")

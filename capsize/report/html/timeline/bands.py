@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.report.page.faults import FaultRow
+from capsize.report.html.timeline.faults import FaultRow
 
 
 def bands(faults: Sequence[FaultRow], last_us: int) -> list[dict[str, Any]]:

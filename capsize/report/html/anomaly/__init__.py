@@ -1,0 +1,1 @@
+"""One anomaly: its operations as bars, its cycle, and the difference as a table."""

@@ -1,0 +1,1 @@
+"""The timeline of the whole run: faults, nodes and operations."""
