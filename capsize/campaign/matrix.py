@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis.ignoring import Ignored
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.cluster.backends.choose import place_of
 from capsize.cluster.backends.run_manifest import ProcessIdentity
@@ -18,9 +19,8 @@ from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
-from capsize.run.ignoring import Ignored
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan import OpenPlace, can_ask, fit, open_real, plan_run
+from capsize.run.plan.planner import OpenPlace, can_ask, fit, open_real, plan_run
 from capsize.run.progress import ProgressListener
 from capsize.run.runner import Finished, run
 

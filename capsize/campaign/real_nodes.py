@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, names_of
 from capsize.campaign.situations import situations
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.backends.choose import place_of
@@ -18,12 +19,11 @@ from capsize.history import store
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import draw
-from capsize.run.ignoring import DID_NOT_RECOVER, finding_name, names_of
 from capsize.run.interrupts import EndedEarly
-from capsize.run.plan import aimed, can_ask, plan_run, usual_faults, usual_workloads, why_not, why_unfair
+from capsize.run.plan.planner import aimed, can_ask, plan_run, usual_faults, usual_workloads, why_not, why_unfair
+from capsize.run.plan.settings import draw_settings
+from capsize.run.plan.triggered_faults import with_strikes
 from capsize.run.runner import run
-from capsize.run.settings import draw_settings
-from capsize.run.strikes import with_strikes
 from capsize.seed import stream
 from capsize.simulator.judge import NEVER
 

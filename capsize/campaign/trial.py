@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+from capsize.analysis.ignoring import first_ignored
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history.store import read_json
 from capsize.nemesis.schedule import Schedule, parse
-from capsize.run.ignoring import first_ignored
 from capsize.text.formatting import count
 
 TRIAL = "trial.json"

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from capsize.analysis.coverage_gaps import untested_by_all
 from capsize.campaign import RunOutcome, carry_out, matrix, where
 from capsize.campaign.workers import open_workers
 from capsize.cli import options, outputs
@@ -24,7 +25,6 @@ from capsize.history.store import ISSUE
 from capsize.history.verdict import gravest_code
 from capsize.run.interrupts import interruptible
 from capsize.run.runner import Finished
-from capsize.run.untested import untested_by_all
 from capsize.text.formatting import count
 
 if TYPE_CHECKING:

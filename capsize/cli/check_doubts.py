@@ -10,8 +10,8 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 
 if TYPE_CHECKING:
+    from capsize.analysis.consistency_model import Criterion
     from capsize.history.formats.mapping.options import Chosen
-    from capsize.run.criterion import Criterion
 
 
 def refuse_unordered(history: History, criterion: Criterion) -> None:
@@ -41,8 +41,8 @@ def refuse_other_shapes(history: History, criterion: Criterion) -> None:
 
 def refuse_initial_text(history: History, criterion: Criterion, chosen: Chosen | None) -> None:
     """Raise HistoryError if keys are read as one text before their first write: it may be a word for nothing."""
+    from capsize.analysis.initial_value import first_value
     from capsize.history.formats.mapping.options import blank, open_word
-    from capsize.run.beginning import first_value
 
     first = first_value(history, criterion.model)
     if criterion.model is None or not first.startswith('"'):

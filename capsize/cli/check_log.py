@@ -13,8 +13,8 @@ from capsize.history.formats import read_history
 from capsize.history.formats.mapping.options import Chosen, parse_chosen
 
 if TYPE_CHECKING:
+    from capsize.analysis.consistency_model import Criterion
     from capsize.checker.budget import Budget
-    from capsize.run.criterion import Criterion
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,7 @@ from capsize.history.verdict import Verdict
 from capsize.report.text import ANOMALIES_SHOWN
 
 if TYPE_CHECKING:
-    from capsize.run.criterion import Criterion
+    from capsize.analysis.consistency_model import Criterion
 
 COARSE = "many events have equal times and count as concurrent, which can hide anomalies"
 ONLY_ORDER = "; if the lines are in order, leave the times out"
@@ -28,8 +28,8 @@ SILENT = frozenset({"append", "delete", "enqueue"})
 
 def notes_on(path: Path, format: str, history: History, criterion: Criterion, verdict: Verdict) -> Iterator[str]:
     """Yield what the verdict leaves out, and hints for reading it; some are empty."""
-    from capsize.run.beginning import first_value
-    from capsize.run.empty_reads import hint_for_nil_reads
+    from capsize.analysis.initial_value import first_value
+    from capsize.analysis.nil_reads import hint_for_nil_reads
 
     yield from history.reading
     if format != "capsize" and type(criterion.model) in MODELS.values():

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from capsize.analysis.initial_value import first_value
 from capsize.checker.models import MODELS, Counter, KeyValue
 from capsize.history.columns import History
 from capsize.history.formats.mapping.omissions import shown
@@ -18,7 +19,6 @@ from capsize.history.formats.mapping.options import READS, open_word
 from capsize.history.formats.mapping.vocabulary import is_nothing
 from capsize.history.interning import NONE
 from capsize.history.operation import OK
-from capsize.run.beginning import first_value
 
 if TYPE_CHECKING:
     from capsize.cli.check_log import CheckedLog

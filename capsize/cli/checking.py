@@ -231,7 +231,7 @@ def _refuse_unknown_words(model: str, level: str, checker: str) -> None:
     """Raise CapsizeError for an unknown name, before the first history is read."""
     if not (model or level or checker):
         return
-    from capsize.run.criterion import by_checker, by_level, by_model
+    from capsize.analysis.consistency_model import by_checker, by_level, by_model
 
     for word, name in ((model, by_model), (level, by_level), (checker, by_checker)):
         if word:

@@ -19,8 +19,8 @@ from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_place, parse_options, words_of
 from capsize.doctor.examination import NAMES, examine
 from capsize.errors import UsageError, no_such
-from capsize.run.missing_hooks import is_users_own
-from capsize.run.plan import prepare_system
+from capsize.run.plan.missing_hooks import is_users_own
+from capsize.run.plan.planner import prepare_system
 from capsize.text.formatting import count as counted_as
 
 MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}

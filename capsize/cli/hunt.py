@@ -30,7 +30,7 @@ from capsize.cluster.loading.find import load, make
 from capsize.config import RunConfig, flag_of
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
-from capsize.run.plan import prepare_system
+from capsize.run.plan.planner import prepare_system
 from capsize.text.formatting import count
 
 SIMULATOR = "simulator"

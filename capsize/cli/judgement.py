@@ -24,11 +24,11 @@ from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problem
 from capsize.text.formatting import count
 
 if TYPE_CHECKING:
+    from capsize.analysis.consistency_model import Criterion
     from capsize.checker.budget import Budget
     from capsize.cli.check_reading import Kind
     from capsize.cli.check_refusal import Refusal
     from capsize.history.formats.mapping.options import Chosen
-    from capsize.run.criterion import Criterion
 
 Progress = Callable[[int, int], None]
 
@@ -198,8 +198,8 @@ def judge_path(
 
 def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | None:
     """Return what capsize saw in a log whose shape it has refused."""
+    from capsize.analysis.consistency_model import Undecided
     from capsize.cli.check_refusal import refusal_of
-    from capsize.run.criterion import Undecided
 
     if isinstance(error, Undecided) or not path.is_file() or request.format not in ("", "operations", "json", "edn"):
         return None
@@ -231,7 +231,7 @@ def _workload_of(run: Path) -> str:
 
 def _judge_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -> Verdict:
     """Judge a run by everything in its folder `run`; `path` is what the user named."""
-    from capsize.run.judge import judge
+    from capsize.analysis.analyze import judge
 
     began = time.perf_counter()
     workload = _workload_of(run)
@@ -252,7 +252,7 @@ def _judge_file(
     path: Path, request: Request, on_verdict: OnVerdict, progress: Progress | None
 ) -> tuple[Verdict, list[str]]:
     """Return verdict and notes, by the model, level or checker that the user named, else by what fits the history."""
-    from capsize.run.judge import judge_history
+    from capsize.analysis.analyze import judge_history
 
     began, chosen = time.perf_counter(), request.chosen
     with redirect_stdout(sys.stderr):  # what the user's function prints is no part of the answer
@@ -321,7 +321,7 @@ def _refuse_if_in_doubt(
 
 
 def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[Criterion]:
-    from capsize.run.criterion import by_checker, by_level, by_model, fitting
+    from capsize.analysis.consistency_model import by_checker, by_level, by_model, fitting
 
     if request.checker:
         return [by_checker(request.checker)]

@@ -50,9 +50,9 @@ def of_run(
     config: RunConfig, finished: Finished | None, seconds: float, error: object = "", *, ignore: Sequence[str] = ()
 ) -> Result:
     """Return the result of a run; without `finished`, the `error` that kept it from running."""
+    from capsize.analysis.ignoring import Ignored
     from capsize.report.result import Result
     from capsize.report.text import faults_landed, operations_of
-    from capsize.run.ignoring import Ignored
 
     name = f"{config.workload} under {', '.join(config.faults) or 'no faults'}, seed {config.seed}"
     facts = [("system", config.system)]

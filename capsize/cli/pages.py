@@ -6,10 +6,10 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from capsize.analysis.analyze import write_verdict
 from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, explained
 from capsize.report.html import page as html
 from capsize.report.issue import write_issue
-from capsize.run.judge import write_verdict
 
 if TYPE_CHECKING:
     from capsize.cli.judgement import Judgement

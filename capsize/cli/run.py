@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from capsize.analysis.ignoring import Ignored
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig
 from capsize.report.text import not_tested, render, unchecked
-from capsize.run.ignoring import Ignored
 
 if TYPE_CHECKING:
     from capsize.run.runner import Finished

@@ -18,9 +18,9 @@ from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.gains import gains
 from capsize.doctor.reading import COMPARE, misread
 from capsize.errors import CapsizeError, in_words
-from capsize.run.ending import kept_logs, take_away
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
-from capsize.run.requirements import refused_while_running
+from capsize.run.plan.requirements import refused_while_running
+from capsize.run.teardown import kept_logs, take_away
 from capsize.text.formatting import count
 
 Check = Callable[[ExaminedCluster], Iterator[CheckResult]]

@@ -14,7 +14,7 @@ from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import OBJECTS, ExaminedCluster
 from capsize.errors import AdapterError, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
-from capsize.run.interception import InterceptedNode, Mode
+from capsize.run.clients.interception import InterceptedNode, Mode
 
 PATIENCE_S = 1.0
 """The timeout of clients whose answers are withheld."""

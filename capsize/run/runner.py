@@ -8,11 +8,11 @@ from pathlib import Path
 
 from capsize.config import RunConfig
 from capsize.history.verdict import Verdict
+from capsize.run.clients.load import Load
+from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.run.load import Load
-from capsize.run.operations import can_delete
-from capsize.run.plan import OpenPlace, open_real, plan_run
+from capsize.run.plan.planner import OpenPlace, open_real, plan_run
 from capsize.run.progress import ProgressListener
 from capsize.run.session import ClusterSession
 

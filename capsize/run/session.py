@@ -20,6 +20,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis.analyze import import_checkers, judge, write_verdict
+from capsize.analysis.coverage_gaps import possible, simulation
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.client import Client, in_background
 from capsize.cluster.cluster import Cluster
@@ -36,7 +38,19 @@ from capsize.nemesis.admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
-from capsize.run.ending import (
+from capsize.run.clients.hidden_retries import NOTE, retries_writes
+from capsize.run.clients.load import Load
+from capsize.run.clients.worker import Worker, close_clients
+from capsize.run.interrupts import Interruption
+from capsize.run.library import LibraryBeside
+from capsize.run.observe import StatusPoller
+from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
+from capsize.run.plan.planner import OpenPlace, RunPlan, as_it_runs, fit, open_real
+from capsize.run.plan.rare_states import possible_states, unreached
+from capsize.run.plan.requirements import refused_while_running
+from capsize.run.progress import ProgressListener, RunProgress
+from capsize.run.provenance import origin, product, tested_program, users_program
+from capsize.run.teardown import (
     compare_replicas,
     dump_logs,
     kept_logs,
@@ -46,21 +60,7 @@ from capsize.run.ending import (
     take_away,
     unreachable,
 )
-from capsize.run.hidden_retries import NOTE, retries_writes
-from capsize.run.interrupts import Interruption
-from capsize.run.judge import import_checkers, judge, write_verdict
-from capsize.run.library import LibraryBeside
-from capsize.run.load import Load
-from capsize.run.missing_hooks import is_users_own, missing_hooks, needs_changed_code
-from capsize.run.observe import StatusPoller
-from capsize.run.plan import OpenPlace, RunPlan, as_it_runs, fit, open_real
-from capsize.run.progress import ProgressListener, RunProgress
-from capsize.run.provenance import origin, product, tested_program, users_program
-from capsize.run.rare_states import possible_states, unreached
-from capsize.run.requirements import refused_while_running
-from capsize.run.service import ServiceWatch
-from capsize.run.untested import possible, simulation
-from capsize.run.worker import Worker, close_clients
+from capsize.run.write_probes import ServiceWatch
 
 log = logging.getLogger(__name__)
 

@@ -26,7 +26,7 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError
 from capsize.history.store import explained
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan import OpenPlace, open_real
+from capsize.run.plan.planner import OpenPlace, open_real
 from capsize.run.runner import Finished, run
 
 CLEAN = "(clean)"

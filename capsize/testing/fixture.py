@@ -19,8 +19,8 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
-from capsize.run.load import Load
-from capsize.run.plan import OpenPlace, open_real, plan_run
+from capsize.run.clients.load import Load
+from capsize.run.plan.planner import OpenPlace, open_real, plan_run
 from capsize.run.session import ClusterSession
 from capsize.testing.manual_nemesis import ManualNemesis
 from capsize.testing.recorded_client import RecordedClient

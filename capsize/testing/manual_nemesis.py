@@ -16,7 +16,7 @@ from capsize.nemesis.faults import choose, find
 from capsize.nemesis.schedule import Schedule, Step, draw, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import Failpoint
-from capsize.run import requirements
+from capsize.run.plan import requirements
 from capsize.run.session import ClusterSession
 from capsize.seed import stream
 

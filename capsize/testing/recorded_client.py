@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from capsize.errors import no_such
 from capsize.history.operation import Invocation, Outcome, Value, freeze
-from capsize.run.load import RETRY_S
-from capsize.run.worker import Worker
+from capsize.run.clients.load import RETRY_S
+from capsize.run.clients.worker import Worker
 from capsize.workloads import Workload
 
 POLL_S = 0.05

@@ -17,7 +17,7 @@ from capsize.cluster.loading.find import system_words
 from capsize.config import RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.run.plan import fit, plan_run, why_unfair
+from capsize.run.plan.planner import fit, plan_run, why_unfair
 
 
 def fault(at_s: float, phase: str, kind: str = "kill", number: int = 1, **more: object) -> dict[str, object]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from capsize.analysis.analyze import judge
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.digests import ReplicaDigests
@@ -32,7 +33,6 @@ from capsize.checker.transactions.table import transactions_of
 from capsize.cli.judgement import judge_path
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Validity, Verdict, gravest
-from capsize.run.judge import judge
 from capsize.workloads import WORKLOADS
 
 from .oracles import OBJECTS, Line, logs_are_right, object_is_right, replicas_are_right, wrong_keys

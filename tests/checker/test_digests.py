@@ -16,8 +16,8 @@ from capsize.cluster.cluster import Cluster
 from capsize.history.columns import History
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
-from capsize.run import ending
-from capsize.run.ending import compare_replicas
+from capsize.run import teardown
+from capsize.run.teardown import compare_replicas
 
 
 def judged(**states: tuple[int, object]) -> Verdict:
@@ -163,7 +163,7 @@ def test_a_difference_that_stays_is_recorded_and_so_is_who_did_not_answer() -> N
 
 
 def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ending, "STILL_S", 0.1)
+    monkeypatch.setattr(teardown, "STILL_S", 0.1)
 
     def replica(name: str, at: int | None) -> tuple[int, str]:
         if name == "n2" and at is not None:
@@ -179,7 +179,7 @@ def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkey
 
 
 def test_a_replica_that_catches_up_late_is_not_behind(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ending, "STILL_S", 0.1)
+    monkeypatch.setattr(teardown, "STILL_S", 0.1)
     began = time.monotonic()
 
     def replica(name: str, at: int | None) -> tuple[int, str]:

@@ -17,7 +17,7 @@ from capsize.cluster.backends.nodes_file import Host
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.nemesis.schedule import parse
-from capsize.run.plan import Place, RunPlan
+from capsize.run.plan.planner import Place, RunPlan
 
 ESCAPES = "\x1b]0;your title\x07\x1b[2J gone"
 

@@ -13,7 +13,7 @@ from capsize.cluster.executables import why_unfit
 from capsize.cluster.platforms import Platform, nodes_platform
 from capsize.cluster.systems.etcd import Etcd
 from capsize.errors import AdapterError
-from capsize.run.plan import prepare_system
+from capsize.run.plan.planner import prepare_system
 
 
 def elf(machine: int) -> bytes:

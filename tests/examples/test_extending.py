@@ -13,7 +13,7 @@ import pytest
 from fake_cluster import World, cluster_of
 
 from capsize.config import RunConfig
-from capsize.run.plan import Place
+from capsize.run.plan.planner import Place
 from capsize.run.runner import run
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "extending.md").read_text()

@@ -16,7 +16,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults import choose, fault_from_json
 from capsize.nemesis.schedule import draw, parse
-from capsize.run.plan import plan_run
+from capsize.run.plan.planner import plan_run
 
 SOURCE = """
 from capsize.nemesis import Node, NodeFault

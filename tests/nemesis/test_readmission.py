@@ -20,7 +20,7 @@ from capsize.nemesis import admin
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults.membership import MembershipNotes, WipeAndRejoin
-from capsize.run.ending import record_refused_members
+from capsize.run.teardown import record_refused_members
 
 UNHEALTHY = HttpStatusError(503, "etcdserver: unhealthy cluster")
 

@@ -20,7 +20,7 @@ from capsize.nemesis.faults import FAULTS, choose, fault_from_json
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import draw, parse
-from capsize.run.plan import plan_run
+from capsize.run.plan.planner import plan_run
 from capsize.simulator.nemesis import weather_of
 
 USUAL = choose(["kill-leader", "partition", "pause-disk"])
@@ -161,7 +161,7 @@ from itertools import islice
 from capsize.config import RunConfig
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import SchedulePattern, draw
-from capsize.run.plan import plan_run
+from capsize.run.plan.planner import plan_run
 for mix in ("overlap", "turns", "storm", "bursts", "swarm"):
     print(draw(11, tuple(FAULTS.values()), 60, pattern=SchedulePattern(mix=mix, quorum="keep")).to_text())
 for thread in range(3):

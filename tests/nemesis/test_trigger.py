@@ -19,7 +19,7 @@ from capsize.nemesis.admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
 from capsize.nemesis.trigger import Trigger, trigger_from_json
-from capsize.run.plan import plan_run
+from capsize.run.plan.planner import plan_run
 
 NODES = ["n1", "n2", "n3"]
 

@@ -26,8 +26,8 @@ from capsize.report.junit import junit_xml
 from capsize.report.result import Result
 from capsize.report.summary import markdown
 from capsize.run import runner
-from capsize.run.plan import Place, RunPlan, fit
-from capsize.run.requirements import OWN_CLIENTS_ONLY
+from capsize.run.plan.planner import Place, RunPlan, fit
+from capsize.run.plan.requirements import OWN_CLIENTS_ONLY
 from capsize.selftest import simulated_score
 from capsize.workloads import WORKLOADS
 
@@ -289,7 +289,7 @@ def test_hostile_words_stay_words_in_the_summary() -> None:
 
 
 def test_half_a_surrogate_in_a_verdict_is_kept_and_read_back(tmp_path: Path) -> None:
-    from capsize.run.judge import write_verdict
+    from capsize.analysis.analyze import write_verdict
 
     verdict = Verdict("run", {Axis.SAFETY: Finding(False, (HOSTILE,))}, (Anomaly("x", (HOSTILE,), key=HOSTILE),))
     write_verdict(tmp_path, verdict)

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from simulated import first_run, keep
 
+from capsize.analysis.analyze import judge
 from capsize.report.html.page import render
-from capsize.run.judge import judge
 
 AHEAD = {"n1": 0, "n2": 10**15, "n3": 10**12, "n4": 3 * 10**9, "n5": 7 * 10**14}
 

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World
 
+from capsize.analysis.analyze import judge
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import CasRegister, Counter
 from capsize.cli import invoke
@@ -20,7 +21,6 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
 from capsize.run.early_stop import EarlyStop
-from capsize.run.judge import judge
 
 from .test_runner import carry_out
 

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from capsize.analysis.evidence import Evidence
 from capsize.checker.budget import Budget
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
-from capsize.run.evidence import Evidence
 
 MS = 10**6
 MIDNIGHT = 1_767_312_000 * 1000 * MS

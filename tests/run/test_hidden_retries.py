@@ -14,7 +14,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.protocols.stream import Stream
 from capsize.history.operation import Invocation, Reply
-from capsize.run.hidden_retries import retries_writes
+from capsize.run.clients.hidden_retries import retries_writes
 
 
 class Acknowledges(socketserver.StreamRequestHandler):

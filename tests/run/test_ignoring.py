@@ -11,13 +11,13 @@ from xml.etree import ElementTree
 
 import pytest
 
+from capsize.analysis.ignoring import Ignored, names_of
 from capsize.campaign import RunOutcome
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Validity, Verdict, merge
 from capsize.nemesis.schedule import Schedule
-from capsize.run.ignoring import Ignored, names_of
 from capsize.run.runner import Finished, OnFinished
 
 KNOWN = Anomaly("stale-read", ("it is old",), known_bug=BugReference("old-reads", "it reads old values", "a-link"))

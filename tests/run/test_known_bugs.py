@@ -12,6 +12,9 @@ from typing import Any
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
+from capsize.analysis.analyze import judge
+from capsize.analysis.coverage_gaps import traits_of
+from capsize.analysis.known_bugs import with_known_bugs
 from capsize.cli.run import as_text
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.find import load, system_words
@@ -26,11 +29,8 @@ from capsize.nemesis.faults import FAULTS
 from capsize.report.html.page import render
 from capsize.report.issue import write_issue
 from capsize.report.text import problems
-from capsize.run.judge import judge
-from capsize.run.known_bugs import with_known_bugs
-from capsize.run.plan import Place, RunPlan
+from capsize.run.plan.planner import Place, RunPlan
 from capsize.run.runner import run as carry_out
-from capsize.run.untested import traits_of
 
 S = 10**9
 BUG = KnownBug("old-reads", "an old leader reads", "https://bugs.example/7", ("stale-read",))

@@ -21,7 +21,7 @@ from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.report.text import render
 from capsize.run import library
-from capsize.run.plan import Place, RunPlan, fit
+from capsize.run.plan.planner import Place, RunPlan, fit
 from capsize.run.runner import run
 
 FAKES = str(Path(__file__).resolve().parents[1] / "fakes")

@@ -21,8 +21,8 @@ from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.history.recorder import Recorder
-from capsize.run.load import Load
-from capsize.run.worker import Worker
+from capsize.run.clients.load import Load
+from capsize.run.clients.worker import Worker
 from capsize.workloads import Workload
 
 WRITE, READ = Invocation("write", 1, 5), Invocation("read", 1)

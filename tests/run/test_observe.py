@@ -14,8 +14,8 @@ from capsize.cluster.cluster import Cluster, Poll
 from capsize.cluster.system import NodeStatus
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.run.ending import look_for_starvation
 from capsize.run.observe import StatusPoller
+from capsize.run.teardown import look_for_starvation
 
 
 class Lines:

@@ -6,7 +6,7 @@ import heapq
 
 import pytest
 
-from capsize.run.pace import Pace
+from capsize.run.clients.pace import Pace
 
 SECOND = 1_000_000_000
 

@@ -12,14 +12,14 @@ from typing import Any
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
+from capsize.analysis.analyze import judge
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, Refused, StoreError, UsageError
 from capsize.history import load_history
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
-from capsize.run import load
-from capsize.run.judge import judge
-from capsize.run.plan import Place, RunPlan, fit, plan_run
+from capsize.run.clients import load
+from capsize.run.plan.planner import Place, RunPlan, fit, plan_run
 from capsize.run.progress import ProgressListener, RunProgress
 from capsize.run.runner import Finished, OnFinished, run
 

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from capsize.campaign.matrix import matrix
 from capsize.config import DEFAULT, RunConfig
-from capsize.run.plan import can_ask, plan_run
-from capsize.run.settings import draw_settings
+from capsize.run.plan.planner import can_ask, plan_run
+from capsize.run.plan.settings import draw_settings
 
 ETCD = RunConfig(seed=1, system="etcd")
 VARIED = ("workload", "concurrency", "rate")

@@ -11,8 +11,8 @@ from capsize.config import RunConfig, SchedulePattern
 from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import Schedule, draw, parse
 from capsize.nemesis.trigger import LogMatches
-from capsize.run.plan import plan_run
-from capsize.run.strikes import with_strikes
+from capsize.run.plan.planner import plan_run
+from capsize.run.plan.triggered_faults import with_strikes
 
 
 class Talkative(FakeSystem):

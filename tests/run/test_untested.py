@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
+from capsize.analysis.coverage_gaps import most_lost_power, untested, untested_by_all, unverified_snapshots
 from capsize.campaign import matrix
 from capsize.cli.run import as_data, as_text
 from capsize.cluster.system import RareState
@@ -20,10 +21,9 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.report.html.page import render
 from capsize.report.summary import markdown
 from capsize.report.text import not_tested
-from capsize.run.plan import Place, RunPlan, as_it_runs, fit, plan_run
-from capsize.run.rare_states import unreached
+from capsize.run.plan.planner import Place, RunPlan, as_it_runs, fit, plan_run
+from capsize.run.plan.rare_states import unreached
 from capsize.run.runner import Finished, run
-from capsize.run.untested import most_lost_power, untested, untested_by_all, unverified_snapshots
 
 SYSTEM = "fake_cluster:FakeSystem"
 

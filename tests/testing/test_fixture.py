@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
+from capsize.analysis.analyze import judge
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
-from capsize.run.judge import judge
-from capsize.run.plan import Place, RunPlan
+from capsize.run.plan.planner import Place, RunPlan
 from capsize.testing import ClusterUnderTest
 
 

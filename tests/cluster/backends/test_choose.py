@@ -17,7 +17,7 @@ from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.local import LocalBackend
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
-from capsize.run.plan import open_real, plan_run
+from capsize.run.plan.planner import open_real, plan_run
 
 NOWHERE = "unix:///nowhere/docker.sock"
 VERSION = {"Version": "28.3.0", "ApiVersion": "1.51", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}

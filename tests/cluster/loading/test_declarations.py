@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from capsize.adapter import AdapterError, DefiniteError, Library, NodeStatus, RareState, System, from_toml
+from capsize.analysis.evidence import Evidence
 from capsize.cluster.loading.check import HOOKS, validate
 from capsize.cluster.loading.declarations import (
     ATTRIBUTES,
@@ -25,7 +26,6 @@ from capsize.cluster.loading.typed_values import convert, plain
 from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.errors import StoreError
-from capsize.run.evidence import Evidence
 
 from .test_loading import Peer
 

@@ -33,7 +33,7 @@ from capsize.errors import AdapterError, DefiniteError, Refused, UsageError
 from capsize.history.operation import Invocation
 from capsize.nemesis.admin import ClusterAdmin
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.plan import RunPlan, as_it_runs, plan_run
+from capsize.run.plan.planner import RunPlan, as_it_runs, plan_run
 
 SAY = """
 import json, sys

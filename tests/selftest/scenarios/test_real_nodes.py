@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from capsize.analysis import evidence
+from capsize.analysis.analyze import judge
 from capsize.config import RunConfig
 from capsize.history import load_history
-from capsize.run import evidence
-from capsize.run.judge import judge
 from capsize.run.runner import Finished, run
 from capsize.trace.causality import causal_order
 from capsize.trace.events import Entry, TraceEvent, parse_trace

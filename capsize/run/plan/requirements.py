@@ -14,7 +14,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Schedule
 from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import Failpoint
-from capsize.run.missing_hooks import is_users_own
+from capsize.run.plan.missing_hooks import is_users_own
 from capsize.workloads import Workload
 
 OWN_CLIENTS_ONLY = frozenset({"add", "broadcast", "echo", "generate", "send", "watch"})

@@ -28,7 +28,7 @@ from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.run.ending import Behind
+from capsize.run.teardown import Behind
 
 log = logging.getLogger(__name__)
 

@@ -24,9 +24,9 @@ from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.schedule import Schedule, Step, draw, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run import requirements
-from capsize.run.settings import settings_of_default_run
-from capsize.run.strikes import with_strikes
+from capsize.run.plan import requirements
+from capsize.run.plan.settings import settings_of_default_run
+from capsize.run.plan.triggered_faults import with_strikes
 from capsize.workloads import WORKLOADS, Workload, loading
 
 DEPOSED = ("leader", "leader-minority")

@@ -17,8 +17,8 @@ from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Value
 from capsize.history.recorder import Recorder
-from capsize.run.pace import Pace
-from capsize.run.worker import MakeClient, Worker, close_clients
+from capsize.run.clients.pace import Pace
+from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.workloads import Workload
 
 log = logging.getLogger(__name__)

@@ -11,7 +11,7 @@ from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
 from capsize.cluster.node import Node
 from capsize.history.operation import Invocation
-from capsize.run.interception import InterceptedNode
+from capsize.run.clients.interception import InterceptedNode
 
 PATIENCE_S = 1.0
 """How long the client waits for the answer that never comes."""

@@ -13,6 +13,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.analysis.consistency_model import Criterion, also_possible, undecided
 from capsize.checker.budget import Budget
 from capsize.checker.checker import checked, guarded
 from capsize.checker.evidence import lack_of_evidence
@@ -22,10 +23,9 @@ from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.store import HISTORY, RUN, VERDICT, read_json, write_json
 from capsize.history.verdict import Axis, Finding, Verdict, merge
-from capsize.run.criterion import Criterion, also_possible, undecided
 
 if TYPE_CHECKING:
-    from capsize.run.evidence import Evidence
+    from capsize.analysis.evidence import Evidence
     from capsize.workloads import Workload
 
 Merge = Callable[[Sequence[Verdict]], Verdict]
@@ -58,6 +58,9 @@ def judge(
     If the history ends in an incomplete line because capsize was killed, the rest is judged.
     Raises StoreError or HistoryError if the files cannot be read.
     """
+    from capsize.analysis.coverage_gaps import most_lost_power, untested, unverified_snapshots
+    from capsize.analysis.evidence import Evidence
+    from capsize.analysis.known_bugs import with_known_bugs
     from capsize.checker.cluster.crashed import judge_crashes
     from capsize.checker.cluster.digests import ReplicaDigests
     from capsize.checker.cluster.health import Health
@@ -68,9 +71,6 @@ def judge(
     from capsize.config import RunConfig
     from capsize.history.timeline import Timeline
     from capsize.run import library
-    from capsize.run.evidence import Evidence
-    from capsize.run.known_bugs import with_known_bugs
-    from capsize.run.untested import most_lost_power, untested, unverified_snapshots
     from capsize.workloads import loading
 
     run = read_json(folder / RUN)
@@ -159,7 +159,7 @@ def _judged_alone(history: History, criterion: Criterion, budget: Budget) -> tup
     """Return the history, with marked final reads if needed, and the verdict of each checker."""
     criterion.refuse_unknown(history)
     if criterion.only_final_reads:
-        from capsize.run.final_reads import with_final_reads
+        from capsize.analysis.final_reads import with_final_reads
 
         history = with_final_reads(history)
     if criterion.model is not None:

@@ -18,12 +18,12 @@ from capsize.history.store import HISTORY
 
 if TYPE_CHECKING:
     from capsize.cluster.backends.backend import Backend
-    from capsize.run.plan import RunPlan
+    from capsize.run.plan.planner import RunPlan
 
 
 def possible_states(plan: RunPlan, backend: Backend) -> Mapping[str, RareState]:
     """Return the rare states of the system that can be reached here without faults that are unfair to it."""
-    from capsize.run.plan import why_left_out
+    from capsize.run.plan.planner import why_left_out
 
     return {
         name: state

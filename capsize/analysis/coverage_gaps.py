@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from capsize.cluster.backends.backend import Backend
     from capsize.history.active_faults import ActiveFault
     from capsize.history.timeline import RecordedFault
-    from capsize.run.plan import RunPlan
+    from capsize.run.plan.planner import RunPlan
 
 NAME = "untested"
 FEW = 2
@@ -44,7 +44,7 @@ TROUBLE: Mapping[str, tuple[str, str]] = {
 
 def possible(plan: RunPlan, backend: Backend) -> tuple[str, ...]:
     """Return those faults of `TROUBLE` that may strike this system here without being named."""
-    from capsize.run.plan import why_left_out  # here: `capsize check` needs nothing else of it
+    from capsize.run.plan.planner import why_left_out  # here: `capsize check` needs nothing else of it
 
     in_memory = "restarts" in plan.system.unfair  # then disks hold nothing that counts
     words = [word for word in TROUBLE if not (in_memory and word == "pause-disk")]

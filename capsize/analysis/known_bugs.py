@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsize.analysis.coverage_gaps import traits_of
 from capsize.cluster.known_bugs import KnownBug
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import RecordedFault, Timeline
 from capsize.history.verdict import Anomaly, BugReference, Verdict
-from capsize.run.untested import traits_of
 
 
 def with_known_bugs(
