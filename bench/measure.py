@@ -275,9 +275,9 @@ def core(command: str, *, runs: int = 12) -> int:
     from capsize.campaign.simulated_core import SimulatedCore, open_core
     from capsize.campaign.trial import Trial
     from capsize.gc_pause import uncollected
-    from capsize.simulator.drawing import words_for
+    from capsize.simulator.drivers.batch import SideBySide
+    from capsize.simulator.generator import words_for
     from capsize.simulator.judge import judge
-    from capsize.simulator.many import SideBySide
 
     side = SideBySide(lambda: open_core(command))
     testbed = SimulatedCore(command, side.core.about, words_for(side.core.about), side.core.about.kinds, nodes=5)

@@ -11,8 +11,8 @@ from typing import Any
 
 from capsize.campaign.trial import Trial
 from capsize.nemesis.schedule import Schedule
+from capsize.simulator.drivers.reference import OWN_PLACES
 from capsize.simulator.nemesis import why_not
-from capsize.simulator.reference import OWN_PLACES
 
 LENGTH_S = 18.0
 """How long their load lasted."""

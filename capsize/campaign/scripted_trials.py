@@ -11,9 +11,9 @@ from capsize.campaign.simulated_core import SimulatedCore, driver
 from capsize.campaign.trial import Trial
 from capsize.history.store import read_given
 from capsize.nemesis.schedule import Schedule
-from capsize.simulator.script import Script, named_script, own_scripts, parse
-from capsize.simulator.scripted import Scripted
-from capsize.simulator.single_faults import single_faults
+from capsize.simulator.scripts.parser import Script, named_script, own_scripts, parse
+from capsize.simulator.scripts.player import Scripted
+from capsize.simulator.scripts.single_faults import single_faults
 
 ALL = "all"
 """Stands for all scripts that come with capsize."""

@@ -36,15 +36,15 @@ from capsize.history.store import explained as stored
 from capsize.history.verdict import Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
-from capsize.simulator.core import About, Core, Driver
-from capsize.simulator.drawing import draw, settings_from, words_for
+from capsize.simulator.drivers.batch import WIDTH, SideBySide, Start
+from capsize.simulator.drivers.core import About, Core, Driver
+from capsize.simulator.drivers.determinism import carry_out_twice
+from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings
+from capsize.simulator.generator import draw, settings_from, words_for
 from capsize.simulator.judge import judge
-from capsize.simulator.many import WIDTH, SideBySide, Start
-from capsize.simulator.reference import WORD, ReferenceRaft, check_settings
-from capsize.simulator.repeatable import carry_out_twice
 from capsize.simulator.run import Run
-from capsize.simulator.script import parse
-from capsize.simulator.scripted import Scripted
+from capsize.simulator.scripts.parser import parse
+from capsize.simulator.scripts.player import Scripted
 
 CHECKED_SEEDS = (1, 2)
 """The runs that are carried out twice before anything is judged. Always the same: they show the kinds of messages."""

@@ -6,7 +6,7 @@ import shlex
 from pathlib import Path
 
 from capsize.errors import UsageError
-from capsize.simulator.wasm.compiled import BUILD
+from capsize.simulator.drivers.wasm.compiled import BUILD
 
 TEMPLATES = Path(__file__).parent / "templates" / "cores"
 CORES = {

@@ -86,8 +86,8 @@ def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
     """Return the events of a script on the reference Raft without bugs, and index and term of the script's commands."""
     from capsize.campaign.scripted_trials import plain_trials, played
     from capsize.campaign.simulated_core import simulated_core
-    from capsize.simulator.reference import WORD
-    from capsize.simulator.script import named_script
+    from capsize.simulator.drivers.reference import WORD
+    from capsize.simulator.scripts.parser import named_script
 
     script = named_script(name, "--scenario")
     testbed = simulated_core(WORD, fixed={"pre_vote": "true"})  # no terms without a leader

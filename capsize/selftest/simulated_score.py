@@ -16,7 +16,7 @@ from capsize.campaign.simulated_core import simulated_core
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.checker.liveness.stall import STALLS
 from capsize.raft import mutants
-from capsize.simulator.script import all_scripts, named_script
+from capsize.simulator.scripts.parser import all_scripts, named_script
 
 CLEAN = "(clean)"
 REFERENCE = "raft"

@@ -15,7 +15,7 @@ from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
 from capsize.checker.liveness.tally import ServiceTally
 from capsize.seed import stream
-from capsize.simulator.core import Answer, Event
+from capsize.simulator.drivers.core import Answer, Event
 
 if TYPE_CHECKING:
     from capsize.simulator.node import SimulatedNode

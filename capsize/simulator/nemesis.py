@@ -27,10 +27,10 @@ from capsize.nemesis.trigger import Failpoint, LogMatches, Look, Serving, StepsD
 from capsize.raft.weather import Weather
 from capsize.seed import stream
 from capsize.simulator import node as nodes
+from capsize.simulator.admin import Operator
 from capsize.simulator.files import flip, tear
-from capsize.simulator.nemesis_lines import NemesisLines
+from capsize.simulator.nemesis_events import NemesisLines
 from capsize.simulator.network import Trouble
-from capsize.simulator.orders import Operator
 
 if TYPE_CHECKING:
     from capsize.simulator.node import SimulatedNode

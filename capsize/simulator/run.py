@@ -25,15 +25,15 @@ from capsize.diagnosis.elections import Candidacy
 from capsize.errors import AdapterError
 from capsize.history.columns import History
 from capsize.nemesis.schedule import Schedule
+from capsize.simulator.admin import ORDERS
 from capsize.simulator.clients import Clients, Load
-from capsize.simulator.core import About, Answer, Event
+from capsize.simulator.drivers.core import About, Answer, Event
+from capsize.simulator.drivers.tracing import in_true_time
 from capsize.simulator.liveness import Liveness
 from capsize.simulator.nemesis import RARE, SimulatedNemesis, kind_of
 from capsize.simulator.network import Disturbance, Network
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.orders import ORDERS
 from capsize.simulator.successes import AGAIN, AGAIN_US, Successes
-from capsize.simulator.tracing import in_true_time
 from capsize.simulator.traffic import LOOK_US, Flood, Traffic
 from capsize.trace.causality import SOME_APPLIED
 from capsize.trace.events import NOTHING, NodeState, TraceEvent

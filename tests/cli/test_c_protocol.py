@@ -9,7 +9,7 @@ import pytest
 
 from capsize.cli.init_core import TEMPLATES
 from capsize.diagnosis.crash_output import shortened, signature
-from capsize.simulator.core import CoreDied, Driver
+from capsize.simulator.drivers.core import CoreDied, Driver
 
 pytestmark = pytest.mark.program("cc")
 BOOT = {"name": 1, "members": [1], "seed": 5, "disk": {}, "settings": {}}

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from capsize.raft.mutants import MUTANTS, Mutant, catalogue
-from capsize.simulator.reference import classes_with
+from capsize.simulator.drivers.reference import classes_with
 
 
 @contextmanager

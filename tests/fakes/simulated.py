@@ -15,9 +15,9 @@ from capsize.campaign.trial import Trial
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
+from capsize.simulator.drivers.batch import SideBySide, Start
+from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide, Start
-from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 from capsize.trace.events import TraceEvent, one_by_one
 

@@ -17,9 +17,9 @@ from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults import hand_over
 from capsize.nemesis.faults.hand_over import HandOver, LateHandOver, LostHandOver
 from capsize.nemesis.schedule import parse
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
-from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 
 

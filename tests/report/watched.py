@@ -15,11 +15,11 @@ import simulated
 from simulated import healed_at_once
 
 from capsize.campaign.simulated_core import simulated_core
-from capsize.simulator import reference
+from capsize.simulator.drivers import reference
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.tracing import EventTracer
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run
-from capsize.simulator.tracing import EventTracer
 from capsize.trace.events import one_by_one
 
 

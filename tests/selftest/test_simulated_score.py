@@ -22,7 +22,7 @@ from capsize.raft.mutants import MUTANTS
 from capsize.raft.server import LEADER
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, examine
 from capsize.simulator import judge
-from capsize.simulator.script import all_scripts
+from capsize.simulator.scripts.parser import all_scripts
 
 NO_SCENARIOS: list[str] = []
 

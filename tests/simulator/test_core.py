@@ -11,10 +11,10 @@ import pytest
 
 from capsize.errors import AdapterError, UsageError
 from capsize.simulator.clients import Load
-from capsize.simulator.core import Driver, about_from
+from capsize.simulator.drivers.batch import SideBySide, Start
+from capsize.simulator.drivers.core import Driver, about_from
+from capsize.simulator.drivers.determinism import carry_out_twice
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide, Start
-from capsize.simulator.repeatable import carry_out_twice
 from capsize.simulator.run import Run, Settings
 
 PROGRAM = shlex.join([sys.executable, str(Path(__file__).parents[1] / "fakes" / "primary_core.py")])

@@ -17,8 +17,8 @@ from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
 from capsize.simulator.clients import Load
+from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
 
 CORE = f"{sys.executable} {Path(__file__).parents[1] / 'fakes' / 'sloppy_core.py'}"

@@ -10,9 +10,9 @@ from primary_core import HELLO, Primary
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.simulator.clients import Load
-from capsize.simulator.core import about_from
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
 
 CRASH = '{"steps": [{"at_s": 0.1, "duration_s": 0.05, "fault": {"fault": "kill", "target": "n2"}}]}'

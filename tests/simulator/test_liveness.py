@@ -13,10 +13,10 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.simulator import liveness
 from capsize.simulator.clients import Load
-from capsize.simulator.core import PROTOCOL, about_from
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.core import PROTOCOL, about_from
+from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
-from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 
 CORE = {"pre_vote": True, "check_quorum": True, "snapshot_every": 10}

@@ -15,9 +15,9 @@ from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.clients import Load
-from capsize.simulator.core import about_from
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
 
 ABOUT = about_from({**HELLO, "requests": ["read", "write", "members"]})

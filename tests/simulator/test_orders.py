@@ -12,10 +12,10 @@ from capsize.errors import AdapterError
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.clients import Load
-from capsize.simulator.core import about_from
-from capsize.simulator.drawing import draw
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.core import about_from
+from capsize.simulator.generator import draw
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
 
 WITH_MEMBERS = {**HELLO, "requests": ["read", "write", "members"]}

@@ -14,10 +14,10 @@ from capsize.errors import UsageError
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.simulator.clients import Clients, Load
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.determinism import carry_out_twice
+from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
-from capsize.simulator.reference import ReferenceRaft
-from capsize.simulator.repeatable import carry_out_twice
 from capsize.simulator.run import Run, Settings
 
 LEADER_CUT = {"fault": "partition", "target": "leader", "shape": "isolate"}

@@ -14,9 +14,9 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.clients import Load
-from capsize.simulator.core import About, about_from
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.core import About, about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
 from capsize.trace.events import parse_trace
 

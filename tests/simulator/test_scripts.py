@@ -13,9 +13,9 @@ from capsize.campaign.simulated_core import SimulatedCore, simulated_core
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import UsageError
-from capsize.simulator.script import SCENARIO_NAMES, all_scripts, own_scripts, parse
-from capsize.simulator.scripted import Scripted
-from capsize.simulator.single_faults import SYNC_FAILS
+from capsize.simulator.scripts.parser import SCENARIO_NAMES, all_scripts, own_scripts, parse
+from capsize.simulator.scripts.player import Scripted
+from capsize.simulator.scripts.single_faults import SYNC_FAILS
 
 
 def core(*mutants: str, **settings: str) -> SimulatedCore:

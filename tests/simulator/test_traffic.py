@@ -9,9 +9,9 @@ from primary_core import HELLO, Primary
 
 from capsize.history.verdict import Verdict
 from capsize.simulator.clients import Load
-from capsize.simulator.core import about_from
+from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.many import SideBySide
 from capsize.simulator.run import Run, Settings
 from capsize.simulator.traffic import FREELY, LOOK_US, Flood, Traffic
 

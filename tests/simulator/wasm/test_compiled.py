@@ -6,8 +6,8 @@ import pytest
 from wasmtime import wat2wasm
 
 from capsize.errors import UsageError
-from capsize.simulator.core import Driver
-from capsize.simulator.wasm import compiled
+from capsize.simulator.drivers.core import Driver
+from capsize.simulator.drivers.wasm import compiled
 
 EMPTY = '(func (export "_initialize")) (memory (export "memory") 1)'
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from capsize.cli.init_core import TEMPLATES
-from capsize.simulator.core import CoreDied, Driver
 from capsize.simulator.disk import Disk
-from capsize.simulator.wasm.compiled import BUILD
+from capsize.simulator.drivers.core import CoreDied, Driver
+from capsize.simulator.drivers.wasm.compiled import BUILD
 
 pytestmark = [pytest.mark.slow, pytest.mark.program("go")]
 

@@ -27,9 +27,9 @@ from capsize.raft.core import Core
 from capsize.raft.messages import NAMES, Message
 from capsize.raft.weather import Weather
 from capsize.simulator.clients import Clients, Load, Request
+from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.network import Trouble
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 from capsize.trace.events import NOTHING, TraceEvent, one_by_one
 

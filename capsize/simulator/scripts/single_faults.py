@@ -15,7 +15,7 @@ from capsize.simulator.nemesis import SimulatedNemesis
 from capsize.simulator.node import Failpoint, SimulatedNode
 
 if TYPE_CHECKING:
-    from capsize.simulator.scripted import Scripted
+    from capsize.simulator.scripts.player import Scripted
 
 EARLY_MS = (3, 5, 4, 2, 7)
 """How soon the next line can come: after one answer, after two, …"""

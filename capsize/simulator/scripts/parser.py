@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from capsize.errors import UsageError, no_such
 
-FOLDER = Path(__file__).parent / "scripts"
+FOLDER = Path(__file__).parent
 """The scripts that come with capsize. Those in `scenarios` below it are played only if they are named."""
 SCENARIO_NAMES = {
     "acknowledgement_of_an_earlier_leadership": "figure-7",

@@ -16,8 +16,8 @@ import orjson
 import wasmtime
 from wasmtime import Config, Engine, Func, FuncType, ImportType, Instance, Module, Store, Trap, TrapCode, ValType
 
-from capsize.simulator.core import LAST_WORDS
-from capsize.simulator.wasm.file_calls import CALLS, FileCalls, Memory
+from capsize.simulator.drivers.core import LAST_WORDS
+from capsize.simulator.drivers.wasm.file_calls import CALLS, FileCalls, Memory
 
 EXPORTS = frozenset({"_initialize", "memory", "room", "step"})
 ROOM = 1 << 16

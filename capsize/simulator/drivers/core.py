@@ -214,7 +214,7 @@ def _words(command: str) -> list[str]:
     """Return the words of the command that starts a driver; for a module in WebAssembly, those of its host."""
     words = shlex.split(command)
     if len(words) == 1 and words[0].lower().endswith(".wasm"):
-        from capsize.simulator.wasm.compiled import host_command
+        from capsize.simulator.drivers.wasm.compiled import host_command
 
         return host_command(Path(words[0]))
     return words

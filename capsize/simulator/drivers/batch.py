@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
-from capsize.simulator.core import Answer, Core, CoreDied, Driver, Event
+from capsize.simulator.drivers.core import Answer, Core, CoreDied, Driver, Event
 from capsize.simulator.run import NODES_MOST, Crash, Run
 
 WIDTH = 16

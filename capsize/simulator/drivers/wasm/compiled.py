@@ -13,7 +13,7 @@ from pathlib import Path
 
 from capsize.cluster.cache import once
 from capsize.errors import UsageError
-from capsize.simulator.wasm.signals import without_signal_loop
+from capsize.simulator.drivers.wasm.signals import without_signal_loop
 
 BUILD = "GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -o driver.wasm ."
 WASMTIME = "51"
@@ -43,13 +43,13 @@ def host_command(path: Path) -> list[str]:
     digest = hashlib.sha256(f"{installed} {platform.node()} ".encode() + code).hexdigest()[:16]  # for this processor
     folder = once(f"wasm/{path.stem}-{digest}", lambda work: _compile(code, path, work / MODULE))
     _forget_old(folder)
-    return [sys.executable, "-P", "-m", "capsize.simulator.wasm", str(folder / MODULE)]
+    return [sys.executable, "-P", "-m", "capsize.simulator.drivers.wasm", str(folder / MODULE)]
 
 
 def _compile(code: bytes, path: Path, to: Path) -> None:
     from wasmtime import Module, WasmtimeError
 
-    from capsize.simulator.wasm.life import EXPORTS, new_engine
+    from capsize.simulator.drivers.wasm.incarnation import EXPORTS, new_engine
 
     try:
         module = Module(new_engine(), code)

@@ -22,7 +22,7 @@ from capsize.nemesis.schedule import Schedule, Step, swarmed
 from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger
 from capsize.seed import stream
 from capsize.simulator.clients import Load
-from capsize.simulator.core import About
+from capsize.simulator.drivers.core import About
 from capsize.simulator.liveness import CUT_OFF, DOWN
 from capsize.simulator.nemesis import FAULTS, PLACES, RARE
 from capsize.simulator.run import Settings

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from capsize.simulator.core import Answer, Core, CoreDied, Event
-from capsize.simulator.many import Start
+from capsize.simulator.drivers.batch import Start
+from capsize.simulator.drivers.core import Answer, Core, CoreDied, Event
 from capsize.simulator.run import NODES_MOST, Run
 
 Exchange = tuple[Event, Answer]

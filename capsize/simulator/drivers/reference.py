@@ -38,10 +38,10 @@ from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
 from capsize.raft.storage import DiskStorage
 from capsize.simulator import nemesis
-from capsize.simulator.core import ACCEPTS, REQUESTS, About, Answer
-from capsize.simulator.core import Event as ProtocolEvent
+from capsize.simulator.drivers.core import ACCEPTS, REQUESTS, About, Answer
+from capsize.simulator.drivers.core import Event as ProtocolEvent
+from capsize.simulator.drivers.tracing import EventTracer, Shown
 from capsize.simulator.files import SimulatedFiles
-from capsize.simulator.tracing import EventTracer, Shown
 
 WORD = "raft"
 """The word for this core, where a command line stands for others."""

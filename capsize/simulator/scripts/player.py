@@ -16,11 +16,19 @@ from typing import Any
 
 from capsize.diagnosis.elections import Candidacy
 from capsize.simulator.clients import Request
-from capsize.simulator.core import About, Answer, Event
+from capsize.simulator.drivers.core import About, Answer, Event
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.run import NODES_MOST, TICK_LATE_US, Run, Settings
-from capsize.simulator.script import ON, Action, Line, Script
-from capsize.simulator.single_faults import ANYWHERE, AWAY, EARLY_MS, MESSAGES, Crashes, Decision, ScriptedClients
+from capsize.simulator.scripts.parser import ON, Action, Line, Script
+from capsize.simulator.scripts.single_faults import (
+    ANYWHERE,
+    AWAY,
+    EARLY_MS,
+    MESSAGES,
+    Crashes,
+    Decision,
+    ScriptedClients,
+)
 from capsize.simulator.traffic import Flood
 
 HOP_US = 1_000

@@ -1,4 +1,4 @@
-"""The driver around a compiled module: `python -m capsize.simulator.wasm MODULE` speaks the protocol of a core."""
+"""The driver around a compiled module: `python -m capsize.simulator.drivers.wasm MODULE` speaks the protocol of a core."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 import orjson
 
-from capsize.simulator.wasm.life import Ended, Life, Program, Spinning
+from capsize.simulator.drivers.wasm.incarnation import Ended, Life, Program, Spinning
 
 SPIN_S = 3.0
 """CPU time after which one event counts as a loop without an end. A usual event takes 0.1 ms."""
