@@ -249,7 +249,7 @@ def logs(folder: Path, *, count: int = 1_000_000) -> int:
 # -- simulator -----------------------------------------------------------------------------------------------------
 def simulated(seed: int) -> tuple[bool, float]:
     """Simulate and judge one run of five nodes and 300 operations; return whether it was valid, and its CPU seconds."""
-    from capsize.campaign.simulated_core import simulated_core
+    from capsize.campaign.testbeds.simulated import simulated_core
 
     began, testbed = time.process_time(), simulated_core("raft", nodes=5, operations=300)
     outcome = testbed.carry_out(testbed.draw(seed))
@@ -272,7 +272,7 @@ def simulator(_: Path, *, runs: int = 200) -> int:
 
 def core(command: str, *, runs: int = 12) -> int:
     """Print how many runs a minute one core simulates and judges: 5 nodes, 100 requests a second, faults."""
-    from capsize.campaign.simulated_core import SimulatedCore, open_core
+    from capsize.campaign.testbeds.simulated import SimulatedCore, open_core
     from capsize.campaign.trial import Trial
     from capsize.gc_pause import uncollected
     from capsize.simulator.drivers.batch import SideBySide

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from capsize.campaign.shrink import Tally
+from capsize.campaign.shrink.shrinker import Tally
 from capsize.errors import AdapterError, UsageError
 
 SURE = 0.95

@@ -20,8 +20,8 @@ from typing import Any, NoReturn
 
 import psutil
 
-from capsize.campaign.library import TOGETHER, simulated_library
-from capsize.campaign.simulated_core import SimulatedCore, close
+from capsize.campaign.hunt.library import TOGETHER, simulated_library
+from capsize.campaign.testbeds.simulated import SimulatedCore, close
 from capsize.campaign.trial import TrialResult
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, in_words

@@ -13,8 +13,8 @@ from typing import Any
 import click
 
 from capsize.campaign.bisect import SURE, Bisected, Bisection, at_most, tries_for
-from capsize.campaign.finding import FILE, HuntFinding
-from capsize.campaign.real_nodes import RealNodes
+from capsize.campaign.hunt.finding import FILE, HuntFinding
+from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.trial import Trial
 from capsize.campaign.workers import in_order, open_workers
 from capsize.cli import options

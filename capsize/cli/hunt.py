@@ -16,11 +16,11 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from capsize.campaign.hunt import Hunt, Limits, claim_folder
-from capsize.campaign.library import with_library
-from capsize.campaign.real_nodes import RealNodes, real_nodes
-from capsize.campaign.search import Testbed
-from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.hunt.library import with_library
+from capsize.campaign.hunt.loop import Hunt, Limits, claim_folder
+from capsize.campaign.hunt.search import Testbed
+from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
+from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
@@ -107,7 +107,7 @@ def hunt(
     name = config.name or f"hunt-{short or _short_name(config.system)}"
     with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as crew:
         if simulated:
-            from capsize.campaign.groups import Groups
+            from capsize.campaign.batches import Groups
 
             testbed, why = _simulator(core, config, given)
             crew = Groups(crew)

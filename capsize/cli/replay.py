@@ -12,8 +12,8 @@ from typing import Any
 
 import click
 
-from capsize.campaign.shrink import Shrunk, as_struck, resolved
-from capsize.campaign.shrink import shrink as search
+from capsize.campaign.shrink.shrinker import Shrunk, as_struck, resolved
+from capsize.campaign.shrink.shrinker import shrink as search
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cli.run import carried_out

@@ -13,10 +13,10 @@ from typing import Any
 
 import click
 
-from capsize.campaign.earlier_trials import is_earlier, translated
-from capsize.campaign.groups import in_groups
-from capsize.campaign.simulated_core import SimulatedCore, messages_shown, simulated_core
-from capsize.campaign.stamp import why_gone
+from capsize.campaign.batches import in_groups
+from capsize.campaign.testbeds.fingerprint import why_gone
+from capsize.campaign.testbeds.legacy_trials import is_earlier, translated
+from capsize.campaign.testbeds.simulated import SimulatedCore, messages_shown, simulated_core
 from capsize.campaign.trial import Trial, TrialResult, read_trial
 from capsize.cli import options, outputs
 from capsize.cli.progress import Progress
@@ -203,7 +203,7 @@ def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str:
 
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
     """Return the testbed for the system's library. Options that the system does not know are settings of the core."""
-    from capsize.campaign.library import simulated_library
+    from capsize.campaign.hunt.library import simulated_library
 
     own = {name: value for name, value in pairs.items() if name in load(system).options}
     return simulated_library(system, own, fixed={name: pairs[name] for name in pairs if name not in own}, **given)
@@ -221,7 +221,7 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
 
 def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
     """Return the runs of scripts: all, the first `runs`, or those from a seed on."""
-    from capsize.campaign.scripted_trials import chosen_scripts, possible, trials_of
+    from capsize.campaign.testbeds.scripts import chosen_scripts, possible, trials_of
 
     scripts = possible(testbed, chosen_scripts(words))
     if not scripts:

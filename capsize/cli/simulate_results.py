@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from capsize.campaign.fruitless import Fruitless
+from capsize.campaign.hunt.never_succeeded import Fruitless
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of

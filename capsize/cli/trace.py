@@ -84,8 +84,8 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 
 def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
     """Return the events of a script on the reference Raft without bugs, and index and term of the script's commands."""
-    from capsize.campaign.scripted_trials import plain_trials, played
-    from capsize.campaign.simulated_core import simulated_core
+    from capsize.campaign.testbeds.scripts import plain_trials, played
+    from capsize.campaign.testbeds.simulated import simulated_core
     from capsize.simulator.drivers.reference import WORD
     from capsize.simulator.scripts.parser import named_script
 

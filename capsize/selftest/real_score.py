@@ -19,8 +19,8 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.finding import BY_TIME
-from capsize.campaign.real_nodes import anomaly_names
+from capsize.campaign.hunt.finding import BY_TIME
+from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.campaign.scripted_trials import plain_trials
-from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.testbeds.scripts import plain_trials
+from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.checker.liveness.stall import STALLS
 from capsize.raft import mutants

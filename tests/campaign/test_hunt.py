@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.hunt import FINDINGS, GENERATION, HUNT, Hunt, Limits, claim_folder, folder_of
+from capsize.campaign.hunt.loop import FINDINGS, GENERATION, HUNT, Hunt, Limits, claim_folder, folder_of
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.cli import invoke
 from capsize.cli.hunt import as_text
@@ -358,7 +358,7 @@ def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path)
 
 
 def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.campaign.hunt.FREE_BYTES", 1 << 60)
+    monkeypatch.setattr("capsize.campaign.hunt.loop.FREE_BYTES", 1 << 60)
     testbed = Table()
     testbed.root = tmp_path
     hunt(tmp_path, testbed, ignore=["lost-write"]).go_on(Limits(60, runs=9))
@@ -413,7 +413,7 @@ def test_a_hunt_that_never_ran_a_trial_does_not_wait(tmp_path: Path, pauses: lis
 def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
     tmp_path: Path, pauses: list[float], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.campaign.hunt.WRITE_S", -1.0)
+    monkeypatch.setattr("capsize.campaign.hunt.loop.WRITE_S", -1.0)
     write = store.write_json
 
     def full(path: Path, data: dict[str, Any]) -> None:

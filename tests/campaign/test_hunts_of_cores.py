@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.fruitless import RUNS, Fruitless
-from capsize.campaign.groups import Groups
-from capsize.campaign.hunt import Hunt, Limits
-from capsize.campaign.simulated_core import close, simulated_core
-from capsize.campaign.stamp import GONE, stamp_of, why_gone
+from capsize.campaign.batches import Groups
+from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.never_succeeded import RUNS, Fruitless
+from capsize.campaign.testbeds.fingerprint import GONE, stamp_of, why_gone
+from capsize.campaign.testbeds.simulated import close, simulated_core
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess
 from capsize.cli import invoke

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign import library
-from capsize.campaign.hunt import Hunt, Limits
-from capsize.campaign.library import WithLibrary, simulated_library, with_library
-from capsize.campaign.real_nodes import RealNodes
-from capsize.campaign.simulated_core import RUNS
+from capsize.campaign.hunt import library
+from capsize.campaign.hunt.library import WithLibrary, simulated_library, with_library
+from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.testbeds.real_nodes import RealNodes
+from capsize.campaign.testbeds.simulated import RUNS
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig

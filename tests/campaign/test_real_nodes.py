@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.hunt import Hunt, Limits
+from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.matrix import matrix
-from capsize.campaign.real_nodes import anomaly_names, real_nodes, situations, why_unknown
+from capsize.campaign.testbeds.real_nodes import anomaly_names, real_nodes, situations, why_unknown
 from capsize.cli.options import run_config
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.loading.find import system_words

@@ -7,7 +7,7 @@ import random
 from dataclasses import replace
 from pathlib import Path
 
-from capsize.campaign.search import GENERATION, Search
+from capsize.campaign.hunt.search import GENERATION, Search
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step

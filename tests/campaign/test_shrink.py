@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 import pytest
 
-from capsize.campaign.shrink import Candidate, Memory, Shrinker, Tally, resolved, seen_at_s
+from capsize.campaign.shrink.shrinker import Candidate, Memory, Shrinker, Tally, resolved, seen_at_s
 from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.errors import UsageError
@@ -228,7 +228,7 @@ def test_a_kept_run_is_shrunk_by_one_command(
         anomalies = (Anomaly("stale-read", ("because",)),) if wrong else ()
         return Finished(config, folder, Verdict("run", {Axis.SAFETY: Finding(not wrong)}, anomalies), None)
 
-    monkeypatch.setattr("capsize.campaign.shrink.run", run)
+    monkeypatch.setattr("capsize.campaign.shrink.shrinker.run", run)
     assert invoke(["replay", str(folder), "--shrink", "--accept", "1/1", "--json"]) == 0
     answer = json.loads(capsys.readouterr().out)
     assert (answer["from_faults"], answer["faults"], answer["came_back"], answer["tries"]) == (4, 1, 1, 1)
@@ -242,7 +242,7 @@ def test_a_kept_run_is_shrunk_by_one_command(
     def ended(*_: object, **given: object) -> NoReturn:
         raise EndedEarly("interrupted by SIGTERM before the load began")
 
-    monkeypatch.setattr("capsize.campaign.shrink.run", ended)
+    monkeypatch.setattr("capsize.campaign.shrink.shrinker.run", ended)
     (folder / "shrink.json").unlink()
     assert invoke(["replay", str(folder), "--shrink"]) == 255
     assert "before the load began; run the same command to continue" in capsys.readouterr().err

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from capsize.campaign.shrink import as_struck, resolved
+from capsize.campaign.shrink.shrinker import as_struck, resolved
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
 

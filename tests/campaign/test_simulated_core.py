@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.simulated_core import SimulatedCore, close, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, close, simulated_core
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import AdapterError, UsageError

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.finding import HuntFinding
-from capsize.campaign.shrink import Tally
+from capsize.campaign.hunt.finding import HuntFinding
+from capsize.campaign.shrink.shrinker import Tally
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig

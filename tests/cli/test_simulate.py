@@ -12,8 +12,8 @@ from typing import cast
 
 import pytest
 
-from capsize.campaign.groups import MOST, in_groups
-from capsize.campaign.simulated_core import SimulatedCore
+from capsize.campaign.batches import MOST, in_groups
+from capsize.campaign.testbeds.simulated import SimulatedCore
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.cli.simulate_results import Results

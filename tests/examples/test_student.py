@@ -13,7 +13,7 @@ from types import ModuleType
 
 import pytest
 
-from capsize.campaign.simulated_core import SimulatedCore, close, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, close, simulated_core
 from capsize.campaign.trial import TrialResult
 from capsize.simulator.nemesis import load
 

@@ -9,8 +9,8 @@ from typing import Any
 
 from directed.manual import ManualSimulation
 
-from capsize.campaign import simulated_run
-from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.testbeds import simulated_store
+from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.trial import Trial
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
@@ -73,11 +73,11 @@ def first_run(bug: str, wanted: Callable[[Anomaly], bool], since: int = 0) -> Si
 def keep(outcome: Simulated, folder: Path) -> dict[str, Any]:
     """Write the run as a store folder, its anomalies explained; return its verdict as JSON."""
     nodes = [node.name for node in outcome.run.nodes.values()]
-    return simulated_run.keep(
+    return simulated_store.keep(
         outcome.verdict, outcome.history, outcome.recorded, nodes, folder, seed=outcome.run.seed
     )  # fmt: skip
 
 
 def keep_simulation(sim: ManualSimulation, folder: Path) -> dict[str, Any]:
     """Write what was played in a simulation as a store folder; return its verdict as JSON."""
-    return simulated_run.keep(sim.verdict(), sim.history(), sim.recorded, sim.names, folder)
+    return simulated_store.keep(sim.verdict(), sim.history(), sim.recorded, sim.names, folder)

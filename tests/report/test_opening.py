@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from simulated import keep, simulated
 
-from capsize.campaign.finding import HuntFinding
-from capsize.campaign.issue import open_report_with
+from capsize.campaign.hunt.finding import HuntFinding
+from capsize.campaign.hunt.issue import open_report_with
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.history.store import read_json, write_json
 from capsize.nemesis.schedule import Schedule

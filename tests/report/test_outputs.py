@@ -14,9 +14,9 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from capsize import campaign
-from capsize.campaign import finding as hunted
 from capsize.campaign.bisect import Bisected, Tally
-from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.hunt import finding as hunted
+from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.trial import TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.bisect import as_data

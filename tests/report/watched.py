@@ -14,7 +14,7 @@ from unittest.mock import patch
 import simulated
 from simulated import healed_at_once
 
-from capsize.campaign.simulated_core import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.tracing import EventTracer

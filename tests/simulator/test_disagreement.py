@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.simulated_core import SimulatedCore, open_core, words_for
+from capsize.campaign.testbeds.simulated import SimulatedCore, open_core, words_for
 from capsize.diagnosis.disagreement import Applied, Leadership, Loss, Reports, why_entries_differ
 from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis

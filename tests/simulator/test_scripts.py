@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.scripted_trials import chosen_scripts, plain_trials, played, promising, trials_of
-from capsize.campaign.simulated_core import SimulatedCore, simulated_core
+from capsize.campaign.testbeds.scripts import chosen_scripts, plain_trials, played, promising, trials_of
+from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_core
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import UsageError

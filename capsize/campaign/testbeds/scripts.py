@@ -7,7 +7,7 @@ from itertools import chain, islice, zip_longest
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.simulated_core import SimulatedCore, driver
+from capsize.campaign.testbeds.simulated import SimulatedCore, driver
 from capsize.campaign.trial import Trial
 from capsize.history.store import read_given
 from capsize.nemesis.schedule import Schedule

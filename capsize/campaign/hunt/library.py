@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.real_nodes import RealNodes
-from capsize.campaign.search import Testbed
-from capsize.campaign.simulated_core import RUNS, SimulatedCore, driver, simulated_core
+from capsize.campaign.hunt.search import Testbed
+from capsize.campaign.testbeds.real_nodes import RealNodes
+from capsize.campaign.testbeds.simulated import RUNS, SimulatedCore, driver, simulated_core
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import library_words

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from capsize.campaign.shrink import Candidate, Shrinker
+from capsize.campaign.shrink.shrinker import Candidate, Shrinker
 from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.simulator.run import Run
 

@@ -27,11 +27,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.finding import FILE, HuntFinding
-from capsize.campaign.fruitless import Fruitless
-from capsize.campaign.issue import issue, open_report_with, what_was_seen
-from capsize.campaign.search import Combines, Search, Shrinks, Smallest, Stamped, Testbed
-from capsize.campaign.stamp import GONE, why_gone
+from capsize.campaign.hunt.finding import FILE, HuntFinding
+from capsize.campaign.hunt.issue import issue, open_report_with, what_was_seen
+from capsize.campaign.hunt.never_succeeded import Fruitless
+from capsize.campaign.hunt.search import Combines, Search, Shrinks, Smallest, Stamped, Testbed
+from capsize.campaign.testbeds.fingerprint import GONE, why_gone
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
 from capsize.cluster.backends.run_manifest import ProcessIdentity

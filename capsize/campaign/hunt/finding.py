@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.shrink import Candidate, Memory, Shrinker, Tally, seen_at_s
+from capsize.campaign.shrink.shrinker import Candidate, Memory, Shrinker, Tally, seen_at_s
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
 from capsize.history import store

@@ -21,11 +21,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from capsize.campaign.earlier_trials import is_earlier, translated
-from capsize.campaign.real_nodes import anomaly_names
-from capsize.campaign.shrink import Candidate
-from capsize.campaign.simulated_shrink import Failing, SimulatedShrinker
-from capsize.campaign.stamp import Stamp, stamp_of
+from capsize.campaign.shrink.shrinker import Candidate
+from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
+from capsize.campaign.testbeds.fingerprint import Stamp, stamp_of
+from capsize.campaign.testbeds.legacy_trials import is_earlier, translated
+from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE, explained
 from capsize.checker.models import MODELS
@@ -143,7 +143,7 @@ class SimulatedCore:
 
     def beginning(self) -> Iterator[Trial]:
         """Yield the most promising runs of all scripts, unless the user chose faults or sizes."""
-        from capsize.campaign.scripted_trials import promising  # it needs this class
+        from capsize.campaign.testbeds.scripts import promising  # it needs this class
 
         chosen = self.words != words_for(self.says) or self.nodes is not None or self.operations is not None
         return iter(()) if chosen else promising(self)
@@ -254,7 +254,7 @@ class SimulatedCore:
 
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
         """Write a trial as a run of the store, with its report. Raises EndedEarly after a signal."""
-        from capsize.campaign.simulated_run import keep
+        from capsize.campaign.testbeds.simulated_store import keep
         from capsize.report.html.page import write_html
 
         # A hunt may use the other driver at the same time.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 
-from capsize.campaign.finding import HuntFinding
-from capsize.campaign.real_nodes import anomaly_names
-from capsize.campaign.shrink import SETTINGS
+from capsize.campaign.hunt.finding import HuntFinding
+from capsize.campaign.shrink.shrinker import SETTINGS
+from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.trial import TRIAL
 from capsize.diagnosis.catalog import anomaly_name, meaning_of, meaning_of_finding
 from capsize.diagnosis.root_cause.parts import without_rule

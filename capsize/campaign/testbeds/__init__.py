@@ -1,0 +1,1 @@
+"""Where trials run: on real nodes, or in the simulator."""
