@@ -60,7 +60,7 @@ $(VENV)/.runtime: $(VENV)/.made pyproject.toml
 	@echo "installing capsize and what it needs into $(VENV); once, about a minute"
 	@$(PIP) install --no-compile --editable .
 	@# Python keeps the bytecode of what it imports, so the first check and the first run start as fast as all others.
-	@$(BIN)/python -c 'import capsize.cli.check, capsize.run.runner, capsize.report.html.page, docker'
+	@$(BIN)/python -c 'import capsize.cli.commands.check, capsize.run.runner, capsize.report.html.page, docker'
 	@echo 'installed: $(BIN)/capsize; to type only capsize: export PATH="$(CURDIR)/$(BIN):$$PATH"'
 	@touch $@
 

@@ -15,7 +15,7 @@ import pytest
 from capsize.campaign.hunt.loop import FINDINGS, GENERATION, HUNT, Hunt, Limits, claim_folder, folder_of
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.cli import invoke
-from capsize.cli.hunt import as_text
+from capsize.cli.commands.hunt import as_text
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -440,7 +440,7 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
             self.found = bool(result.alarms)
             return result
 
-    monkeypatch.setattr("capsize.cli.hunt._real", lambda *_: (Dying(), "a table"))
+    monkeypatch.setattr("capsize.cli.commands.hunt._real", lambda *_: (Dying(), "a table"))
     assert invoke(["hunt", "--store", str(tmp_path), "--seed", "7"]) == 1
     first, found, *_ = capsys.readouterr().out.splitlines()
     assert first.startswith("FOUND ")

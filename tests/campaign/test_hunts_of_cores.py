@@ -21,7 +21,7 @@ from capsize.campaign.testbeds.simulated import close, simulated_core
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess
 from capsize.cli import invoke
-from capsize.cli.hunt import as_text
+from capsize.cli.commands.hunt import as_text
 from capsize.nemesis.schedule import Schedule
 
 PRIMARY = (Path(__file__).parents[1] / "fakes" / "primary_core.py").read_text()

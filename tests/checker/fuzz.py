@@ -30,7 +30,7 @@ from capsize.checker.online import PrefixChecker
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
-from capsize.cli.judgement import judge_path
+from capsize.cli.checking.path_result import judge_path
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Validity, Verdict, gravest
 from capsize.workloads import WORKLOADS

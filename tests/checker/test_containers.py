@@ -17,7 +17,7 @@ from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models import MODELS, as_delivered
 from capsize.checker.online import PrefixChecker
-from capsize.cli.judgement import judge_path
+from capsize.cli.checking.path_result import judge_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, Outcome, Value

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.cli.judgement import judge_path
+from capsize.cli.checking.path_result import judge_path
 
 READ = ":f :read, :value nil"
 

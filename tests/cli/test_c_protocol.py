@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cli.init_core import TEMPLATES
+from capsize.cli.scaffold.driver import TEMPLATES
 from capsize.diagnosis.crash_output import shortened, signature
 from capsize.simulator.drivers.core import CoreDied, Driver
 

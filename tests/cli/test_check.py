@@ -13,7 +13,7 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.cli import invoke
-from capsize.cli.check import parse_budget
+from capsize.cli.commands.check import parse_budget
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl

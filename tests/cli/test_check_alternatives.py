@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from capsize.cli import invoke
-from capsize.cli.check_log import CheckedLog
+from capsize.cli.checking.ambiguity.checked_log import CheckedLog
 
 Record = dict[str, Any]
 

@@ -13,7 +13,7 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.cli import invoke
-from capsize.cli.check_time_limit import FIRST_STEPS, judged_in_time
+from capsize.cli.checking.time_limit import FIRST_STEPS, judged_in_time
 from capsize.errors import CapsizeError, HistoryError
 from capsize.history.verdict import Axis, Finding, Verdict
 

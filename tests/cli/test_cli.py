@@ -14,10 +14,10 @@ import pytest
 
 from capsize.campaign import RunOutcome, matrix
 from capsize.cli import invoke
-from capsize.cli.campaign import not_tested, table
 from capsize.cli.commands import COMMANDS, command_line
+from capsize.cli.commands.campaign import not_tested, table
+from capsize.cli.commands.run import as_text, carried_out
 from capsize.cli.progress import Progress, line
-from capsize.cli.run import as_text, carried_out
 from capsize.cluster.announce import announced
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
@@ -169,7 +169,7 @@ def test_an_error_of_our_own_keeps_its_traceback_and_never_exits_1(
     def broken(*args: object, **settings: object) -> None:
         raise AssertionError("ours")
 
-    monkeypatch.setattr("capsize.cli.listing._shelf", broken)
+    monkeypatch.setattr("capsize.cli.commands.listing._shelf", broken)
     assert invoke(["list", "faults"]) == 255
     assert "AssertionError: ours" in capsys.readouterr().err
 
@@ -221,7 +221,7 @@ def test_the_command_of_a_stored_campaign_names_its_seed(
         kept[:] = [*argv, str(configs[0].seed)]
         return []
 
-    monkeypatch.setattr("capsize.cli.campaign.carry_out", carry_out)
+    monkeypatch.setattr("capsize.cli.commands.campaign.carry_out", carry_out)
     words = ["campaign", "--backend", "local", "--store", str(tmp_path), *given]
     monkeypatch.setattr("sys.argv", ["capsize", *words])
     invoke(words)

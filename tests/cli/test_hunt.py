@@ -98,6 +98,6 @@ def test_a_hunt_in_a_described_system_and_its_runs_share_a_folder_under_that_sys
         names.append(config.name)
         raise UsageError("enough")
 
-    monkeypatch.setattr("capsize.cli.hunt._real", testbed)
+    monkeypatch.setattr("capsize.cli.commands.hunt._real", testbed)
     assert invoke(["hunt", "--system", str(described), "--store", str(tmp_path / "store")]) == 254
     assert names == ["hunt-my-raft"]

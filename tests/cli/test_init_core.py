@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
-from capsize.cli.init_core import CORES, TEMPLATES
+from capsize.cli.scaffold.driver import CORES, TEMPLATES
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "cores"
 SHARED = {

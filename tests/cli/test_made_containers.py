@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from capsize.cli.made_containers import MadeContainers, made_containers
+from capsize.cli.scaffold.discover_containers import MadeContainers, made_containers
 from capsize.cluster.backends import docker_engine
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.cli.replay import step_in_words
+from capsize.cli.commands.replay import step_in_words
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.trigger import BecomesLeader

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cli.running import Server, as_node
+from capsize.cli.scaffold.discover_processes import Server, as_node
 
 MEMBERS = ",".join(f"infra{n}=http://127.0.0.1:{n}2380" for n in (1, 2, 3))
 

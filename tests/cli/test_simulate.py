@@ -81,7 +81,7 @@ def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
             valid: Validity = "unknown" if number < weak else True
             yield replace(result(trial.seed, valid=valid), figures=sums)
 
-    monkeypatch.setattr("capsize.cli.simulate.in_groups", carried_out)
+    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", carried_out)
     assert invoke(["simulate", "--runs", "4", "--seed", "0"]) == code
     assert ("UNKNOWN" in capsys.readouterr().out) is (code == 2)
 
@@ -97,7 +97,7 @@ def test_after_ctrl_c_the_finished_runs_are_printed(
             yield replace(found, figures=sums)
         signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr("capsize.cli.simulate.in_groups", carried_out)
+    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", carried_out)
     assert invoke(["simulate", "--runs", "9", "--seed", "0"]) == (2 if valid else 1)
     out = capsys.readouterr().out
     assert "2 simulated runs of the reference Raft, " in out

@@ -71,7 +71,7 @@ def test_a_broken_pipe_inside_a_command_is_never_an_exit_code_1(
     def broken(*args: object) -> None:
         raise BrokenPipeError(32, "Broken pipe")
 
-    monkeypatch.setattr("capsize.cli.listing._shelf", broken)
+    monkeypatch.setattr("capsize.cli.commands.listing._shelf", broken)
     assert invoke(["list", "faults"]) == 255
     assert "BrokenPipeError" in capsys.readouterr().err
 
@@ -82,7 +82,7 @@ def test_ctrl_c_before_anything_began_is_one_line_and_255(
     def pressed(*args: object) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("capsize.cli.listing._shelf", pressed)
+    monkeypatch.setattr("capsize.cli.commands.listing._shelf", pressed)
     assert invoke(["list", "faults"]) == 255
     assert capsys.readouterr().err == "capsize: interrupted\n"
     monkeypatch.setattr("capsize.cli.invoke", pressed)

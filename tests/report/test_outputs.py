@@ -19,7 +19,7 @@ from capsize.campaign.hunt import finding as hunted
 from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.trial import TrialResult, read_trial
 from capsize.cli import invoke
-from capsize.cli.bisect import as_data
+from capsize.cli.commands.bisect import as_data
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.schedule import Schedule
 from capsize.report.junit import junit_xml

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
-from capsize.cli.judgement import judge_path
+from capsize.cli.checking.path_result import judge_path
 
 from .edn_text import edn
 

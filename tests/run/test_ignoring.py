@@ -110,7 +110,7 @@ def test_a_campaign_passes_a_known_bug_and_still_sees_a_new_one(
         for config, anomalies in zip(configs, [(KNOWN,), last], strict=True):
             yield RunOutcome(config, replace(finished(tmp_path, *anomalies), config=config))
 
-    monkeypatch.setattr("capsize.cli.campaign.carry_out", carry_out)
+    monkeypatch.setattr("capsize.cli.commands.campaign.carry_out", carry_out)
     assert invoke(["campaign", "--runs", "2", "--backend", "local", "--ignore", "old-reads"]) == code
     out = capfd.readouterr().out
     assert out.startswith(word)

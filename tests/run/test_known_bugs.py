@@ -15,7 +15,7 @@ from fake_cluster import FakeSystem, World, cluster_of
 from capsize.analysis.analyze import judge
 from capsize.analysis.coverage_gaps import traits_of
 from capsize.analysis.known_bugs import with_known_bugs
-from capsize.cli.run import as_text
+from capsize.cli.commands.run import as_text
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.node import Node

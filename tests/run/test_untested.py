@@ -10,7 +10,7 @@ from fake_cluster import World, cluster_of
 
 from capsize.analysis.coverage_gaps import most_lost_power, untested, untested_by_all, unverified_snapshots
 from capsize.campaign import matrix
-from capsize.cli.run import as_data, as_text
+from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig
 from capsize.errors import Refused

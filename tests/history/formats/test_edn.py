@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cli.judgement import judge_path
+from capsize.cli.checking.path_result import judge_path
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import read_history

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cli.init_core import TEMPLATES
+from capsize.cli.scaffold.driver import TEMPLATES
 from capsize.simulator.disk import Disk
 from capsize.simulator.drivers.core import CoreDied, Driver
 from capsize.simulator.drivers.wasm.compiled import BUILD

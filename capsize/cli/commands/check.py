@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from capsize.cli import options
-from capsize.cli.checking import check_histories, parse_budget
+from capsize.cli.checking.paths import check_histories, parse_budget
 from capsize.history.formats import FORMATS
 
 __all__ = ["check", "parse_budget"]

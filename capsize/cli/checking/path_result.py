@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.cli.check_doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
-from capsize.cli.check_notes import notes_on
+from capsize.cli.checking.ambiguity.doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
+from capsize.cli.checking.notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
@@ -26,8 +26,8 @@ from capsize.text.formatting import count
 if TYPE_CHECKING:
     from capsize.analysis.consistency_model import Criterion
     from capsize.checker.budget import Budget
-    from capsize.cli.check_reading import Kind
-    from capsize.cli.check_refusal import Refusal
+    from capsize.cli.checking.reading import Kind
+    from capsize.cli.checking.refusal import Refusal
     from capsize.history.formats.mapping.options import Chosen
 
 Progress = Callable[[int, int], None]
@@ -75,7 +75,7 @@ class Judgement:
         lines = [first_line(self.word, *facts)]
         lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
         if self.kinds:
-            from capsize.cli.check_reading import reading_lines
+            from capsize.cli.checking.reading import reading_lines
 
             lines += reading_lines(self.kinds)
         if back := figures.get("clock_ran_back"):
@@ -134,7 +134,7 @@ class Request:
 
         if self.time_limit_s is None:
             return judge(self.budget, confirm_and_take)
-        from capsize.cli.check_time_limit import judged_in_time
+        from capsize.cli.checking.time_limit import judged_in_time
 
         take(verdict := judged_in_time(judge, self.budget, self.time_limit_s, confirm))
         return verdict
@@ -199,7 +199,7 @@ def judge_path(
 def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | None:
     """Return what capsize saw in a log whose shape it has refused."""
     from capsize.analysis.consistency_model import Undecided
-    from capsize.cli.check_refusal import refusal_of
+    from capsize.cli.checking.refusal import refusal_of
 
     if isinstance(error, Undecided) or not path.is_file() or request.format not in ("", "operations", "json", "edn"):
         return None
@@ -301,8 +301,8 @@ def _refuse_if_in_doubt(
 ) -> None:
     """Raise HistoryError if a reading that the user has not ruled out gives the opposite verdict."""
     from capsize.checker.budget import Budget
-    from capsize.cli.check_alternatives import refuse_if_in_doubt
-    from capsize.cli.check_log import CheckedLog
+    from capsize.cli.checking.ambiguity.alternatives import refuse_if_in_doubt
+    from capsize.cli.checking.ambiguity.checked_log import CheckedLog
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
     if not valid and format == "operations" and not request.model:
@@ -333,6 +333,6 @@ def _criteria(history: History, request: Request, format: str, progress: Progres
 
 
 def _kinds(history: History) -> tuple[Kind, ...]:
-    from capsize.cli.check_reading import kinds_in
+    from capsize.cli.checking.reading import kinds_in
 
     return kinds_in(history)

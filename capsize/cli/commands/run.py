@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from capsize.analysis.ignoring import Ignored
-from capsize.cli import options, outputs
+from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig
 from capsize.report.text import not_tested, render, unchecked
@@ -49,9 +49,9 @@ def run(
     began = time.monotonic()
 
     def deliver(finished: Finished) -> None:
-        result = outputs.of_run(finished.config, finished, time.monotonic() - began, ignore=ignore)
+        result = ci_output.of_run(finished.config, finished, time.monotonic() - began, ignore=ignore)
         note = "; ".join(filter(None, [*unchecked(finished.verdict), not_tested(finished.verdict)]))
-        outputs.deliver(
+        ci_output.deliver(
             [result], title=f"capsize run {config.workload}", repeat="", junit=junit, summary=summary, note=note
         )
 

@@ -12,7 +12,7 @@ from capsize.report.html import page as html
 from capsize.report.issue import write_issue
 
 if TYPE_CHECKING:
-    from capsize.cli.judgement import Judgement
+    from capsize.cli.checking.path_result import Judgement
 
 UNTIMED = "This history has no times: its events are drawn evenly apart, in their order."
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from capsize.cli.judgement import Judgement
+    from capsize.cli.checking.path_result import Judgement
     from capsize.config import RunConfig
     from capsize.report.result import Result
     from capsize.run.runner import Finished

@@ -15,8 +15,8 @@ import click
 from capsize.campaign.shrink.shrinker import Shrunk, as_struck, resolved
 from capsize.campaign.shrink.shrinker import shrink as search
 from capsize.cli import options
+from capsize.cli.commands.run import carried_out
 from capsize.cli.progress import Progress
-from capsize.cli.run import carried_out
 from capsize.cluster.versions import is_release
 from capsize.config import RunConfig
 from capsize.errors import UsageError

@@ -167,7 +167,7 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
 
     Raises UsageError for options that it does not know, or draws itself.
     """
-    from capsize.cli.simulate import REFERENCE
+    from capsize.cli.commands.simulate import REFERENCE
 
     known = {"options", "seed", "name", "faults", "nodes"} | ({"system", "backend"} if core is None else set())
     about = {item.name: item.metadata["option"] for item in fields(RunConfig) if "option" in item.metadata}

@@ -19,14 +19,14 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from capsize.cli import outputs
-from capsize.cli.check_input import load_function, with_pipes_copied
+from capsize.cli import ci_output
+from capsize.cli.checking.inputs import load_function, with_pipes_copied
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history.store import HISTORY, RUN, read_json
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
-    from capsize.cli.judgement import Judgement
+    from capsize.cli.checking.path_result import Judgement
     from capsize.history.formats.mapping.options import Chosen
 
 BIG_BYTES = 64 << 20
@@ -43,7 +43,7 @@ def check_histories(
     """Judge and print; return the exit code. The arguments are the options of `capsize check`."""
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    from capsize.cli.judgement import judge_path, unmatched_options
+    from capsize.cli.checking.path_result import judge_path, unmatched_options
     from capsize.history.folders import histories_in
     from capsize.history.verdict import gravest_code
 
@@ -84,9 +84,9 @@ def check_histories(
     ]  # fmt: skip
     given = [text for flag, value in given_options if value for text in (flag, value)]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *(["--write"] if write else [])])
-    if outputs.wanted(junit, summary):
-        results = [outputs.of_judgement(judgement) for judgement in judged]
-        outputs.deliver(results, title="capsize check", repeat=repeat, junit=junit, summary=summary)
+    if ci_output.wanted(junit, summary):
+        results = [ci_output.of_judgement(judgement) for judgement in judged]
+        ci_output.deliver(results, title="capsize check", repeat=repeat, junit=junit, summary=summary)
     if as_json:
         files = [judgement.to_json() for judgement in judged]
         print(json.dumps({"version": 1, "command": "check", "files": files, "exit_code": code}))
@@ -280,7 +280,7 @@ def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bo
         raise UsageError(f"--report: {report} is one file for {len(histories)} histories; name a folder")
     files = [path for path in histories if not path.is_dir()]
     if write and files:
-        from capsize.cli.judgement import run_of
+        from capsize.cli.checking.path_result import run_of
 
         if run := run_of(files[0]):
             raise UsageError(f"--write: {files[0]} is the history of a run; use capsize check {run} --write")
@@ -291,7 +291,7 @@ def _with_report(judgement: Judgement, target: Path | None, *, write: bool, alon
     """Return `judgement` with its report written, if the user asked for one. If that fails, print a warning."""
     report: Path | None = None
     if judgement.verdict is not None and (target is not None or write):
-        from capsize.cli.pages import page_path, write_page, write_run
+        from capsize.cli.checking.html_report import page_path, write_page, write_run
 
         try:
             if write:

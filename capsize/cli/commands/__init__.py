@@ -47,7 +47,7 @@ class Commands(click.Group):
         if cmd_name not in COMMANDS:
             raise no_such("command", cmd_name, COMMANDS)
         name = MODULES.get(cmd_name, cmd_name)
-        command: click.Command = getattr(importlib.import_module(f"capsize.cli.{name}"), name)
+        command: click.Command = getattr(importlib.import_module(f"{__name__}.{name}"), name)
         return command
 
 

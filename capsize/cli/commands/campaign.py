@@ -17,9 +17,9 @@ import click
 from capsize.analysis.coverage_gaps import untested_by_all
 from capsize.campaign import RunOutcome, carry_out, matrix, where
 from capsize.campaign.workers import open_workers
-from capsize.cli import options, outputs
+from capsize.cli import ci_output, options
+from capsize.cli.commands.run import as_data
 from capsize.cli.progress import Progress
-from capsize.cli.run import as_data
 from capsize.config import DEFAULT, DEFAULT_RUNS, USUAL, RunConfig
 from capsize.history.store import ISSUE
 from capsize.history.verdict import gravest_code
@@ -83,13 +83,13 @@ def campaign(
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began
-                results.append(outputs.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore))
+                results.append(ci_output.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore))
                 began = time.monotonic()
                 progress.say(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
     code = gravest_code([outcome.exit_code for outcome in outcomes], len(configs))
     notes = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
-    outputs.deliver(
+    ci_output.deliver(
         results, title="capsize campaign", repeat=repeat, junit=junit, summary=summary, note="; ".join(notes)
     )
     if as_json:

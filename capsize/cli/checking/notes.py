@@ -39,7 +39,7 @@ def notes_on(path: Path, format: str, history: History, criterion: Criterion, ve
 
         yield unread_note(history.unread or (unknown_keys(path) if format == "capsize" and not history.options else ()))
     if verdict.valid is not True:
-        from capsize.cli.origins import origins
+        from capsize.cli.checking.row_numbers import origins
 
         yield origins(history, (text for anomaly in verdict.anomalies[:ANOMALIES_SHOWN] for text in anomaly.because))
     if verdict.valid is not False:

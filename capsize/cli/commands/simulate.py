@@ -18,7 +18,7 @@ from capsize.campaign.testbeds.fingerprint import why_gone
 from capsize.campaign.testbeds.legacy_trials import is_earlier, translated
 from capsize.campaign.testbeds.simulated import SimulatedCore, messages_shown, simulated_core
 from capsize.campaign.trial import Trial, TrialResult, read_trial
-from capsize.cli import options, outputs
+from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
 from capsize.cli.simulate_results import Results
 from capsize.cluster.loading.find import load
@@ -156,7 +156,7 @@ def simulate(
             progress.status("writing the report")
             testbed.write_report(results.shown, report, repeat)
     cases, note = results.as_cases(repeating), "; ".join(results.notes)
-    outputs.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note=note)
+    ci_output.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note=note)
     if as_json:
         written = None if report is None else str(report)
         print(json.dumps({"version": 1, "command": "simulate", **results.as_data(), "report": written}))

@@ -16,15 +16,15 @@ from pathlib import Path
 
 import click
 
-from capsize.cli.init_core import CORES, init_core
-from capsize.cli.made_containers import NO_CONTAINERS, made_containers
-from capsize.cli.running import running
+from capsize.cli.scaffold.discover_containers import NO_CONTAINERS, made_containers
+from capsize.cli.scaffold.discover_processes import running
+from capsize.cli.scaffold.driver import CORES, init_core
 from capsize.errors import UsageError
 from capsize.version import __version__
 
 FILL_IN = "https://WHERE-CAPSIZE-IS/capsize"
 """Placeholder in the workflow if this capsize was installed from a folder."""
-TEMPLATES = Path(__file__).parent / "templates"
+TEMPLATES = Path(__file__).parent.parent / "scaffold" / "templates"
 CLIENTS = {
     "python": ("client.py", ("python3", "client.py"), ""),
     "go": ("client.go", ("./client",), "go build -o client client.go"),
@@ -80,7 +80,7 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
     (docs/own-logs.md).
     """
     if reader is not None:
-        from capsize.cli.init_reader import init_reader
+        from capsize.cli.scaffold.reader import init_reader
 
         if core or goroutines or lang:
             raise UsageError("--reader: cannot be combined with --core, --goroutines or --lang")

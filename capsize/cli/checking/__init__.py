@@ -1,0 +1,1 @@
+"""What `capsize check` does with its paths, and what it prints."""

@@ -1,0 +1,1 @@
+"""Refuse a log whose verdict depends on a reading that the user has not settled."""

@@ -1,0 +1,1 @@
+"""The files that `capsize init` writes, and how it finds the user's servers."""
