@@ -39,8 +39,8 @@ from typing import Any
 from rediscoveries import ROOT, ask, findings, linked
 
 from capsize.campaign.matrix import matrix
-from capsize.cluster.packages import once
-from capsize.cluster.toolchains import GO_ENVIRONMENT, build_go, go_command
+from capsize.cluster.fetch.packages import once
+from capsize.cluster.fetch.toolchains import GO_ENVIRONMENT, build_go, go_command
 from capsize.config import DEFAULT_RUNS, RunConfig
 from capsize.errors import AdapterError
 

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 from capsize.cluster.client import Client
-from capsize.cluster.known_bugs import KnownBug
-from capsize.cluster.loading.toml_file import load as from_toml
-from capsize.cluster.node import Command, Completed, Node
-from capsize.cluster.packages import (
+from capsize.cluster.fetch.packages import (
     from_debian,
     from_place,
     from_pypi,
     installed_from_debian,
     libraries_from_debian,
 )
+from capsize.cluster.fetch.toolchains import from_go, from_maven, from_npm, java_runtime, node_js
+from capsize.cluster.known_bugs import KnownBug
+from capsize.cluster.loading.toml_file import load as from_toml
+from capsize.cluster.node import Command, Completed, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json, post_json
 from capsize.cluster.protocols.json_lines import JsonLinesClient, ProgramClient
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream, wait_for_port
 from capsize.cluster.system import Library, NodeStatus, RareState, System, choice, number
-from capsize.cluster.toolchains import from_go, from_maven, from_npm, java_runtime, node_js
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 

@@ -18,15 +18,15 @@ from typing import TYPE_CHECKING
 from capsize.cluster import transfer
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.agent.results import ProcessState
-from capsize.cluster.executables import why_unfit
+from capsize.cluster.fetch.executables import why_unfit
+from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.former_methods import former_method
-from capsize.cluster.platforms import PROBE, Platform
 from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
 if TYPE_CHECKING:
     from capsize.cluster.agent.agent import Agent
-    from capsize.cluster.agent.disk import Disk
+    from capsize.cluster.agent.disks.base import Disk
 
 SIGKILL = 9
 SIGTERM = 15

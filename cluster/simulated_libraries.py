@@ -15,11 +15,11 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import capsize
-from capsize.cluster.cache import fetch, once
-from capsize.cluster.debian import libraries_from_debian
-from capsize.cluster.platforms import fetching_for_this_machine
-from capsize.cluster.toolchains import BUILD_TIMEOUT_S, go_command, go_environment
-from capsize.cluster.versions import is_release
+from capsize.cluster.fetch.cache import fetch, once
+from capsize.cluster.fetch.debian import libraries_from_debian
+from capsize.cluster.fetch.platforms import fetching_for_this_machine
+from capsize.cluster.fetch.toolchains import BUILD_TIMEOUT_S, go_command, go_environment
+from capsize.cluster.fetch.versions import is_release
 from capsize.errors import AdapterError
 
 _PACKAGE = Path(capsize.__file__).parent

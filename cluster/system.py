@@ -20,7 +20,7 @@ from capsize.config import DEFAULT_FAULTS
 from capsize.errors import UsageError
 
 if TYPE_CHECKING:
-    from capsize.cluster.sources import Program
+    from capsize.cluster.fetch.sources import Program
 
 NO_CLOCK_IN_GO: Mapping[str, str] = {
     "clock": "its server is a Go program, which reads the clock without the C library, so it cannot be shifted"

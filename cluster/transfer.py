@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
 from capsize.cluster.agent.protocol import begin
-from capsize.cluster.unpacking import unpack
+from capsize.cluster.fetch.unpacking import unpack
 
 if TYPE_CHECKING:
     from capsize.cluster.agent.agent import Agent

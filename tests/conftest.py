@@ -19,8 +19,8 @@ from typing import Any
 import pytest
 
 from capsize.cluster.backends.local import why_no_fuse
-from capsize.cluster.cache import cache_dir
-from capsize.cluster.platforms import fetch_for
+from capsize.cluster.fetch.cache import cache_dir
+from capsize.cluster.fetch.platforms import fetch_for
 
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE / "fakes"), str(HERE / "selftest" / "scenarios")]  # modules that tests of several folders use

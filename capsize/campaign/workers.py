@@ -31,8 +31,8 @@ from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 from capsize import version
-from capsize.cluster import unpacking
 from capsize.cluster.backends.run_manifest import temporary_folder
+from capsize.cluster.fetch import unpacking
 from capsize.errors import BackendError, CapsizeError, StoreError, UsageError, in_words
 from capsize.history.store import make_store
 from capsize.run import interrupts

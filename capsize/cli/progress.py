@@ -83,7 +83,7 @@ class Progress:
 
     def __enter__(self) -> Progress:
         self._answer = self._until_end.enter_context(adapters_print_to_stderr())
-        builds, handler = logging.getLogger("capsize.cluster.announce"), _Builds(self)
+        builds, handler = logging.getLogger("capsize.cluster.fetch.announce"), _Builds(self)
         builds.addHandler(handler)
         self._until_end.callback(builds.removeHandler, handler)
         self._until_end.callback(builds.setLevel, builds.level)

@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from capsize.cluster.announce import announced
 from capsize.cluster.backends.backend import Backend
+from capsize.cluster.fetch.announce import announced
 from capsize.cluster.system import OPTIONAL, System
 from capsize.doctor import leadership, lifecycle, operating, outcomes
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from capsize.cluster.loading.described import DescribedSystem
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
 from capsize.run.plan.missing_hooks import can_add, missing_hooks, quoted
 from capsize.run.write_probes import declares_election_time

@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator, Mapping
 
 from capsize.cluster.agent.polling import attempts, wait_until
-from capsize.cluster.loading.described import DescribedSystem
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus, open_ports
 from capsize.config import SchedulePattern

@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from capsize.cluster.loading.described import DescribedSystem
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.outcomes import PATIENCE_S, outcome_of

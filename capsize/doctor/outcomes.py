@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from capsize.cluster.client import GRACE_S, Client
-from capsize.cluster.loading.described import DescribedSystem
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import OBJECTS, ExaminedCluster

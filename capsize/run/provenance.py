@@ -10,7 +10,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
 
-from capsize.cluster.loading.described import DescribedSystem
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import System
 from capsize.version import __version__
 

@@ -16,14 +16,14 @@ import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from capsize.cluster.agent.clock import Clock, why_not_preloaded
-from capsize.cluster.agent.disk import Disk
-from capsize.cluster.agent.ext4_disk import Ext4Disk
+from capsize.cluster.agent.disks.base import Disk
+from capsize.cluster.agent.disks.ext4 import Ext4Disk
+from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.files import Files, empty
-from capsize.cluster.agent.firewall import Firewall, chain_of
-from capsize.cluster.agent.fuse_disk import FuseDisk
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.limits import ControlGroup
-from capsize.cluster.agent.link_probes import LinkProbes
+from capsize.cluster.agent.links.firewall import Firewall, chain_of
+from capsize.cluster.agent.links.probes import LinkProbes
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants
 from capsize.cluster.agent.protocol import request
@@ -241,7 +241,7 @@ class Agent:
 
         `how` is "torn", "flip" or "cut", and `traces` are names of files in the log directory (see `damage.py`).
         """
-        from capsize.cluster.agent.damage import damage  # here, so that the agent starts faster
+        from capsize.cluster.agent.disks.damage import damage  # here, so that the agent starts faster
 
         paths = [os.path.join(self.root, "log", name) for name in traces]
         done = damage(*self.stopped_data(), how, pattern, seed, paths)
@@ -251,7 +251,7 @@ class Agent:
     @request("disk", within_s=40.0)
     def repair(self, done: Damage) -> bool:
         """Undo a damage; the system must be stopped. Return False if it has changed the file meanwhile."""
-        from capsize.cluster.agent.damage import repair
+        from capsize.cluster.agent.disks.damage import repair
 
         repaired = repair(*self.stopped_data(), done)
         self.disk.settle()

@@ -18,9 +18,10 @@ def agent_archive() -> bytes:
 
     Its modules run under Python 3.8 and import only the standard library and each other.
     """
-    paths = [*CLUSTER.glob("agent/*.py"), *CLUSTER.glob("disk/*.py"), CLUSTER / "network/shaper.py"]
+    paths = [*CLUSTER.glob("agent/**/*.py"), *CLUSTER.glob("disk/*.py"), CLUSTER / "network/shaper.py"]
     modules = sorted(path.relative_to(CLUSTER).as_posix() for path in paths if path.name not in OF_THE_CONTROLLER)
-    packages = ["capsize", "capsize/cluster", *(f"capsize/cluster/{name}" for name in ("agent", "disk", "network"))]
+    folders = sorted({name.rpartition("/")[0] for name in modules})
+    packages = ["capsize", "capsize/cluster", *(f"capsize/cluster/{folder}" for folder in folders)]
     files = {f"{package}/__init__.py": b"" for package in packages}
     files.update({f"capsize/cluster/{name}": (CLUSTER / name).read_bytes() for name in modules})
     archive = io.BytesIO()

@@ -25,10 +25,10 @@ import time
 import zipfile
 from typing import Any
 
-from capsize.cluster.agent.ext4_disk import FITHAW, LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_INFO, LOOP_MARK
-from capsize.cluster.agent.firewall import chain_of
+from capsize.cluster.agent.disks.ext4 import FITHAW, LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_INFO, LOOP_MARK
 from capsize.cluster.agent.host import RequestError, libc, run, use_private_mounts
 from capsize.cluster.agent.launch import command
+from capsize.cluster.agent.links.firewall import chain_of
 from capsize.cluster.agent.process_table import live_state, stat_of
 
 IMAGE = re.compile(r"^capsize-(?P<label>.+)-n\d+\.img( \(deleted\))?$")

@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.agent.ext4_disk import DISK_MB
+from capsize.cluster.agent.disks.ext4 import DISK_MB
+from capsize.cluster.fetch.platforms import Platform, this_machine
 from capsize.cluster.node import FIRST_PORT, Node, heal_all
-from capsize.cluster.platforms import Platform, this_machine
 from capsize.errors import BackendError
 
 if TYPE_CHECKING:  # not imported at run time, to start faster

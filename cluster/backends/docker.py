@@ -31,7 +31,7 @@ import psutil
 
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
-from capsize.cluster.agent.link_probes import send_word
+from capsize.cluster.agent.links.probes import send_word
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.cleanup import thaw_inside
@@ -49,9 +49,9 @@ from capsize.cluster.backends.docker_engine import (
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
+from capsize.cluster.fetch.platforms import Platform
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
-from capsize.cluster.platforms import Platform
 from capsize.cluster.protocols.routes import add_route, remove_route
 from capsize.errors import BackendError, UsageError
 
@@ -168,7 +168,7 @@ class DockerBackend(Backend):
         endpoint = api.create_endpoint_config(ipv4_address=str(ipaddress.IPv4Network(self._subnet)[RELAY_HOST]))
         made = api.create_container(
             image,
-            command("agent.relay", python="python3", path=f"{ROOT}/agent"),
+            command("agent.links.relay", python="python3", path=f"{ROOT}/agent"),
             name=container,
             labels=self._labels(),
             stdin_open=True,

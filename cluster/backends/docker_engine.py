@@ -18,8 +18,8 @@ from types import ModuleType
 from typing import Any
 
 from capsize.cluster.agent.archive import ARCHIVE, agent_archive
-from capsize.cluster.announce import announced
 from capsize.cluster.backends.engine_sockets import engine_sockets
+from capsize.cluster.fetch.announce import announced
 from capsize.errors import BackendError
 
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from capsize.cluster.agent.relay_stream import Outcome
+from capsize.cluster.agent.links.relay_stream import Outcome
 from capsize.cluster.backends.docker_engine import explained
 from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.node import FIRST_PORT, Command, Completed, Node

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Protocol
 
-from capsize.cluster.agent.relay_stream import (
+from capsize.cluster.agent.links.relay_stream import (
     BEAT_S,
     Channel,
     Frame,

@@ -29,7 +29,7 @@ from capsize.cluster.agent.clock import Clock
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.limits import ControlGroup
-from capsize.cluster.agent.link_probes import send_word
+from capsize.cluster.agent.links.probes import send_word
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
 from capsize.cluster.disk import sync_calls

@@ -38,8 +38,8 @@ from capsize.cluster.backends.ssh_connection import (
     put_agent,
     run_on,
 )
+from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.node import FIRST_PORT, Node, names_of
-from capsize.cluster.platforms import PROBE, Platform
 from capsize.errors import BackendError, UsageError
 
 log = logging.getLogger(__name__)

@@ -14,8 +14,8 @@ import tarfile
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.announce import announced
-from capsize.cluster.packages import cache_dir
+from capsize.cluster.fetch.announce import announced
+from capsize.cluster.fetch.packages import cache_dir
 from capsize.errors import BackendError
 
 if TYPE_CHECKING:

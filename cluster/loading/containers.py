@@ -24,9 +24,9 @@ import docker.errors
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.docker_engine import connect
 from capsize.cluster.backends.docker_node import DockerNode
-from capsize.cluster.loading import enter
+from capsize.cluster.loading import entrypoint
 from capsize.cluster.loading.container_images import files_of, node_image_with
-from capsize.cluster.loading.described import DescribedSystem
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Command, Node
 from capsize.errors import AdapterError, CapsizeError
 
@@ -94,7 +94,7 @@ class ContainedSystem(DescribedSystem):
         super().install(node)
         if not isinstance(node, DockerNode):
             raise AdapterError(f"{self.name}: copies of containers need --backend docker")
-        node.upload(Path(enter.__file__), f"{node.install_dir}/enter.py")
+        node.upload(Path(entrypoint.__file__), f"{node.install_dir}/enter.py")
         container = self._container(node)
         for number, place in enumerate(container.given):
             folder = f"{node.install_dir}/given/{number}"

@@ -29,10 +29,10 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, cast
 
-from capsize.cluster.loading.borrowed import PORTS, WithKnownClients, facts_of, has_program
+from capsize.cluster.loading.builtin_client import PORTS, WithKnownClients, facts_of, has_program
 from capsize.cluster.loading.check import validate
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
-from capsize.cluster.loading.described import LEFT_OUT, PLACEHOLDER, DescribedSystem, WithOwnClients, options_of
+from capsize.cluster.loading.declarative import LEFT_OUT, PLACEHOLDER, DescribedSystem, WithOwnClients, options_of
 from capsize.cluster.loading.requested_hooks import requested
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.system import System

@@ -13,15 +13,15 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.sources import fetched
+from capsize.cluster.fetch.toolchains import from_npm, node_js
+from capsize.cluster.fetch.versions import is_release, version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, post_json
 from capsize.cluster.protocols.revisions import change
-from capsize.cluster.sources import fetched
 from capsize.cluster.system import NodeStatus, System, choice
-from capsize.cluster.systems.etcd_client import EtcdClient
-from capsize.cluster.toolchains import from_npm, node_js
-from capsize.cluster.versions import is_release, version_option
+from capsize.cluster.systems.etcd.client import EtcdClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
 

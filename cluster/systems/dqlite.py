@@ -14,15 +14,15 @@ from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.packages import from_debian, libraries_from_debian
+from capsize.cluster.fetch.sources import DebianPackage
+from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
-from capsize.cluster.packages import from_debian, libraries_from_debian
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
-from capsize.cluster.sources import DebianPackage
 from capsize.cluster.system import Library, NodeStatus, System, choice
-from capsize.cluster.versions import version_option
 from capsize.config import CALM_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze

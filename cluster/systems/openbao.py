@@ -15,13 +15,13 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, System, choice, number
 from capsize.cluster.systems import releases
-from capsize.cluster.versions import version_option
 from capsize.config import CALM_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze

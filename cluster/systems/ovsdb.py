@@ -15,12 +15,12 @@ from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.packages import from_debian, libraries_from_debian
+from capsize.cluster.fetch.sources import DebianPackage
+from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.node import Command, Node
-from capsize.cluster.packages import from_debian, libraries_from_debian
-from capsize.cluster.sources import DebianPackage
 from capsize.cluster.system import NodeStatus, System, choice
 from capsize.cluster.systems.ovsdb_client import ROWS, TABLES, OvsdbClient
-from capsize.cluster.versions import version_option
 
 PACKAGE = "openvswitch-common"
 PROGRAMS = ("sbin/ovsdb-server", "bin/ovsdb-tool", "bin/ovs-appctl")

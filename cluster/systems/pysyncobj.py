@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.packages import from_place, from_pypi
+from capsize.cluster.fetch.sources import fetched
+from capsize.cluster.fetch.versions import is_release, version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
-from capsize.cluster.packages import from_place, from_pypi
 from capsize.cluster.protocols.json_lines import JsonLinesClient
-from capsize.cluster.sources import fetched
 from capsize.cluster.system import NodeStatus, System, choice, number
-from capsize.cluster.versions import is_release, version_option
 from capsize.errors import AdapterError
 
 MEMBERS = (

@@ -15,12 +15,12 @@ from functools import cached_property
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.packages import installed_from_debian
+from capsize.cluster.fetch.sources import Program
+from capsize.cluster.fetch.versions import ANOTHER_DEBIAN, require_release, version_option
 from capsize.cluster.node import Command, Node
-from capsize.cluster.packages import installed_from_debian
 from capsize.cluster.protocols.amqp import AmqpConnection
-from capsize.cluster.sources import Program
 from capsize.cluster.system import NodeStatus, System, choice, number
-from capsize.cluster.versions import ANOTHER_DEBIAN, require_release, version_option
 from capsize.config import CALM_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze

@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
-from capsize.cluster.platforms import nodes_platform
-from capsize.cluster.sources import DebianPackage, MakersDownload, Program, Source, first_of, own_program, pinned_copy
-from capsize.cluster.toolchains import GoModule
-from capsize.cluster.versions import is_before, is_release
+from capsize.cluster.fetch.platforms import nodes_platform
+from capsize.cluster.fetch.sources import (
+    DebianPackage,
+    MakersDownload,
+    Program,
+    Source,
+    first_of,
+    own_program,
+    pinned_copy,
+)
+from capsize.cluster.fetch.toolchains import GoModule
+from capsize.cluster.fetch.versions import is_before, is_release
 from capsize.errors import UsageError
 
 

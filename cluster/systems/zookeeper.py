@@ -12,14 +12,14 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.sources import fetched
+from capsize.cluster.fetch.toolchains import from_maven, java_runtime
+from capsize.cluster.fetch.versions import is_release, version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import Stream
-from capsize.cluster.sources import fetched
 from capsize.cluster.system import NodeStatus, System, choice, number
 from capsize.cluster.systems.zookeeper_client import SetClient, ZooKeeperClient
-from capsize.cluster.toolchains import from_maven, java_runtime
-from capsize.cluster.versions import is_release, version_option
 from capsize.config import CALM_FAULTS
 
 MORE_JARS = (

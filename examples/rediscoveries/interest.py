@@ -11,8 +11,8 @@ from typing import Any
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats_client import JetStreamError
-from capsize.cluster.systems.nats_streams import QueueClient
+from capsize.cluster.systems.nats.client import JetStreamError
+from capsize.cluster.systems.nats.streams import QueueClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.workloads.queue import Queues

@@ -17,8 +17,8 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.system import number
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats_client import JetStreamError
-from capsize.cluster.systems.nats_streams import QueueClient, SetClient
+from capsize.cluster.systems.nats.client import JetStreamError
+from capsize.cluster.systems.nats.streams import QueueClient, SetClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 

@@ -14,7 +14,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.system import choice, number
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats_streams import SetClient
+from capsize.cluster.systems.nats.streams import SetClient
 from capsize.history.operation import Value
 
 SECOND_NS = 1_000_000_000

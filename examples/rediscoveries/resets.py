@@ -11,7 +11,7 @@ from capsize.checker.models import Counter, Inconsistent
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats_client import NO_MESSAGE, JetStreamClient, JetStreamError, token_of
+from capsize.cluster.systems.nats.client import NO_MESSAGE, JetStreamClient, JetStreamError, token_of
 from capsize.history.operation import Invocation, Operation, Reply
 from capsize.workloads.workload import LIVE_KEYS, Workload
 

@@ -18,7 +18,7 @@ from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.commands.campaign import not_tested, table
 from capsize.cli.commands.run import as_text, carried_out
 from capsize.cli.progress import Progress, line
-from capsize.cluster.announce import announced
+from capsize.cluster.fetch.announce import announced
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.store import write_json

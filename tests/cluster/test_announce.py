@@ -7,8 +7,8 @@ import threading
 
 import pytest
 
-from capsize.cluster import announce
-from capsize.cluster.announce import announced
+from capsize.cluster.fetch import announce
+from capsize.cluster.fetch.announce import announced
 
 
 def test_work_is_announced_and_repeated_while_it_lasts(
@@ -16,7 +16,7 @@ def test_work_is_announced_and_repeated_while_it_lasts(
 ) -> None:
     monkeypatch.setattr(announce, "AGAIN_S", 0.01)
     again = threading.Event()
-    caplog.set_level(logging.INFO, "capsize.cluster.announce")
+    caplog.set_level(logging.INFO, "capsize.cluster.fetch.announce")
     caplog.handler.addFilter(lambda record: again.set() or True if "so far" in record.getMessage() else True)
     with announced("building a server"):
         assert again.wait(10)
@@ -24,7 +24,7 @@ def test_work_is_announced_and_repeated_while_it_lasts(
 
 
 def test_short_work_is_not_announced_if_it_is_usual(caplog: pytest.LogCaptureFixture) -> None:
-    caplog.set_level(logging.INFO, "capsize.cluster.announce")
+    caplog.set_level(logging.INFO, "capsize.cluster.fetch.announce")
     with announced("running `build`", after_s=60):
         pass
     assert caplog.messages == []

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from capsize.cluster.backends.local import LocalBackend
-from capsize.cluster.executables import why_unfit
-from capsize.cluster.platforms import Platform, nodes_platform
+from capsize.cluster.fetch.executables import why_unfit
+from capsize.cluster.fetch.platforms import Platform, nodes_platform
 from capsize.cluster.systems.etcd import Etcd
 from capsize.errors import AdapterError
 from capsize.run.plan.planner import prepare_system

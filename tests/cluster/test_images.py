@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cluster import debian
-from capsize.cluster.executables import why_unfit
-from capsize.cluster.platforms import Platform, fetch_for, this_machine
+from capsize.cluster.fetch import debian
+from capsize.cluster.fetch.executables import why_unfit
+from capsize.cluster.fetch.platforms import Platform, fetch_for, this_machine
 from capsize.cluster.systems.nats import Nats
 from capsize.errors import AdapterError
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from shelf import Shelf, packed
 
-from capsize.cluster import packages
+from capsize.cluster.fetch import packages
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.nats import Nats
 from capsize.errors import AdapterError

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 from shelf import Shelf, packed
 
-from capsize.cluster import sources, toolchains
-from capsize.cluster.cache import FetchError, once
-from capsize.cluster.downloads import mirrored
-from capsize.cluster.platforms import Platform, fetch_for
+from capsize.cluster.fetch import sources, toolchains
+from capsize.cluster.fetch.cache import FetchError, once
+from capsize.cluster.fetch.downloads import mirrored
+from capsize.cluster.fetch.platforms import Platform, fetch_for
 from capsize.cluster.systems import releases
 from capsize.errors import AdapterError, UsageError
 
@@ -195,7 +195,7 @@ def test_the_hash_of_a_folder_is_that_of_its_files_sums(tmp_path: Path) -> None:
 
 
 def test_what_a_killed_process_left_is_not_taken_for_the_download(own_cache: Path) -> None:
-    code = "import os; from capsize.cluster.cache import once\n"
+    code = "import os; from capsize.cluster.fetch.cache import once\n"
     code += "once('url/x', lambda w: (w / 'half').touch() or os._exit(9))"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 9
     folder = once("url/x", lambda work: (work / "whole").touch())

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from capsize.adapter import from_go
-from capsize.cluster import toolchains
-from capsize.cluster.executables import why_unfit
-from capsize.cluster.platforms import Platform, fetch_for, this_machine
+from capsize.cluster.fetch import toolchains
+from capsize.cluster.fetch.executables import why_unfit
+from capsize.cluster.fetch.platforms import Platform, fetch_for, this_machine
 from capsize.errors import AdapterError
 
 MODULE = "example.test/server"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cluster.unpacking import unpack
+from capsize.cluster.fetch.unpacking import unpack
 
 
 @pytest.fixture(params=["with Python's filter", "as on 3.11.2"])

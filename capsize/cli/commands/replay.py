@@ -17,7 +17,7 @@ from capsize.campaign.shrink.shrinker import shrink as search
 from capsize.cli import options
 from capsize.cli.commands.run import carried_out
 from capsize.cli.progress import Progress
-from capsize.cluster.versions import is_release
+from capsize.cluster.fetch.versions import is_release
 from capsize.config import RunConfig
 from capsize.errors import UsageError
 from capsize.history import store as kept

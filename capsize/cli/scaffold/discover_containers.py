@@ -112,7 +112,7 @@ def _words(container: Mapping[str, Any]) -> tuple[str, ...]:
 
 def _etcd(names: tuple[str, ...], container: Mapping[str, Any]) -> MadeContainers:
     """Read the ports from etcd's own flags and variables."""
-    from capsize.cluster.systems.etcd_configured import setting
+    from capsize.cluster.systems.etcd.flags import setting
 
     command = Command(
         _words(container), env=dict(pair.split("=", 1) for pair in container["Config"]["Env"] or () if "=" in pair)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from capsize.cluster.loading.described import LEFT_OUT
+from capsize.cluster.loading.declarative import LEFT_OUT
 from capsize.cluster.system import OPTIONAL, System
 from capsize.nemesis.faults import FAULTS
 

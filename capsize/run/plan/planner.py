@@ -10,9 +10,9 @@ from random import Random
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, place_instead, place_of
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
-from capsize.cluster.platforms import fetch_for
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, DEFAULT_FAULTS, DEFAULT_RUNS, RunConfig
 from capsize.errors import BackendError, Refused, UsageError

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cluster.agent.damage import content_size, damage, end_of_lines, newest_file, repair
+from capsize.cluster.agent.disks.damage import content_size, damage, end_of_lines, newest_file, repair
 from capsize.cluster.agent.host import RequestError
 from capsize.raft.events import AppendLog, PersistMeta
 from capsize.raft.log import Entry

@@ -16,8 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from capsize.cluster.agent.launch import command
+from capsize.cluster.agent.links.relay_stream import Outcome
 from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.agent.relay_stream import Outcome
 from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.protocols.routes import add_route, remove_route
 from capsize.cluster.protocols.stream import Stream

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cluster.agent.fuse_disk import FuseDisk
+from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.process import Process
 from capsize.cluster.disk.mount import TICK_S, FileSystem
 

@@ -11,7 +11,7 @@ from capsize.cluster.loading.containers import Container
 from capsize.cluster.loading.find import load, make
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import ProgramClient
-from capsize.cluster.systems.etcd_client import EtcdClient
+from capsize.cluster.systems.etcd.client import EtcdClient
 from capsize.errors import AdapterError
 
 

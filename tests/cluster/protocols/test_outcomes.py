@@ -14,14 +14,14 @@ from typing import Any
 
 import pytest
 
-from capsize.cluster import packages
+from capsize.cluster.fetch import packages
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.cluster.protocols.json_lines import JsonLinesClient, NotKnown, ProgramClient, parse_answer
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.system import System
 from capsize.cluster.systems.etcd import Etcd, EtcdClient
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats_client import JetStreamClient, JetStreamError
+from capsize.cluster.systems.nats.client import JetStreamClient, JetStreamError
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Value
 

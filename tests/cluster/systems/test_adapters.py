@@ -26,7 +26,7 @@ from capsize.cluster.systems.antietcd import Antietcd
 from capsize.cluster.systems.dqlite import Dqlite
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats_client import STREAM, JetStreamClient
+from capsize.cluster.systems.nats.client import STREAM, JetStreamClient
 from capsize.cluster.systems.openbao import OpenBao
 from capsize.cluster.systems.ovsdb import Ovsdb
 from capsize.cluster.systems.pysyncobj import PySyncObj

@@ -14,7 +14,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.systems.antietcd import AntietcdClient
 from capsize.cluster.systems.dqlite import DqliteClient
-from capsize.cluster.systems.nats_client import JetStreamClient, Message
+from capsize.cluster.systems.nats.client import JetStreamClient, Message
 from capsize.cluster.systems.zookeeper_client import ZooKeeperClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from capsize.cluster.systems.etcd import Etcd
-from capsize.cluster.systems.etcd_client import ALL_KEYS, EtcdClient
-from capsize.cluster.systems.etcd_watch import KEPT
+from capsize.cluster.systems.etcd.client import ALL_KEYS, EtcdClient
+from capsize.cluster.systems.etcd.watch import KEPT
 from capsize.history.operation import Invocation
 
 

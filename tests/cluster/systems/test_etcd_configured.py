@@ -8,7 +8,7 @@ import pytest
 
 from capsize.cluster.node import Command, Node
 from capsize.cluster.systems import etcd
-from capsize.cluster.systems.etcd_configured import data_folder, joining, setting
+from capsize.cluster.systems.etcd.flags import data_folder, joining, setting
 
 NEW = "etcd1=http://etcd1:2380,etcd2=http://etcd2:2380"
 

@@ -10,8 +10,8 @@ import pytest
 
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpStatusError
-from capsize.cluster.systems.etcd_kept import KeptWatch, unchecked
-from capsize.cluster.systems.etcd_watch import EtcdWatch
+from capsize.cluster.systems.etcd.monitors import KeptWatch, unchecked
+from capsize.cluster.systems.etcd.watch import EtcdWatch
 
 
 class Nowhere:

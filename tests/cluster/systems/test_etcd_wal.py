@@ -12,9 +12,8 @@ import pytest
 from capsize.checker.cluster.dumped import judge_logs
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.systems import etcd_wal
-from capsize.cluster.systems.etcd import Etcd
-from capsize.cluster.systems.etcd_wal import CRC, ENTRY, SNAPSHOT, STATE, Damaged, crc32c, read_log, written
+from capsize.cluster.systems.etcd import Etcd, wal
+from capsize.cluster.systems.etcd.wal import CRC, ENTRY, SNAPSHOT, STATE, Damaged, crc32c, read_log, written
 from capsize.errors import AdapterError
 from capsize.history.operation import Invocation
 
@@ -141,10 +140,10 @@ def test_every_cut_of_a_log_is_read_as_a_beginning_of_it(tmp_path: Path) -> None
 
 def test_as_a_program_it_prints_the_log_or_one_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(tmp_path, entry(1, 4), (STATE, message(4, 255, 1)))
-    assert etcd_wal.main(["etcd_wal.py", str(tmp_path)]) == 0
+    assert wal.main(["etcd_wal.py", str(tmp_path)]) == 0
     assert '"vote": "ff"' in capsys.readouterr().out
     (tmp_path / SEGMENT).write_bytes(frames([entry(1, 4, b"flipped"), entry(2, 4)]).replace(b"flipped", b"flopped"))
-    assert etcd_wal.main(["etcd_wal.py", str(tmp_path)]) == 1
+    assert wal.main(["etcd_wal.py", str(tmp_path)]) == 1
     assert capsys.readouterr().err.count("\n") == 1
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from capsize.cluster.node import Node
 from capsize.cluster.systems import nats
-from capsize.cluster.systems.nats_client import (
+from capsize.cluster.systems.nats.client import (
     BATCH,
     NO_MESSAGE,
     NO_STREAM,
@@ -23,8 +23,8 @@ from capsize.cluster.systems.nats_client import (
     Message,
     NatsConnection,
 )
-from capsize.cluster.systems.nats_repeats import Repeats
-from capsize.cluster.systems.nats_streams import LastId, SetClient
+from capsize.cluster.systems.nats.dedup import Repeats
+from capsize.cluster.systems.nats.streams import LastId, SetClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 

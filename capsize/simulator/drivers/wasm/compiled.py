@@ -11,7 +11,7 @@ import sys
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from capsize.cluster.cache import once
+from capsize.cluster.fetch.cache import once
 from capsize.errors import UsageError
 from capsize.simulator.drivers.wasm.signals import without_signal_loop
 

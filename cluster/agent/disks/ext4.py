@@ -14,7 +14,7 @@ import threading
 import time
 from typing import Any
 
-from capsize.cluster.agent.disk import NO_DISK, UNMOUNTED_WITHIN_S, Disk
+from capsize.cluster.agent.disks.base import NO_DISK, UNMOUNTED_WITHIN_S, Disk
 from capsize.cluster.agent.host import RequestError, libc, run
 from capsize.cluster.agent.process import Process
 

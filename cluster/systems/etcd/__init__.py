@@ -19,18 +19,19 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
-from capsize.cluster.executables import why_unfit
+from capsize.cluster.fetch.executables import why_unfit
+from capsize.cluster.fetch.platforms import this_machine
+from capsize.cluster.fetch.versions import is_before, is_release, version_option
 from capsize.cluster.node import Command, Node
-from capsize.cluster.platforms import this_machine
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json, post_json
 from capsize.cluster.simulated_libraries import etcd_raft
 from capsize.cluster.system import NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
-from capsize.cluster.systems import etcd_configured, etcd_kept, releases
-from capsize.cluster.systems.etcd_bugs import KNOWN_BUGS
-from capsize.cluster.systems.etcd_client import EtcdClient
-from capsize.cluster.systems.etcd_kept import Kept, KeptLease, KeptWatch
-from capsize.cluster.systems.etcd_lock import EtcdLockClient
-from capsize.cluster.versions import is_before, is_release, version_option
+from capsize.cluster.systems import releases
+from capsize.cluster.systems.etcd import flags, monitors
+from capsize.cluster.systems.etcd.bugs import KNOWN_BUGS
+from capsize.cluster.systems.etcd.client import EtcdClient
+from capsize.cluster.systems.etcd.lock import EtcdLockClient
+from capsize.cluster.systems.etcd.monitors import Kept, KeptLease, KeptWatch
 from capsize.errors import AdapterError, DefiniteError
 
 __all__ = ["Etcd", "EtcdClient"]
@@ -219,7 +220,7 @@ class Etcd(System):
         return next(filter(None, [kept.look() for kept in self._kept[node.name]]), "")
 
     def unchecked(self) -> Mapping[str, str]:
-        reasons = etcd_kept.unchecked(kept for of_node in self._kept.values() for kept in of_node)
+        reasons = monitors.unchecked(kept for of_node in self._kept.values() for kept in of_node)
         return reasons if self.lease_s else {**reasons, KeptLease.check: "--opt lease_s=0 switches leases off"}
 
     def transfer_leadership(self, leader: Node, to: Node) -> None:
@@ -288,13 +289,13 @@ class Etcd(System):
 
     def joined(self, node: Node, command: Command) -> Command:
         members = self._joining.get(node.name)
-        return etcd_configured.joining(command, members) if members else command
+        return flags.joining(command, members) if members else command
 
     def data_folder(self, command: Command) -> str:
-        return etcd_configured.data_folder(command)
+        return flags.data_folder(command)
 
     def impossible(self, command: Command) -> Mapping[str, str]:
-        return etcd_configured.impossible(command)
+        return flags.impossible(command)
 
     def _listed(self, node: Node, *, linearizable: bool = False) -> Sequence[Mapping[str, Any]]:
         """Return etcd's list of members, with learners. Before 3.5 it may be stale even with `linearizable`."""
@@ -349,7 +350,7 @@ class Etcd(System):
 
     def dump_log(self, node: Node) -> tuple[Mapping[str, Any], ...]:
         """Return the entries of the write-ahead log, which `etcd_wal` reads on the node."""
-        node.upload(Path(__file__).with_name("etcd_wal.py"), f"{node.install_dir}/etcd_wal.py")
+        node.upload(Path(__file__).with_name("wal.py"), f"{node.install_dir}/etcd_wal.py")
         done = node.run([node.python, f"{node.install_dir}/etcd_wal.py", node.data_dir])
         if done.code:
             raise AdapterError(f"{node.name}: cannot read the write-ahead log: {done.err.strip()[-200:]}")

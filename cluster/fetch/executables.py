@@ -7,7 +7,7 @@ import struct
 from pathlib import Path
 from typing import BinaryIO
 
-from capsize.cluster.platforms import Platform
+from capsize.cluster.fetch.platforms import Platform
 
 ELF_64, MACH_O = b"\x7fELF\x02\x01", (b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 ELF_MACHINES = {62: "amd64", 183: "arm64"}

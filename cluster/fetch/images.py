@@ -14,13 +14,13 @@ from typing import Any
 import docker.errors
 import requests.exceptions
 
-from capsize.cluster.announce import announced
 from capsize.cluster.backends.docker_engine import BASE, BASE_GLIBC, OWNER_LABEL, RUN_LABEL, connect, node_image
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.cluster.cache import FETCH_TIMEOUT_S, FetchError, find_member, first_error, once
-from capsize.cluster.downloads import MIRROR, mirror_setting
-from capsize.cluster.platforms import Platform, nodes_platform, this_machine
-from capsize.cluster.unpacking import unpack
+from capsize.cluster.fetch.announce import announced
+from capsize.cluster.fetch.cache import FETCH_TIMEOUT_S, FetchError, find_member, first_error, once
+from capsize.cluster.fetch.downloads import MIRROR, mirror_setting
+from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
+from capsize.cluster.fetch.unpacking import unpack
 from capsize.errors import AdapterError, BackendError
 
 USUAL_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

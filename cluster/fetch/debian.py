@@ -15,9 +15,9 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from capsize.cluster.cache import fetch, find_member, once
-from capsize.cluster.platforms import nodes_platform, this_machine
-from capsize.cluster.unpacking import unpack_file
+from capsize.cluster.fetch.cache import fetch, find_member, once
+from capsize.cluster.fetch.platforms import nodes_platform, this_machine
+from capsize.cluster.fetch.unpacking import unpack_file
 
 ON_EVERY_HOST = frozenset({"libc6", "libgcc-s1", "libc-bin"})
 
@@ -107,7 +107,7 @@ def _once(name: str, fill: Callable[[Apt, Path], None]) -> Path:
 def _open_apt(what: str) -> contextlib.AbstractContextManager[Apt]:
     if _local_apt_fits():
         return contextlib.nullcontext(LocalApt())
-    from capsize.cluster.images import apt_in_container  # here, because importing docker takes long
+    from capsize.cluster.fetch.images import apt_in_container  # here, because importing docker takes long
 
     return apt_in_container(what)
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from capsize.cluster.cache import FetchError
+from capsize.cluster.fetch.cache import FetchError
 from capsize.errors import AdapterError, UsageError
 
 MIRROR = "CAPSIZE_MIRROR"

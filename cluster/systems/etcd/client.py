@@ -18,7 +18,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import FastHttpClient, HttpStatusError
 from capsize.cluster.protocols.revisions import TRIES, Versioned, carry_out, change, nothing_written_yet
-from capsize.cluster.systems.etcd_watch import EtcdWatch
+from capsize.cluster.systems.etcd.watch import EtcdWatch
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 

@@ -12,7 +12,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.agent.disk import NO_DISK, UNMOUNTED_WITHIN_S, Disk
+from capsize.cluster.agent.disks.base import NO_DISK, UNMOUNTED_WITHIN_S, Disk
 from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.polling import wait_until

@@ -12,11 +12,11 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from capsize.cluster.cache import FetchError, cache_dir, fetch, find_member, once
-from capsize.cluster.debian import from_debian, installed_from_debian, libraries_from_debian
-from capsize.cluster.downloads import ChecksumError, download, file_name, is_url, without_secrets
-from capsize.cluster.platforms import Platform, nodes_platform, this_machine
-from capsize.cluster.unpacking import is_archive, unpack_file
+from capsize.cluster.fetch.cache import FetchError, cache_dir, fetch, find_member, once
+from capsize.cluster.fetch.debian import from_debian, installed_from_debian, libraries_from_debian
+from capsize.cluster.fetch.downloads import ChecksumError, download, file_name, is_url, without_secrets
+from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
+from capsize.cluster.fetch.unpacking import is_archive, unpack_file
 from capsize.errors import AdapterError
 
 __all__ = [
@@ -98,7 +98,7 @@ def from_place(place: str, member: str) -> Path:
     A URL that ends with #sha256=… is checked. Raises AdapterError with one line if that fails; then nothing is cached.
     """
     if place.lower().startswith(IMAGE):
-        from capsize.cluster.images import from_image  # here, because importing docker takes long
+        from capsize.cluster.fetch.images import from_image  # here, because importing docker takes long
 
         return from_image(place[len(IMAGE) :], member)
     if is_url(place):

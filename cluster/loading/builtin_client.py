@@ -16,7 +16,7 @@ from typing import Any, Protocol, runtime_checkable
 
 from capsize.cluster.client import Client
 from capsize.cluster.loading.declarations import REQUESTS, Hook
-from capsize.cluster.loading.described import LEFT_OUT, DescribedSystem
+from capsize.cluster.loading.declarative import LEFT_OUT, DescribedSystem
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError

@@ -23,7 +23,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.revisions import Versioned, change, create
 from capsize.cluster.protocols.stream import Stream
-from capsize.cluster.systems.nats_repeats import WINDOW_S, Repeats
+from capsize.cluster.systems.nats.dedup import WINDOW_S, Repeats
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 

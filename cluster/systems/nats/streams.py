@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.cluster.node import Node
-from capsize.cluster.systems.nats_client import (
+from capsize.cluster.systems.nats.client import (
     NO_MESSAGE,
     WRONG_LAST_ID,
     JetStreamClient,

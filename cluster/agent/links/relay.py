@@ -15,7 +15,7 @@ import socket
 import sys
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.agent.relay_stream import (
+from capsize.cluster.agent.links.relay_stream import (
     BEAT_S,
     Channel,
     Frame,

@@ -16,7 +16,7 @@ from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpStatusError, post_json
-from capsize.cluster.systems.etcd_watch import KEPT, EtcdWatch
+from capsize.cluster.systems.etcd.watch import KEPT, EtcdWatch
 from capsize.errors import DefiniteError, in_words
 
 TTL_S = 2

@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from capsize.cluster.agent.clock import why_not_preloaded
-from capsize.cluster.announce import announced
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.announce import announced
 from capsize.cluster.loading.declarations import REQUESTS
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node

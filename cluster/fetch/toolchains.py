@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
-from capsize.cluster.cache import FetchError, cache_dir, fetch, find_member, is_cached, once
-from capsize.cluster.downloads import mirror_setting
-from capsize.cluster.packages import PIP
-from capsize.cluster.platforms import Platform, nodes_platform, this_machine
-from capsize.cluster.sources import MakersDownload, Program, first_of, pinned_copy
+from capsize.cluster.fetch.cache import FetchError, cache_dir, fetch, find_member, is_cached, once
+from capsize.cluster.fetch.downloads import mirror_setting
+from capsize.cluster.fetch.packages import PIP
+from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
+from capsize.cluster.fetch.sources import MakersDownload, Program, first_of, pinned_copy
 
 BUILD_TIMEOUT_S = 1200.0
 GO = "1.27.3"

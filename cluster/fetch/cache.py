@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable, Generator, Mapping, Sequence
 from pathlib import Path
 
-from capsize.cluster.announce import announced
+from capsize.cluster.fetch.announce import announced
 from capsize.errors import AdapterError
 
 FETCH_TIMEOUT_S = 300.0

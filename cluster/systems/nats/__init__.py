@@ -20,15 +20,15 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
+from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, get_json
 from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
-from capsize.cluster.systems.nats_bugs import KNOWN_BUGS
-from capsize.cluster.systems.nats_client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient
-from capsize.cluster.systems.nats_repeats import KEPT, Repeats
-from capsize.cluster.systems.nats_streams import LastId, QueueClient, SetClient, StreamClient
-from capsize.cluster.versions import version_option
+from capsize.cluster.systems.nats.bugs import KNOWN_BUGS
+from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient
+from capsize.cluster.systems.nats.dedup import KEPT, Repeats
+from capsize.cluster.systems.nats.streams import LastId, QueueClient, SetClient, StreamClient
 from capsize.config import SLOW_FAULTS
 from capsize.errors import AdapterError, UsageError
 

@@ -1,0 +1,1 @@
+"""The data disk of a node, and what faults do to it."""

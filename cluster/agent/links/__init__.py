@@ -1,0 +1,1 @@
+"""The network of a node: cut links, probes, and the relay."""
