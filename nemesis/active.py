@@ -15,10 +15,10 @@ from typing import TypeVar
 from capsize.cluster.node import Node
 from capsize.errors import in_words
 from capsize.nemesis.admin import ClusterAdmin
-from capsize.nemesis.holds import Holds, StateRules
-from capsize.nemesis.links import Errors as Errors
-from capsize.nemesis.links import Links
-from capsize.nemesis.quorum import Quorum
+from capsize.nemesis.state.holds import Holds, StateRules
+from capsize.nemesis.state.links import Errors as Errors
+from capsize.nemesis.state.links import Links
+from capsize.nemesis.state.quorum import Quorum
 
 N = TypeVar("N")
 

@@ -17,7 +17,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Any, ClassVar, Literal
 
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.connectivity import Cuts
+from capsize.nemesis.state.connectivity import Cuts
 from capsize.nemesis.target import QUORUMS, Target, asks_for_status, no_match, resolve
 from capsize.nemesis.trigger import Trigger
 from capsize.seed import stream

@@ -11,9 +11,9 @@ from typing import Any
 
 from capsize.history.clock import Clock
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.connectivity import drops
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.schedule import Step
+from capsize.nemesis.state.connectivity import drops
 from capsize.nemesis.target import LOGS, OF_LEADER, QUORUMS
 from capsize.nemesis.trigger import ANSWER_S, LogMatches, StepsDone
 from capsize.seed import stream

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Operation, Value
 from capsize.history.verdict import Anomaly
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 
 def says_the_same(history: History) -> Iterator[Anomaly]:

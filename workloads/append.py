@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from capsize.checker.models import KeyValue
 from capsize.history.operation import Invocation
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 GET = 0.4
 

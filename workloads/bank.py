@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from capsize.checker.bank import balanced_books
 from capsize.history.operation import Invocation, Value
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 ACCOUNTS = 5
 READS = 0.5

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from capsize.checker.models import Counter
 from capsize.history.operation import Invocation
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 READ = 0.4
 

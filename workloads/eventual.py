@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from capsize.checker.workloads.eventual import everything_arrives, everything_is_counted
 from capsize.history.operation import Invocation, Value
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 READ = 0.05
 

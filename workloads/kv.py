@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from capsize.checker.models import KeyValue
 from capsize.history.operation import Invocation
-from capsize.workloads.comparing import Draft, compare_with_others
-from capsize.workloads.workload import LIVE_KEYS, Workload
+from capsize.workloads.framework.comparing import Draft, compare_with_others
+from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 GET = 0.45
 

@@ -17,7 +17,7 @@ from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Anomaly
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 FREE = "free"
 KEPT = -1

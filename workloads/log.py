@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from capsize.checker.workloads.log import nothing_is_skipped
 from capsize.history.operation import Invocation
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 SHARES = {"send": 0.5, "poll": 0.4, "commit": 0.06, "assign": 0.04}
 

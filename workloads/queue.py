@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.checker.models import Queue
 from capsize.history.operation import Invocation
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 DEQUEUE = 0.45
 

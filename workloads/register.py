@@ -19,8 +19,8 @@ from capsize.checker.models import CasRegister
 from capsize.cluster.system import System, clients_have
 from capsize.history.operation import Invocation, Value
 from capsize.seed import stream
-from capsize.workloads.comparing import Draft, compare_with_others
-from capsize.workloads.workload import LIVE_KEYS, Workload
+from capsize.workloads.framework.comparing import Draft, compare_with_others
+from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 READ, CAS_AFTER_WRITE = 0.5, 0.35
 CREATE, CREATE_FIRST = 0.15, 0.5

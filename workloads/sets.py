@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.checker.models import Set
 from capsize.history.operation import Invocation
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 READ = 0.15
 

@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 from capsize.checker.checker import Checker
 from capsize.cluster.system import System
 from capsize.history.operation import Invocation, Value
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 LONGEST = 4
 SPREADS_S = 10.0

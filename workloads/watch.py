@@ -16,7 +16,7 @@ from capsize.checker.workloads.watch import every_change_once
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import READY_KEY
 from capsize.history.operation import Invocation, Reply, Value
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 if TYPE_CHECKING:
     from capsize.cluster.node import Node

@@ -71,7 +71,7 @@ def judge(
     from capsize.config import RunConfig
     from capsize.history.timeline import Timeline
     from capsize.run import library
-    from capsize.workloads import loading
+    from capsize.workloads.framework import loading
 
     run = read_json(folder / RUN)
     config = RunConfig.from_json(run.get("config", {}))

@@ -125,7 +125,8 @@ def _sequential(word: str) -> Criterion:
 
 def by_checker(word: str, promise: str = "") -> Criterion:
     """Return the checker or workload that `--checker` names. Raises UsageError or AdapterError."""
-    from capsize.workloads import WORKLOADS, Workload, loading
+    from capsize.workloads import WORKLOADS, Workload
+    from capsize.workloads.framework import loading
 
     options, judge = ("--checker", word), loading.judge_named(word, flag="--checker")
     if not isinstance(judge, Workload):

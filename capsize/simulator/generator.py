@@ -14,9 +14,9 @@ from typing import Any
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.nemesis.faults import FAULTS as KNOWN
 from capsize.nemesis.faults.clock import RateTime
-from capsize.nemesis.faults.hand_over import HandOver
 from capsize.nemesis.faults.messages import Messages
 from capsize.nemesis.faults.partition import Partition
+from capsize.nemesis.faults.scenarios.hand_over import HandOver
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, swarmed
 from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger

@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.errors import UsageError
 from capsize.history.store import read_given
-from capsize.nemesis.connectivity import Cuts
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.clock import RateTime
-from capsize.nemesis.faults.hand_over import HandOver, left_behind
 from capsize.nemesis.faults.partition import Partition, split
+from capsize.nemesis.faults.scenarios.hand_over import HandOver, left_behind
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import DAY_S, Schedule, Step, parse
+from capsize.nemesis.state.connectivity import Cuts
 from capsize.nemesis.trigger import Failpoint, LogMatches, Look, Serving, StepsDone, Trigger
 from capsize.raft.weather import Weather
 from capsize.seed import stream

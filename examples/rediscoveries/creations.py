@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from capsize.checker.models import CasRegister
 from capsize.history.operation import Invocation
-from capsize.workloads.workload import Workload
+from capsize.workloads.framework.workload import Workload
 
 TRIES = 40
 """Requests for each key. A leader that is cut off proposes the first one, and refuses the others at once."""

@@ -13,7 +13,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.systems.nats import Nats
 from capsize.cluster.systems.nats.client import NO_MESSAGE, JetStreamClient, JetStreamError, token_of
 from capsize.history.operation import Invocation, Operation, Reply
-from capsize.workloads.workload import LIVE_KEYS, Workload
+from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 RESET = 0.01
 

@@ -7,7 +7,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Anomaly
 from capsize.workloads import Workload
-from capsize.workloads.workload import LIVE_KEYS
+from capsize.workloads.framework.workload import LIVE_KEYS
 
 
 def shown_in_the_end(history: History) -> Iterator[Anomaly]:

@@ -18,10 +18,26 @@ from capsize.nemesis.fault import Fault, Harm
 from capsize.nemesis.target import SYMBOLS
 
 FAMILIES = (
-    "process", "restarts", "partition", "hand_over", "late_return", "catch_up_kill", "lost_replies",
-    "deposed_leader", "clients", "shaping", "messages", "disk", "damage", "clock", "pressure", "membership",
-    "failed_transfer", "snapshot_kill", "promotion",
-)  # fmt: skip
+    "process",
+    "restarts",
+    "partition",
+    "scenarios.hand_over",
+    "scenarios.late_return",
+    "scenarios.catch_up_kill",
+    "scenarios.lost_replies",
+    "scenarios.deposed_leader",
+    "clients",
+    "shaping",
+    "messages",
+    "disk",
+    "damage",
+    "clock",
+    "pressure",
+    "membership",
+    "scenarios.failed_transfer",
+    "scenarios.snapshot_kill",
+    "scenarios.lead_after_restart",
+)
 """The modules of this package, in the order in which their faults are listed."""
 for _family in FAMILIES:
     importlib.import_module(f"{__name__}.{_family}")

@@ -22,8 +22,8 @@ from typing import Any
 
 from capsize.errors import no_such
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.connectivity import Cuts, drops
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, look_at_each, preset
+from capsize.nemesis.state.connectivity import Cuts, drops
 from capsize.nemesis.target import no_match
 
 SHAPES = ("isolate", "halves", "ring", "bridge", "minority", "random", "mute", "deaf")

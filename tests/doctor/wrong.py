@@ -15,7 +15,7 @@ from capsize.cluster.system import NodeStatus
 from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, freeze
-from capsize.workloads.on_map import OnMap
+from capsize.workloads.framework.on_map import OnMap
 from capsize.workloads.queue import Queues
 
 

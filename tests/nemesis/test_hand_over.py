@@ -14,8 +14,8 @@ from fake_cluster import World, nodes_of
 from capsize.cluster.probes import LinkQuality
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
-from capsize.nemesis.faults import hand_over
-from capsize.nemesis.faults.hand_over import HandOver, LateHandOver, LostHandOver
+from capsize.nemesis.faults.scenarios import hand_over
+from capsize.nemesis.faults.scenarios.hand_over import HandOver, LateHandOver, LostHandOver
 from capsize.nemesis.schedule import parse
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.reference import ReferenceRaft

@@ -11,8 +11,8 @@ from fake_cluster import World, nodes_of
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
-from capsize.nemesis.faults import late_return
-from capsize.nemesis.faults.late_return import LateReturn
+from capsize.nemesis.faults.scenarios import late_return
+from capsize.nemesis.faults.scenarios.late_return import LateReturn
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 

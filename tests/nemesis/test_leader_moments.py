@@ -10,10 +10,10 @@ from fake_cluster import World, nodes_of
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults import deposed_leader, failed_transfer, lost_replies
-from capsize.nemesis.faults.deposed_leader import PauseIsolated
-from capsize.nemesis.faults.failed_transfer import FailedTransfer
-from capsize.nemesis.faults.lost_replies import LoseReplies
+from capsize.nemesis.faults.scenarios import deposed_leader, failed_transfer, lost_replies
+from capsize.nemesis.faults.scenarios.deposed_leader import PauseIsolated
+from capsize.nemesis.faults.scenarios.failed_transfer import FailedTransfer
+from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
 
 OTHERS = {"n1", "n3", "n4", "n5"}
 

@@ -10,9 +10,9 @@ import pytest
 from fake_cluster import World, nodes_of
 
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.connectivity import connectivity
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.partition import Partition, bridge, halves, ring
+from capsize.nemesis.state.connectivity import connectivity
 
 FIVE = [f"n{number}" for number in range(1, 6)]
 

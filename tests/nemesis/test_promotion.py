@@ -11,8 +11,8 @@ from fake_cluster import World, nodes_of
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
-from capsize.nemesis.faults import promotion
-from capsize.nemesis.faults.promotion import LeadAfterRestart
+from capsize.nemesis.faults.scenarios import lead_after_restart
+from capsize.nemesis.faults.scenarios.lead_after_restart import LeadAfterRestart
 
 
 class Led:
@@ -43,7 +43,7 @@ class Led:
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Led:
     waited: list[float] = []
-    monkeypatch.setattr(promotion, "time", SimpleNamespace(monotonic=lambda: sum(waited), sleep=waited.append))
+    monkeypatch.setattr(lead_after_restart, "time", SimpleNamespace(monotonic=lambda: sum(waited), sleep=waited.append))
     return Led()
 
 

@@ -13,9 +13,9 @@ from fake_cluster import FakeSystem, World, nodes_of
 from capsize.cluster.system import NodeStatus
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.admin import ClusterAdmin
-from capsize.nemesis.connectivity import connectivity
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.state.connectivity import connectivity
 from capsize.nemesis.target import resolve
 
 FIVE = ("n1", "n2", "n3", "n4", "n5")

@@ -21,7 +21,7 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
 from capsize.history.timeline import Timeline
-from capsize.nemesis.connectivity import connectivity
+from capsize.nemesis.state.connectivity import connectivity
 from capsize.run.write_probes import ServiceWatch, declares_election_time
 
 NODES = ("n1", "n2", "n3")

@@ -11,7 +11,7 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.errors import CapsizeError
-from capsize.workloads import loading
+from capsize.workloads.framework import loading
 
 SOURCE = """
 import pathlib

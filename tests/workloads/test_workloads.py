@@ -14,9 +14,9 @@ from capsize.cluster.systems.maelstrom import Maelstrom
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Outcome, Reply, Value
 from capsize.workloads import WORKLOADS, Workload
+from capsize.workloads.framework.on_map import OnMap
+from capsize.workloads.framework.workload import LIVE_KEYS
 from capsize.workloads.large import Enlarging
-from capsize.workloads.on_map import OnMap
-from capsize.workloads.workload import LIVE_KEYS
 
 EVERY = sorted(WORKLOADS)
 SINGLE = sorted(name for name, workload in WORKLOADS.items() if workload.model)

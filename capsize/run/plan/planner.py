@@ -27,7 +27,8 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
 from capsize.run.plan.settings import settings_of_default_run
 from capsize.run.plan.triggered_faults import with_strikes
-from capsize.workloads import WORKLOADS, Workload, loading
+from capsize.workloads import WORKLOADS, Workload
+from capsize.workloads.framework import loading
 
 DEPOSED = ("leader", "leader-minority")
 """Targets that leave a majority without its leader. It elects another one."""

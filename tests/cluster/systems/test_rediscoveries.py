@@ -29,7 +29,7 @@ from capsize.cluster.systems.nats import Nats
 from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.workloads import loading
+from capsize.workloads.framework import loading
 
 HERE = Path(__file__).parents[3] / "examples" / "rediscoveries"
 FINDINGS: list[dict[str, Any]] = json.loads((HERE / "commands.json").read_text())

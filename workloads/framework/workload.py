@@ -16,7 +16,7 @@ from capsize.checker.checker import Checker, as_checker
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Value
 from capsize.seed import stream
-from capsize.workloads.on_map import OnMap
+from capsize.workloads.framework.on_map import OnMap
 
 if TYPE_CHECKING:
     from capsize.checker.models import Model

@@ -5,8 +5,8 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
-from capsize.nemesis.connectivity import Connectivity, Cuts, connectivity
-from capsize.nemesis.links import Links
+from capsize.nemesis.state.connectivity import Connectivity, Cuts, connectivity
+from capsize.nemesis.state.links import Links
 
 
 class Quorum:

@@ -21,7 +21,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Invocation, Operation, Outcome, Reply, Value, freeze
 from capsize.history.verdict import Axis
 from capsize.workloads import WORKLOADS, Workload
-from capsize.workloads.on_map import OnMap
+from capsize.workloads.framework.on_map import OnMap
 
 MAELSTROMS = {"lin-kv": "register", "txn-list-append": "txn-append", "txn-rw-register": "txn-register"}
 """Maelstrom's name of a workload -> capsize's name."""

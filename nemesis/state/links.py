@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from capsize.cluster.node import Node
 from capsize.cluster.probes import LinkQuality
-from capsize.nemesis.connectivity import Cuts
+from capsize.nemesis.state.connectivity import Cuts
 
 Errors = dict[str, str]
 """Node -> error; empty if all went well."""

@@ -7,6 +7,7 @@ from capsize.workloads.append import Texts
 from capsize.workloads.bank import Banks
 from capsize.workloads.counter import Counters
 from capsize.workloads.eventual import Broadcasts, GrowingCounters, GrowingSets, TwoWayCounters
+from capsize.workloads.framework.workload import Workload
 from capsize.workloads.kv import Maps
 from capsize.workloads.large import LargeRegisters
 from capsize.workloads.lock import Locks
@@ -16,7 +17,6 @@ from capsize.workloads.register import Registers
 from capsize.workloads.sets import Sets
 from capsize.workloads.transactions import ListTransactions, RegisterTransactions
 from capsize.workloads.watch import Watches
-from capsize.workloads.workload import Workload
 
 WORKLOADS: dict[str, type[Workload]] = {
     cls.name: cls

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from capsize.history.operation import Invocation, Value
-from capsize.workloads.workload import LIVE_KEYS, Workload
+from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 OTHERS = 9
 """How many other clients a client compares with, at most: it has to draw their requests, too."""

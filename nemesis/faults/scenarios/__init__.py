@@ -1,0 +1,1 @@
+"""Faults of several steps that each aim at one moment of Raft."""

@@ -1,0 +1,1 @@
+"""The base class of workloads, what they share, and how one is found by its name."""
