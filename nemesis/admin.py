@@ -18,7 +18,7 @@ from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError, CapsizeError, DefiniteError
-from capsize.raft.client import NotDone
+from capsize.raft.runtime.client import NotDone
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

@@ -13,10 +13,10 @@ import logging
 import sys
 from pathlib import Path
 
-from .config import ConfigError, load_config
 from .mutants import UnknownMutant
-from .node import Node
-from .segments import Corrupt
+from .persistence.segments import Corrupt
+from .runtime.config import ConfigError, load_config
+from .runtime.node import Node
 from .server import Unrecoverable
 
 

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.errors import AdapterError
-from capsize.raft.files import Files
+from capsize.raft.persistence.files import Files
 from capsize.simulator.disk import Batch, Move
 
 BLOCK = 128

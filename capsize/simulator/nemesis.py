@@ -24,7 +24,7 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import DAY_S, Schedule, Step, parse
 from capsize.nemesis.state.connectivity import Cuts
 from capsize.nemesis.trigger import Failpoint, LogMatches, Look, Serving, StepsDone, Trigger
-from capsize.raft.weather import Weather
+from capsize.raft.runtime.network_conditions import Weather
 from capsize.seed import stream
 from capsize.simulator import node as nodes
 from capsize.simulator.admin import Operator

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.raft.weather import Weather
+from capsize.raft.runtime.network_conditions import Weather
 
 Disturbance = tuple[int, int, str, int, tuple[int, ...]]
 """(from, to, kind, ms, delays in µs): the fate of the messages that are sent on a link at this time. No delay: lost."""

@@ -20,7 +20,7 @@ from capsize.cluster.system import NodeStatus, RareState, System, choice, number
 from capsize.config import parse_options
 from capsize.errors import AdapterError, DefiniteError, UsageError, no_such
 from capsize.history.operation import Invocation, Reply, freeze
-from capsize.raft.client import NotDone, RaftClient, Unknown
+from capsize.raft.runtime.client import NotDone, RaftClient, Unknown
 
 TRACE = "trace.jsonl"
 CATCH_UP_S = 3.0
@@ -49,7 +49,7 @@ FAILPOINTS = {
     "before_compact": "before the log is truncated up to a snapshot",
     "after_compact": "after the log is truncated up to a snapshot",
 }
-"""The failpoints of `capsize.raft.failpoints`."""
+"""The failpoints of `capsize.raft.runtime.failpoints`."""
 SETTINGS_PER_NODE = (
     "election_timeout_ms", "heartbeat_ms", "append_max", "snapshot_every", "disk_stall_ms", "apply_delay_ms",
     "lease_reads", "pre_vote", "protect_leader", "check_quorum", "parallel_append",

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from ..core import Core
+from ..persistence.storage import DiskStorage
 from ..state_machine import StateMachine
-from ..storage import DiskStorage
 
 MODULES = (
     "elections",

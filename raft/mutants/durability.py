@@ -6,9 +6,9 @@ from pathlib import Path
 
 from ..core import Core
 from ..events import WriteFailed
-from ..segments import Segment, SegmentedLog
+from ..persistence.segments import Segment, SegmentedLog
+from ..persistence.storage import DiskStorage
 from ..server import PendingWrite
-from ..storage import DiskStorage
 from . import mutant
 
 

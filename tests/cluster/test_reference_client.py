@@ -9,7 +9,7 @@ import pytest
 from capsize.cluster.systems import raft
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
-from capsize.raft.client import NotDone, Unknown
+from capsize.raft.runtime.client import NotDone, Unknown
 
 
 class Scripted:

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from capsize.raft.config import ConfigError, load_config, parse_config
+from capsize.raft.runtime.config import ConfigError, load_config, parse_config
 
 GOOD = {
     "node": "n1",

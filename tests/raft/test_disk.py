@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from queue import SimpleQueue
 
-from capsize.raft.disk import DiskThread
 from capsize.raft.events import AppendLog, Persisted, PersistMeta, Recovered, Write, WriteFailed
 from capsize.raft.log import Entry
+from capsize.raft.runtime.disk import DiskThread
 
 TERM, ENTRY = PersistMeta(1, 5, None), AppendLog(2, (Entry(1, 5, "noop"),))
 

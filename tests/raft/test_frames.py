@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from capsize.raft import frames
-from capsize.raft.frames import LENGTH, Frame, FrameProtocol, pack_frame
+from capsize.raft.runtime import frames
+from capsize.raft.runtime.frames import LENGTH, Frame, FrameProtocol, pack_frame
 
 
 class Wire(asyncio.Transport):

@@ -16,9 +16,9 @@ from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
 from capsize.raft.events import Recovered
 from capsize.raft.mutants import UnknownMutant, catalogue, core_class, find, state_machine_class, storage_class
+from capsize.raft.persistence.storage import DiskStorage
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
-from capsize.raft.storage import DiskStorage
 from capsize.workloads import WORKLOADS
 
 PACKAGE = Path(capsize.raft.__file__).parent

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 import capsize.raft
-from capsize.raft.client import NotDone, RaftClient
+from capsize.raft.runtime.client import NotDone, RaftClient
 from capsize.trace.events import events_of
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")

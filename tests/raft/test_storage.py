@@ -14,11 +14,11 @@ from capsize.raft.events import (
     Snapshot,
     TruncateLog,
 )
-from capsize.raft.failpoints import Failpoints
-from capsize.raft.files import Files
 from capsize.raft.log import COMMAND, Entry, Position
-from capsize.raft.segments import Corrupt, SegmentedLog, pack
-from capsize.raft.storage import DiskStorage
+from capsize.raft.persistence.files import Files
+from capsize.raft.persistence.segments import Corrupt, SegmentedLog, pack
+from capsize.raft.persistence.storage import DiskStorage
+from capsize.raft.runtime.failpoints import Failpoints
 
 
 def entries(first, last, term=1):

@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from capsize.raft import trace_lines, wire
 from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
 from capsize.raft.events import MessageReceived, Persisted, Recovered
@@ -34,9 +33,10 @@ from capsize.raft.messages import (
     VoteReply,
     describe,
 )
+from capsize.raft.runtime import trace_lines, wire
+from capsize.raft.runtime.trace import Tracer, state_changes, state_of
+from capsize.raft.runtime.trace_lines import LineTracer
 from capsize.raft.settings import Settings
-from capsize.raft.trace import Tracer, state_changes, state_of
-from capsize.raft.trace_lines import LineTracer
 from capsize.trace.events import events_of, parse_trace
 
 ODD = 'n"1\\é\n'

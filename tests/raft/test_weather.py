@@ -7,8 +7,8 @@ import random
 
 import pytest
 
-from capsize.raft.config import ConfigError, parse_config
-from capsize.raft.weather import RoughLinks, Weather
+from capsize.raft.runtime.config import ConfigError, parse_config
+from capsize.raft.runtime.network_conditions import RoughLinks, Weather
 
 GOOD = {"node": "n1", "listen": ["h", 1], "peers": {"n1": ["h", 1], "n2": ["h", 2]}, "data_dir": "data"}
 

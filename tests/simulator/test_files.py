@@ -11,7 +11,7 @@ import pytest
 
 from capsize.raft.events import AppendLog, CompactLog, PersistMeta, SaveSnapshot, Snapshot, TruncateLog, Write
 from capsize.raft.log import Entry, Position
-from capsize.raft.storage import DiskStorage
+from capsize.raft.persistence.storage import DiskStorage
 from capsize.simulator.disk import Disk
 from capsize.simulator.files import BLOCK, SimulatedFiles, flip, lost_parts, tear
 

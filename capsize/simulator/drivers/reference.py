@@ -30,13 +30,13 @@ from capsize.raft.events import (
     Tick,
     WriteFailed,
 )
-from capsize.raft.failpoints import PLACES, Failpoints
 from capsize.raft.messages import NAMES, TYPES
-from capsize.raft.segments import SEGMENT_BYTES
+from capsize.raft.persistence.segments import SEGMENT_BYTES
+from capsize.raft.persistence.storage import DiskStorage
+from capsize.raft.runtime.failpoints import PLACES, Failpoints
 from capsize.raft.server import ROLE_NAMES
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
-from capsize.raft.storage import DiskStorage
 from capsize.simulator import nemesis
 from capsize.simulator.drivers.core import ACCEPTS, REQUESTS, About, Answer
 from capsize.simulator.drivers.core import Event as ProtocolEvent

@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.raft.log import Entry
 from capsize.raft.messages import Message, describe
-from capsize.raft.trace import Tracer, seen_of, shown_entry, state_of
+from capsize.raft.runtime.trace import Tracer, seen_of, shown_entry, state_of
 from capsize.trace.events import NOTHING, OWN_CLOCK, NodeState, TraceEvent
 
 SHOWN_MOST = 4096

@@ -13,8 +13,8 @@ from capsize.cluster.agent.disks.damage import content_size, damage, end_of_line
 from capsize.cluster.agent.host import RequestError
 from capsize.raft.events import AppendLog, PersistMeta
 from capsize.raft.log import Entry
-from capsize.raft.segments import Corrupt
-from capsize.raft.storage import DiskStorage
+from capsize.raft.persistence.segments import Corrupt
+from capsize.raft.persistence.storage import DiskStorage
 
 SEEDS = range(60)
 

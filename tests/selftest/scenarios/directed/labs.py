@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from capsize.raft.messages import AppendEntries, Message
-from capsize.raft.weather import Weather
+from capsize.raft.runtime.network_conditions import Weather
 from directed.manual import Asked, ManualSimulation
 from directed.scenario import NewSimulation, scenario
 from directed.timed import LIVELY, all_read_what_was_told, converges, leader_of

@@ -25,7 +25,7 @@ from capsize.history.operation import Operation, Outcome, Value, freeze
 from capsize.history.verdict import Anomaly, Verdict, merge
 from capsize.raft.core import Core
 from capsize.raft.messages import NAMES, Message
-from capsize.raft.weather import Weather
+from capsize.raft.runtime.network_conditions import Weather
 from capsize.simulator.clients import Clients, Load, Request
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.network import Trouble

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from capsize.raft.weather import Weather
+from capsize.raft.runtime.network_conditions import Weather
 from directed.manual import Asked
 from directed.scenario import NewSimulation, scenario
 from directed.timed import LIVELY, all_read_what_was_told, converges

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from capsize.raft.weather import Weather
+from capsize.raft.runtime.network_conditions import Weather
 from directed.manual import Asked, ManualSimulation
 from directed.scenario import NewSimulation, scenario
 

@@ -16,11 +16,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from .events import AppendLog, CompactLog, PersistMeta, Recovered, SaveSnapshot, Snapshot, TruncateLog, Write
-from .failpoints import Failpoints
+from ..events import AppendLog, CompactLog, PersistMeta, Recovered, SaveSnapshot, Snapshot, TruncateLog, Write
+from ..log import Entry, Position
+from ..runtime.failpoints import Failpoints
+from ..runtime.json_text import json_text
 from .files import Files
-from .json_text import json_text
-from .log import Entry, Position
 from .segments import SEGMENT_BYTES, Corrupt, SegmentedLog
 
 

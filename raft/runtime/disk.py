@@ -7,8 +7,8 @@ import queue
 import threading
 from collections.abc import Callable, Sequence
 
-from .events import Persisted, Write, WriteFailed
-from .storage import Storage
+from ..events import Persisted, Write, WriteFailed
+from ..persistence.storage import Storage
 
 log = logging.getLogger(__name__)
 

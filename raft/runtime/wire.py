@@ -15,9 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from .json_text import json_text
-from .log import Entry
-from .messages import (
+from ..log import Entry
+from ..messages import (
     NAMES,
     AppendEntries,
     AppendReply,
@@ -34,6 +33,7 @@ from .messages import (
     TimeoutNow,
     VoteReply,
 )
+from .json_text import json_text
 
 MARK = ',"payload":'
 

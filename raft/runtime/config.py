@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from ..settings import Settings
 from .failpoints import Failpoints
-from .settings import Settings
-from .weather import Weather
+from .network_conditions import Weather
 
 Address = tuple[str, int]
 PLAIN_NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")

@@ -10,11 +10,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .log import COMMAND, Entry, Position, payload_hash
-from .messages import Message
+from ..log import COMMAND, Entry, Position, payload_hash
+from ..messages import Message
 
 if TYPE_CHECKING:
-    from .server import Server
+    from ..server import Server
 
 SHOWN_MAX = 40
 """The trace omits longer texts."""

@@ -15,11 +15,9 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from .config import Config
-from .configuration import Configuration
-from .core import Core
-from .disk import DiskThread
-from .events import (
+from ..configuration import Configuration
+from ..core import Core
+from ..events import (
     AdminRequest,
     ClientReply,
     ClientRequest,
@@ -32,14 +30,16 @@ from .events import (
     Write,
     WriteFailed,
 )
+from ..messages import Forward, Message, ReadIndexRequest
+from ..mutants import core_class, state_machine_class, storage_class
+from ..server import ROLE_NAMES
+from .config import Config
+from .disk import DiskThread
 from .failpoints import Failpoints
 from .frames import BadFrame, Frame, FrameProtocol, frame_text, pack_frame
-from .messages import Forward, Message, ReadIndexRequest
-from .mutants import core_class, state_machine_class, storage_class
-from .server import ROLE_NAMES
+from .network_conditions import RoughLinks, Sender
 from .trace_lines import LineTracer
 from .transport import Confirmations, Links
-from .weather import RoughLinks, Sender
 from .wire import decode, head, payload
 
 log = logging.getLogger(__name__)

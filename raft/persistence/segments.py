@@ -20,9 +20,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from ..log import Entry
+from ..runtime.json_text import json_text
 from .files import Files
-from .json_text import json_text
-from .log import Entry
 
 HEADER = struct.Struct(">III")
 RECORD_MAX = 1 << 28

@@ -1,0 +1,1 @@
+"""Stable storage: metadata, log segments and snapshots."""

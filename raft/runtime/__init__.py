@@ -1,0 +1,1 @@
+"""What runs the core as a server: sockets, the disk's thread, its configuration file, its trace, and a client."""
