@@ -83,7 +83,9 @@ def campaign(
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began
-                results.append(ci_output.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore))
+                results.append(
+                    ci_output.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore)
+                )
                 began = time.monotonic()
                 progress.say(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])

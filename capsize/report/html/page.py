@@ -241,11 +241,15 @@ def _summary(
     facts += [f"{skipped} skipped"] if skipped else []
     return {
         "word": word,
-        "headline": in_file_times({
-            "valid": "No anomaly was found.",
-            "invalid": _capitalized(visible(run.story.sentence, 400)) or "The sections below say what is wrong.",
-            "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
-        }[word], history, anomalies),
+        "headline": in_file_times(
+            {
+                "valid": "No anomaly was found.",
+                "invalid": _capitalized(visible(run.story.sentence, 400)) or "The sections below say what is wrong.",
+                "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
+            }[word],
+            history,
+            anomalies,
+        ),
         "facts": [fact for fact in facts if fact],
         "known_bugs": matches(run.story.order),
         "unchecked": unchecked(run.verdict),

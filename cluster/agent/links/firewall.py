@@ -20,6 +20,7 @@ def chain_of(label: str) -> str:
     """Return the name of a run's iptables chain; capsize changes no other rule, except for one jump to this chain."""
     return f"CAPSIZE-{zlib.crc32(label.encode()):08x}"
 
+
 ESTABLISHED = "01"
 """The state of a connection in /proc/net/tcp."""
 

@@ -131,9 +131,7 @@ class Leader(SetClient):
         return {"message": {"seq": sequence, "data": base64.b64encode(b"%d" % self.held[sequence]).decode()}}
 
 
-@pytest.mark.parametrize(
-    ("expected", "round_trips"), [((2, 5, 9), 1), ((9, 2), 2), ((), 4), ((1, 2, 3, 5, 9, 11), 1)]
-)
+@pytest.mark.parametrize(("expected", "round_trips"), [((2, 5, 9), 1), ((9, 2), 2), ((), 4), ((1, 2, 3, 5, 9, 11), 1)])
 def test_a_read_returns_what_the_leader_holds_whatever_the_client_expects(
     expected: tuple[int, ...], round_trips: int
 ) -> None:

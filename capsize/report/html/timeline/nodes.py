@@ -197,8 +197,12 @@ def _from_timeline(lane: NodeLane, timeline: Timeline, last_us: int) -> None:
     """Fill in downtimes from the faults that ended the process, and roles from the polls or else from the leaders."""
     down = [
         # Only after the injection is the process certainly gone: some faults cut links for seconds before they kill.
-        ((fault.time_ns("inject") or fault.start_ns) // 1000,
-         (fault.time_ns("heal") or 1000 * last_us) // 1000, "down", -1)
+        (
+            (fault.time_ns("inject") or fault.start_ns) // 1000,
+            (fault.time_ns("heal") or 1000 * last_us) // 1000,
+            "down",
+            -1,
+        )
         for fault in timeline.faults.values()
         if ended_process(fault, lane.name)
     ]

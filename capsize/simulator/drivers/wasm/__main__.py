@@ -1,4 +1,4 @@
-"""The driver around a compiled module: `python -m capsize.simulator.drivers.wasm MODULE` speaks the protocol of a core."""
+"""The driver around a compiled module: `python -m capsize.simulator.drivers.wasm MODULE` speaks the protocol."""
 
 from __future__ import annotations
 
