@@ -99,9 +99,11 @@ class Clumsy(System):
 
     name = "clumsy"
     options: ClassVar[dict[str, str]] = {
-        "where": f"one of {', '.join(PLACES)}", "how": f"one of {', '.join(WAYS)}",
-        "server": f"one of {', '.join(SERVERS)}", "after": "how often it is right first",
-    }  # fmt: skip
+        "where": f"one of {', '.join(PLACES)}",
+        "how": f"one of {', '.join(WAYS)}",
+        "server": f"one of {', '.join(SERVERS)}",
+        "after": "how often it is right first",
+    }
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)

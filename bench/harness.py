@@ -18,9 +18,27 @@ ETCD = "3.7.5"
 def cost_ms(capsize: Sequence[str], store: Path, *options: str) -> tuple[float, float, float]:
     """Return operations a second, and the CPU milliseconds for each: of the controller, and of its Python helpers."""
     argv = [
-        *capsize, "run", "--system", "etcd", "--opt", f"version={ETCD}", "--backend", "local", "--nodes", "3",
-        "--faults", "none", "--time-limit", str(LOAD_S), "--rate", "100000", "--store", str(store), "--quiet", *options,
-    ]  # fmt: skip
+        *capsize,
+        "run",
+        "--system",
+        "etcd",
+        "--opt",
+        f"version={ETCD}",
+        "--backend",
+        "local",
+        "--nodes",
+        "3",
+        "--faults",
+        "none",
+        "--time-limit",
+        str(LOAD_S),
+        "--rate",
+        "100000",
+        "--store",
+        str(store),
+        "--quiet",
+        *options,
+    ]
     history = store / "latest" / "history.jsonl"
     with subprocess.Popen(argv, cwd=store.parent, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as run:
         deadline = time.monotonic() + START_S

@@ -39,9 +39,13 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 CAPSIZE = (sys.executable, "-m", "capsize")
 CHECKED = (
-    "kv_c10_uniq_p0_1k_ok", "kv_c10_small_p0_10k_ok", "kv_c10_small_p0_10k_bad", "reg_c10_uniq_p5_10k_ok",
-    "kv_c10_small_p5_100k_ok", "kv_c10_uniq_p0_1m_ok",
-)  # fmt: skip
+    "kv_c10_uniq_p0_1k_ok",
+    "kv_c10_small_p0_10k_ok",
+    "kv_c10_small_p0_10k_bad",
+    "reg_c10_uniq_p5_10k_ok",
+    "kv_c10_small_p5_100k_ok",
+    "kv_c10_uniq_p0_1m_ok",
+)
 LIMIT_S = 60
 """Processor time after which a process is given up."""
 
@@ -252,7 +256,7 @@ def simulated(seed: int) -> tuple[bool, float]:
     from capsize.campaign.testbeds.simulated import simulated_core
 
     began, testbed = time.process_time(), simulated_core("raft", nodes=5, operations=300)
-    outcome = testbed.carry_out(testbed.draw(seed))
+    outcome = testbed.execute(testbed.draw(seed))
     return outcome.valid is True, time.process_time() - began
 
 
@@ -289,9 +293,9 @@ def core(command: str, *, runs: int = 12) -> int:
     events = operations = invalid = 0
     judged_s = 0.0
     with uncollected():
-        list(map(judge, side.carry_out([testbed.start(trial(-1))])))  # compiles the checker
+        list(map(judge, side.execute([testbed.start(trial(-1))])))  # compiles the checker
         began_s = time.process_time()
-        for run in side.carry_out([testbed.start(trial(seed)) for seed in range(runs)]):
+        for run in side.execute([testbed.start(trial(seed)) for seed in range(runs)]):
             events, operations = events + run.asked, operations + len(run.clients.history)
             before_s = time.process_time()
             invalid += judge(run).valid is False
@@ -312,9 +316,23 @@ def answered(folder: Path, *options: str) -> int:
     """Load three nodes for five seconds as fast as they answer; return how many operations succeeded."""
     store = folder / "store"
     argv = [
-        *CAPSIZE, "run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-limit", "5", "--rate",
-        "100000", "--store", store, "--quiet", *options,
-    ]  # fmt: skip
+        *CAPSIZE,
+        "run",
+        "--backend",
+        "local",
+        "--nodes",
+        "3",
+        "--faults",
+        "none",
+        "--time-limit",
+        "5",
+        "--rate",
+        "100000",
+        "--store",
+        store,
+        "--quiet",
+        *options,
+    ]
     done = subprocess.run([str(word) for word in argv], capture_output=True, text=True, timeout=120, check=False)
     if done.returncode:
         raise SystemExit(f"{' '.join(options)}: exit {done.returncode}: {done.stdout}{done.stderr}")

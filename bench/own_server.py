@@ -63,11 +63,33 @@ class Figures:
         if known := self.of(config):
             return known
         argv = [
-            sys.executable, "-m", "capsize", "run", "--system", config.system, "--backend", config.backend,
-            "--opt", f"bug={config.options['bug']}", "--faults", config.faults[0], "--workload", config.workload,
-            "--concurrency", str(config.concurrency), "--rate", str(config.rate), "--seed", str(config.seed),
-            "--name", config.options["bug"], "--store", str(self.store), "--json", "--quiet",
-        ]  # fmt: skip
+            sys.executable,
+            "-m",
+            "capsize",
+            "run",
+            "--system",
+            config.system,
+            "--backend",
+            config.backend,
+            "--opt",
+            f"bug={config.options['bug']}",
+            "--faults",
+            config.faults[0],
+            "--workload",
+            config.workload,
+            "--concurrency",
+            str(config.concurrency),
+            "--rate",
+            str(config.rate),
+            "--seed",
+            str(config.seed),
+            "--name",
+            config.options["bug"],
+            "--store",
+            str(self.store),
+            "--json",
+            "--quiet",
+        ]
         done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
         answer = json.loads(done.stdout or "{}")
         if "valid" not in answer:

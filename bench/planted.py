@@ -340,8 +340,10 @@ class Record:
         """Write the figures of one mistake, and the page unless the figures go to a file of their own."""
         with self._lock:
             if self.file is None:  # the stored runs stay on this machine
-                row = {key: [{**run, "folder": ""} for run in value] if isinstance(value, list) else value
-                       for key, value in row.items()}  # fmt: skip
+                row = {
+                    key: [{**run, "folder": ""} for run in value] if isinstance(value, list) else value
+                    for key, value in row.items()
+                }
             path = self.file or FIGURES / f"{server.system}.json"
             figures = json.loads(path.read_text(encoding="utf-8")) if path.is_file() else {}
             figures[name] = {**figures.get(name, {}), **row}
@@ -396,7 +398,7 @@ def main() -> int:
             work += [(server, None)] if chosen.control else [(server, item) for item in some]
     record = Record(chosen.figures)
 
-    def carry_out(server: Server, mistake: Mistake | None) -> tuple[str, bool]:
+    def execute(server: Server, mistake: Mistake | None) -> tuple[str, bool]:
         name = f"{server.system}-released" if mistake is None else mistake.name
         try:
             program = build(server, mistake)
@@ -414,7 +416,7 @@ def main() -> int:
 
     good = True
     with ThreadPoolExecutor(chosen.jobs) as pool:
-        for future in as_completed([pool.submit(carry_out, server, mistake) for server, mistake in work]):
+        for future in as_completed([pool.submit(execute, server, mistake) for server, mistake in work]):
             line, fine = future.result()
             print(line, flush=True)
             good = good and fine

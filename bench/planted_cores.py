@@ -136,9 +136,11 @@ def main() -> int:
     libraries = [json.loads(path.read_text(encoding="utf-8")) for path in sorted((HERE / "cores").glob("*.json"))]
     wanted = {name for name in chosen.only.split(",") if name}
     planted = [
-        (library, mistake) for library in libraries for mistake in library["mistakes"]
+        (library, mistake)
+        for library in libraries
+        for mistake in library["mistakes"]
         if chosen.library in (None, library["name"]) and (not wanted or mistake["name"] in wanted)
-    ]  # fmt: skip
+    ]
     if not planted or wanted - {mistake["name"] for _, mistake in planted}:
         parser.error("unknown library or mistake; examples/planted/cores/ lists the names")
     missed = False

@@ -94,7 +94,7 @@ def _kind(name: str) -> str:
     return "crashed" if name.startswith("crashed-") else name
 
 
-def carry_out(item: Mapping[str, Any], side: str, seed: int, store: Path) -> Result:
+def execute(item: Mapping[str, Any], side: str, seed: int, store: Path) -> Result:
     """Run one side of a fault, and return the verdict and the anomalies."""
     output = ["--seed", str(seed), "--store", str(store), "--name", f"{item['name']}-{side}"]
     answer = ask(["run", *words(item, side, str(HERE)), *output], folder=ROOT / item.get("folder", "."))
@@ -129,7 +129,7 @@ def measure(item: Mapping[str, Any], side: str, runs: int, store: Path) -> dict[
     verdicts, names, found = Counter[str](), Counter[str](), 0
     for seed in range(1, runs + 1):
         simulated = item.get("program") == "simulate"
-        for verdict, anomalies in simulate(item, side, seed) if simulated else [carry_out(item, side, seed, store)]:
+        for verdict, anomalies in simulate(item, side, seed) if simulated else [execute(item, side, seed, store)]:
             verdicts[verdict] += 1
             names.update({anomaly["name"] for anomaly in anomalies})
             found += any(anomaly["name"] in item["finds"] for anomaly in anomalies)

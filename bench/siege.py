@@ -183,7 +183,7 @@ def trouble(rng: random.Random, backends: Sequence[str]) -> Iterator[Try]:
 # -- one try -----------------------------------------------------------------------------------------------------------
 
 
-def carry_out(one: Try, folder: Path) -> None:
+def execute(one: Try, folder: Path) -> None:
     """Do it, and write down what did not hold."""
     (folder / "tmp").mkdir(parents=True)
     (folder / "runtime").mkdir(mode=0o700)
@@ -193,8 +193,10 @@ def carry_out(one: Try, folder: Path) -> None:
     if small:
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "capsize-siege", str(store)], check=True)
     environment = os.environ | {
-        "TMPDIR": str(folder / "tmp"), "XDG_RUNTIME_DIR": str(folder / "runtime"), "PYTHONPATH": str(HERE),
-    }  # fmt: skip
+        "TMPDIR": str(folder / "tmp"),
+        "XDG_RUNTIME_DIR": str(folder / "runtime"),
+        "PYTHONPATH": str(HERE),
+    }
     launched = ["-c", LAUNCHER] if one.kind == "clumsy" else ["-m", "capsize"]
     command = [sys.executable, *launched, *one.command]
     if one.command[0] == "pytest":
@@ -251,9 +253,13 @@ def _judge_again(one: Try, store: Path, environment: dict[str, str]) -> None:
         if history.parent.is_symlink() or b'"type":"ok"' not in history.read_bytes():
             continue
         judged = subprocess.run(
-            [sys.executable, "-m", "capsize", "check", str(history.parent)], env=environment, capture_output=True,
-            text=True, check=False, timeout=300,
-        )  # fmt: skip
+            [sys.executable, "-m", "capsize", "check", str(history.parent)],
+            env=environment,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=300,
+        )
         if judged.returncode not in (0, 2) and not _may_be_wrong(one):
             last = (judged.stderr or judged.stdout).strip().splitlines()[-1:]
             one.problems.append(f"its history is judged with exit code {judged.returncode}: {last}")
@@ -261,9 +267,13 @@ def _judge_again(one: Try, store: Path, environment: dict[str, str]) -> None:
 
 def _look_for_what_is_left(one: Try, pid: int, folder: Path, environment: dict[str, str]) -> None:
     swept = subprocess.run(
-        [sys.executable, "-m", "capsize", "cleanup"], env=environment, capture_output=True, text=True, check=False,
+        [sys.executable, "-m", "capsize", "cleanup"],
+        env=environment,
+        capture_output=True,
+        text=True,
+        check=False,
         timeout=120,
-    )  # fmt: skip
+    )
     if "Traceback" in swept.stderr:
         one.problems.append("cleanup ended with a traceback")
     mark = f"CAPSIZE_OWNER={pid}/".encode()
@@ -296,8 +306,18 @@ def _left(mark: bytes, pid: int, folder: Path) -> list[str]:
                 left.append(f"loop device over {file}")
     if shutil.which("docker"):
         for what in ("container", "network"):
-            found = said(["docker", what, "ls", *(["-a"] if what == "container" else []), "--filter",
-                          f"label={OWNER_LABEL}", "--format", "{{.ID}} {{.Labels}}"])  # fmt: skip
+            found = said(
+                [
+                    "docker",
+                    what,
+                    "ls",
+                    *(["-a"] if what == "container" else []),
+                    "--filter",
+                    f"label={OWNER_LABEL}",
+                    "--format",
+                    "{{.ID}} {{.Labels}}",
+                ]
+            )
             left += [f"{what} {line.split()[0]}" for line in found.splitlines() if f"{OWNER_LABEL}={pid}/" in line]
     return left
 
@@ -415,7 +435,7 @@ def main() -> int:
                     continue
                 done[name] += 1
                 folder = root / f"{name}-{done[name]}"
-                carry_out(one, folder)
+                execute(one, folder)
                 one.problems += bystanders.hurt()
                 row = {word: value for word, value in asdict(one).items() if word != "attack"} | {"folder": str(folder)}
                 with (root / "siege.jsonl").open("a") as file:

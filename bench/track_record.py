@@ -79,21 +79,26 @@ def page() -> str:
         else:
             table.append(f"| `{family}` | " + " | ".join(f"{part} of {all_}" for part, all_ in counts) + " |")
     return TEXT.format(
-        found=sum(score.found for score in bugs), bugs=len(bugs), random=sum(score.caught > 0 for score in bugs),
-        runs=max(score.runs for score in bugs), date=data["date"],
+        found=sum(score.found for score in bugs),
+        bugs=len(bugs),
+        random=sum(score.caught > 0 for score in bugs),
+        runs=max(score.runs for score in bugs),
+        date=data["date"],
         controls=sum(name in harmless for name in simulated),
         accused=sum(score.accused for name, score in simulated.items() if name in harmless),
         alarms=int(simulated[CLEAN].found),
-        real=sum(score.caught is not None for score in real_bugs), real_bugs=len(real_bugs),
+        real=sum(score.caught is not None for score in real_bugs),
+        real_bugs=len(real_bugs),
         median=statistics.median(score.seconds for score in real_bugs if score.caught is not None),
         real_controls=sum(name in harmless for name in real),
         real_accused=sum(score.caught is not None for name, score in real.items() if name in harmless),
         real_alarms=int(real[CLEAN].caught is not None),
         real_date=" to ".join(dict.fromkeys((dates[0], dates[-1]))),
-        table="\n".join(table), caught=", ".join(caught),
+        table="\n".join(table),
+        caught=", ".join(caught),
         directed=", ".join(f"`{score.name}`" for score in bugs if score.found and not score.caught),
         missed=", ".join(f"`{score.name}`" for score in real_bugs if score.caught is None),
-    )  # fmt: skip
+    )
 
 
 if __name__ == "__main__":

@@ -22,16 +22,22 @@ DISKS = ("auto", "ext4", "fuse", "plain")
 DEFAULT = "default"
 """The word for those of `DEFAULT_FAULTS` that are possible; like "none", it cannot be combined with others."""
 DEFAULT_FAULTS = (
-    ("hand-over:late", "hand-over", "kill-leader", "kill-all"), ("partition",), ("pause-disk",), ("snapshot",),
-    ("kill-again", "kill-all"), ("kill-catching-up",),
-)  # fmt: skip
+    ("hand-over:late", "hand-over", "kill-leader", "kill-all"),
+    ("partition",),
+    ("pause-disk",),
+    ("snapshot",),
+    ("kill-again", "kill-all"),
+    ("kill-catching-up",),
+)
 """Faults for elections, network, disks, logs and restarts; the last ones of a group need fewer nodes, or no leader."""
-CALM_FAULTS = (("kill-leader", "kill-all"), ("partition",), ("pause-disk",))
+INFREQUENT_FAULTS = (("kill-leader", "kill-all"), ("partition",), ("pause-disk",))
 """The same for systems whose elections take many seconds. Faults strike them less often, too."""
 SLOW_FAULTS = (
-    ("hand-over:lost", "hand-over", "kill-leader", "kill-all"), ("lead-after-restart", "kill"),
-    ("kill-after-snapshot", "power-loss", "kill-all"), ("late-return",),
-)  # fmt: skip
+    ("hand-over:lost", "hand-over", "kill-leader", "kill-all"),
+    ("lead-after-restart", "kill"),
+    ("kill-after-snapshot", "power-loss", "kill-all"),
+    ("late-return",),
+)
 """The same for systems whose elections take seconds, but that serve again at once when one is over."""
 USUAL = "kills, pauses, partitions, paused disks, snapshots and transfers, where possible"
 """What the help says about "default"."""
@@ -136,14 +142,18 @@ class SchedulePattern:
     """When faults strike; docs/schedules.md describes the mixes."""
 
     mix: str = option(
-        "overlap", "How faults follow each other: overlap, turns, brisk, storm, bursts or swarm (docs/schedules.md).",
+        "overlap",
+        "How faults follow each other: overlap, turns, brisk, storm, bursts or swarm (docs/schedules.md).",
         words=("overlap", "turns", "brisk", "storm", "bursts", "swarm"),
         left_out="overlap; without --faults, brisk",
-    )  # fmt: skip
+    )
     fault_interval: float = option(
-        0.0, "Seconds between two faults of one kind; turns and brisk: of any kind; bursts: between two bursts.",
-        metavar="SECONDS", left_out="the mix's own", between=(0, 3600),
-    )  # fmt: skip
+        0.0,
+        "Seconds between two faults of one kind; turns and brisk: of any kind; bursts: between two bursts.",
+        metavar="SECONDS",
+        left_out="the mix's own",
+        between=(0, 3600),
+    )
     fault_duration: str = option("2-4", "Seconds that each fault lasts, from-to.")
     quiet_start: float = option(1.5, "Seconds of load before the first fault.", metavar="SECONDS", between=(0, 3600))
     quiet_period: float = option(
@@ -151,7 +161,7 @@ class SchedulePattern:
     )
     quorum: str = option(
         "any", "keep: faults always leave a quorum; lose: they never do; any.", words=("any", "keep", "lose")
-    )  # fmt: skip
+    )
 
     def __post_init__(self) -> None:
         check_fields(self)
@@ -196,16 +206,20 @@ class DefaultRun:
         return [*self.brisk_faults, *extras]
 
 
-CALM_PATTERN = SchedulePattern(fault_interval=14.0)
-"""The pattern that belongs to `CALM_FAULTS`: a system whose elections take 8 s serves in half of the time."""
+INFREQUENT_PATTERN = SchedulePattern(fault_interval=14.0)
+"""The pattern that belongs to `INFREQUENT_FAULTS`: a system whose elections take 8 s serves in half of the time."""
 SLOW_PATTERN = SchedulePattern(mix="turns", fault_interval=7.0, fault_duration="1-2.5")
 """The pattern that belongs to `SLOW_FAULTS`. These faults wait for each other, and until all nodes have caught up."""
 DEFAULT_RUNS: Mapping[str, DefaultRun] = {
     DEFAULT: DefaultRun(
-        DEFAULT_FAULTS, brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
+        DEFAULT_FAULTS,
+        brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
         brisk_faults=(
-            ("pause-process:isolated", "pause-process"), ("lose-replies",), ("slow-disk:followers",),
-            ("lead-after-restart",), ("transfer-leader",),
+            ("pause-process:isolated", "pause-process"),
+            ("lose-replies",),
+            ("slow-disk:followers",),
+            ("lead-after-restart",),
+            ("transfer-leader",),
         ),
         brisk_extras=(
             (("transfer-leader:failing",), ("power-loss:all",)),
@@ -214,12 +228,14 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         ),
     ),
     "default-2": DefaultRun(
-        (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)), load={"concurrency": 2},
+        (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)),
+        load={"concurrency": 2},
         brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
         brisk_faults=(("kill",), ("power-loss:all",), ("lead-after-restart",), ("transfer-leader",)),
     ),
     "default-3": DefaultRun(
-        (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")), SchedulePattern(),
+        (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")),
+        SchedulePattern(),
         {"workload": ("lock",), "concurrency": 4},
     ),
     "default-4": DefaultRun(
@@ -227,14 +243,17 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         load={"workload": ("append", "kv"), "rate": 500.0},
     ),
     "default-5": DefaultRun(
-        (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",)), SchedulePattern(),
+        (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",)),
+        SchedulePattern(),
         {"workload": ("watch", "large"), "concurrency": 2},
     ),
     "default-6": DefaultRun(
-        (("kill",), ("partition",), ("pause-process",), ("pause-disk",), ("one-way",)), load={"workload": ("kv",)},
-        brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"), brisk_faults=(("transfer-leader:failing",),),
+        (("kill",), ("partition",), ("pause-process",), ("pause-disk",), ("one-way",)),
+        load={"workload": ("kv",)},
+        brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"),
+        brisk_faults=(("transfer-leader:failing",),),
     ),
-}  # fmt: skip
+}
 """The runs of a campaign without --faults; the seventh begins anew. Their names are accepted by --faults."""
 
 
@@ -259,14 +278,18 @@ class RunConfig:
         "register", "What clients do: a name from `capsize list workloads`, or module:Class.", short="-w"
     )
     faults: tuple[str, ...] = option(
-        (DEFAULT,), "Comma-separated names from `capsize list faults`, or module:Class; or none.",
-        short="-f", left_out=USUAL,
-    )  # fmt: skip
+        (DEFAULT,),
+        "Comma-separated names from `capsize list faults`, or module:Class; or none.",
+        short="-f",
+        left_out=USUAL,
+    )
     seed: int = field(
-        metadata={"option": Option(
-            "The same seed repeats schedule and requests.", short="-s", left_out="random", between=(0, 2**63 - 1)
-        )}
-    )  # fmt: skip
+        metadata={
+            "option": Option(
+                "The same seed repeats schedule and requests.", short="-s", left_out="random", between=(0, 2**63 - 1)
+            )
+        }
+    )
     time_limit_s: float = option(30.0, "Seconds of load.", short="-t", metavar="SECONDS", between=(1, 86_400))
     nodes: int = option(5, "Number of nodes.", short="-n", left_out="5, or every host of --nodes-file", between=(1, 99))
     concurrency: int = option(3, "Clients per node.", short="-c", between=(1, 100))
@@ -274,14 +297,15 @@ class RunConfig:
         USUAL_RATE, "Operations per second, of all clients together.", short="-r", between=(0.1, 100_000)
     )
     backend: str = option(
-        "auto", "Where nodes run: docker, local or ssh. "
-        "auto: ssh with --nodes-file, else docker if it runs, else local.",
-    )  # fmt: skip
+        "auto",
+        "Where nodes run: docker, local or ssh. auto: ssh with --nodes-file, else docker if it runs, else local.",
+    )
     disk: str = option(
-        "auto", "Where nodes keep data: ext4 (needs root), fuse (capsize's own file system) or plain (no disk faults). "
+        "auto",
+        "Where nodes keep data: ext4 (needs root), fuse (capsize's own file system) or plain (no disk faults). "
         "auto: the first that works.",
         words=DISKS,
-    )  # fmt: skip
+    )
     name: str = option("", "Name of the folder in the store.", left_out="the workload's name")
     options: Mapping[str, str] = field(
         default_factory=dict[str, str],

@@ -36,10 +36,14 @@ MODULES = {
 """Old name -> new name. Submodules are renamed with their package."""
 NAMES = {
     "capsize.scenario": {
-        "Asker": "RecordedClient", "Hand": "ManualNemesis", "Record": "LiveHistory", "Scenario": "ClusterUnderTest",
-        "Struck": "InjectedFault", "Told": "Answer",
+        "Asker": "RecordedClient",
+        "Hand": "ManualNemesis",
+        "Record": "LiveHistory",
+        "Scenario": "ClusterUnderTest",
+        "Struck": "InjectedFault",
+        "Told": "Answer",
     },
-}  # fmt: skip
+}
 """Old module -> the classes in it that were renamed, too: old name -> new name."""
 
 

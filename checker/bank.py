@@ -30,10 +30,14 @@ def balanced_books(history: History) -> Iterator[Anomaly]:
     yield from _wrong_totals(history)
     for op in history:
         if not is_own(op) and (negative := [amount for amount in balances(op) if amount < 0]):
-            yield Anomaly("negative-balance", (
-                f"An account holds {amount_text(min(negative))}, but no account may be overdrawn.",
-                "If accounts may be overdrawn, use --checker capsize.checker.bank:overdrafts_allowed",
-            ), (op,))  # fmt: skip
+            yield Anomaly(
+                "negative-balance",
+                (
+                    f"An account holds {amount_text(min(negative))}, but no account may be overdrawn.",
+                    "If accounts may be overdrawn, use --checker capsize.checker.bank:overdrafts_allowed",
+                ),
+                (op,),
+            )
 
 
 def overdrafts_allowed(history: History) -> Iterator[Anomaly]:

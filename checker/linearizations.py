@@ -19,8 +19,9 @@ from capsize.history.operation import Operation
 STEPS = 100_000
 warnings.warn(
     "capsize.checker.linearizations is superseded by capsize.checker.explain.linearizations",
-    DeprecationWarning, stacklevel=2,
-)  # fmt: skip
+    DeprecationWarning,
+    stacklevel=2,
+)
 
 
 @dataclass(frozen=True, slots=True)

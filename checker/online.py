@@ -21,7 +21,7 @@ from capsize.history.verdict import Verdict
 
 EVERY = 256
 """Fewest new events of a key before it is judged again, unless `judge` is called."""
-KEPT_MOST = 100_000
+MAX_KEPT = 100_000
 """Events kept in memory, some 120 MB; beyond that, the least recently used keys are dropped."""
 
 
@@ -87,7 +87,7 @@ class PrefixChecker:
         prefix.events.append(event)
         prefix.rows.append(row)
         self._kept += 1
-        if self._kept > KEPT_MOST:
+        if self._kept > MAX_KEPT:
             self._drop_old_keys()
         if len(prefix.events) - prefix.legal >= max(self.every, len(prefix.events) // 4):
             self._judge(prefix)
@@ -108,7 +108,7 @@ class PrefixChecker:
     def _drop_old_keys(self) -> None:
         """Drop a tenth of the events, those of the least recently used keys."""
         for prefix in list(self._prefixes.values()):
-            if self._kept <= KEPT_MOST * 9 // 10:
+            if self._kept <= MAX_KEPT * 9 // 10:
                 return
             if prefix.legal < len(prefix.events):
                 self._judge(prefix)

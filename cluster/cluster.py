@@ -39,7 +39,7 @@ LOG_END = 16_384
 LINE_MAX = 300
 STACK_LINES = 40
 """How many lines of a stack trace are kept."""
-LAST_WORDS = re.compile(
+CRASH_LINE = re.compile(
     r"panic: |fatal error: |thread '.*' panicked|Exception in thread |Uncaught |terminate called "
     r"|.*[Aa]ssertion.* failed|[\w.]*(Error|Exception|BUG)\b.*:"
 )
@@ -244,7 +244,7 @@ class Cluster:
             elif state.alive:
                 states[name] = f"{name} is running (pid {state.pid})"
             else:
-                reason = self.last_words(self.node(name))
+                reason = self.crash_output(self.node(name))
                 states[name] = f"{name} has ended (code {state.code})" + (f": {reason}" if reason else "")
         return "; ".join(
             text.replace("\0", name) + (f"; the same of {', '.join(others)}" if others else "")
@@ -324,7 +324,7 @@ class Cluster:
         self._set_up.before_restart()
         return node.start(self.command(node))
 
-    def last_words(self, node: Node) -> str:
+    def crash_output(self, node: Node) -> str:
         """Return the line of the node's log that explains why its process ended; "" if there is none."""
         return last_error(self._end_of_log(node))
 
@@ -425,7 +425,7 @@ def last_error(log: str) -> str:
     '[ERROR] agent: Error starting agent: the node ID is empty'
     """
     lines = [line.rstrip()[:LINE_MAX] for line in log.splitlines() if line.strip()]
-    errors = [line for line in lines if LAST_WORDS.match(line)]
+    errors = [line for line in lines if CRASH_LINE.match(line)]
     errors = errors or [line for line, below in pairwise(lines) if below.lower().startswith("usage")]
     if not errors:
         last = (line for line in reversed(lines[-SHUTDOWN_LINES:]) if not CALM_LEVEL.search(line[:LEVEL_WITHIN]))

@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 AGAIN_S = 0.2
 """Wait between two attempts of a refused request: another change may be in progress."""
-MIN_PATIENCE_S = 1.5 * MIN_REFUSED_S
+MIN_TIMEOUT_S = 1.5 * MIN_REFUSED_S
 """A removed member is offered for at least this long at the end of a run, whatever the recovery timeout."""
 
 
@@ -56,7 +56,7 @@ class ClusterAdmin:
     """Sends requests to one cluster. Safe from any thread; every request has a time limit."""
 
     def __init__(self, cluster: Cluster, *, patience_s: float = 30.0) -> None:
-        self.patience_s = max(patience_s, MIN_PATIENCE_S)
+        self.patience_s = max(patience_s, MIN_TIMEOUT_S)
         """How long the system may refuse a removed member after all faults are healed."""
         self.system = cluster.system
         self._cluster = cluster

@@ -29,26 +29,33 @@ BESIDE_GAP_S = 0.1
 """How long the cluster serves before a transfer or a snapshot. The next fault does not wait, so it comes first."""
 
 
-def draw_queues(
-    seed: int, kinds: Sequence[type[Fault]], span_s: tuple[float, float], interval_s: float,
+def generate_queues(
+    seed: int,
+    kinds: Sequence[type[Fault]],
+    span_s: tuple[float, float],
+    interval_s: float,
     durations_s: tuple[float, float],
-) -> list[Step]:  # fmt: skip
+) -> list[Step]:
     """Return more steps than the fastest system gets through between the two times of `span_s`.
 
     `interval_s` lies between the earliest starts of two faults. Only the first step of each kind is required.
     """
     faults = [kind for kind in kinds if not kind.beside_s]
-    steps = _draw_queue(seed, QUEUE, faults, span_s, interval_s, durations_s)
+    steps = _generate_queue(seed, QUEUE, faults, span_s, interval_s, durations_s)
     for kind in kinds:
         if kind.beside_s:
-            steps += _draw_queue(seed, kind.word, [kind], span_s, kind.beside_s, (0.0, 0.0))
+            steps += _generate_queue(seed, kind.word, [kind], span_s, kind.beside_s, (0.0, 0.0))
     return steps
 
 
-def _draw_queue(
-    seed: int, queue: str, kinds: Sequence[type[Fault]], span_s: tuple[float, float], interval_s: float,
+def _generate_queue(
+    seed: int,
+    queue: str,
+    kinds: Sequence[type[Fault]],
+    span_s: tuple[float, float],
+    interval_s: float,
     durations_s: tuple[float, float],
-) -> list[Step]:  # fmt: skip
+) -> list[Step]:
     """Return rounds of steps; each round has every kind once, in random order."""
     order = stream(seed, "nemesis", "brisk", queue)
     streams = {kind.word: stream(seed, "nemesis", kind.word) for kind in kinds}
@@ -69,7 +76,7 @@ def _draw_queue(
 
 
 def paced(step: Step, system: System, timeout_s: float) -> Step:
-    """Return a step of `draw_queues` with the triggers that start and end it; `timeout_s` is the clients'."""
+    """Return a step of `generate_queues` with the triggers that start and end it; `timeout_s` is the clients'."""
     fault, stall_s = step.fault, hold_s(system.election_s)
     if step.queue != QUEUE:
         return replace(step, when=Serving(for_s=BESIDE_GAP_S))

@@ -31,18 +31,31 @@ class Nemesis:
     """
 
     def __init__(
-        self, schedule: Schedule, active: ActiveFaults, *, record: Record, leader: LeaderOf, clock: Clock,
+        self,
+        schedule: Schedule,
+        active: ActiveFaults,
+        *,
+        record: Record,
+        leader: LeaderOf,
+        clock: Clock,
         owed: Callable[[], bool] = bool,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.schedule = schedule
         self.under_way: dict[int, str] = {}
         self._active = active
         self._clock = clock
         self._ending = threading.Event()
         self._shared = Shared(
-            schedule.seed, active, record, leader, clock, self._ending, StepsDone(active, self._ending, owed),
-            threading.Lock(), self.under_way,
-        )  # fmt: skip
+            schedule.seed,
+            active,
+            record,
+            leader,
+            clock,
+            self._ending,
+            StepsDone(active, self._ending, owed),
+            threading.Lock(),
+            self.under_way,
+        )
         self._threads: dict[threading.Thread, Step] = {}
         self._by_hand: list[threading.Event] = []
         self._numbers = itertools.count(len(schedule.steps) + 1)

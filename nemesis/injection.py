@@ -28,7 +28,7 @@ HEAL_TRIES = 3
 HEAL_AGAIN_S = 0.5
 OVERDUE_S = 4.0
 """If a fault has waited so long for the majority to serve, the load goes on, so that a stall can be proven."""
-REASONS_MOST = 3
+MAX_REASONS = 3
 ASKED = 4
 """How often a declined request is sent again: another change may be in progress."""
 
@@ -231,7 +231,7 @@ class Injection(Targeting):
                 if isinstance(caught, Caught):
                     return caught
                 if armed.over or shared.ending.wait(TARGET_POLL_S):
-                    before = [why for why in passed if why != caught][:REASONS_MOST]
+                    before = [why for why in passed if why != caught][:MAX_REASONS]
                     return f"{caught}; before that, {', '.join(before)}" if before else caught
                 passed[caught] = None
         finally:

@@ -192,7 +192,7 @@ def _brisk(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
     """Put the faults into queues; see `brisk`."""
     _, start_s, end_s = _bounds(time_limit_s, pattern)
     durations_s = brisk.DURATIONS_S if pattern.fault_duration == USUAL.fault_duration else pattern.durations()
-    return brisk.draw_queues(seed, kinds, (start_s, end_s), interval_s, durations_s)
+    return brisk.generate_queues(seed, kinds, (start_s, end_s), interval_s, durations_s)
 
 
 def _bursts(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:

@@ -40,9 +40,13 @@ class Step:
     def to_json(self) -> dict[str, Any]:
         """Return the step as one JSON object."""
         more = {
-            "name": self.name, "when": self.when and self.when.to_json(), "quorum": self.quorum,
-            "until": self.until and self.until.to_json(), "optional": self.optional, "queue": self.queue,
-        }  # fmt: skip
+            "name": self.name,
+            "when": self.when and self.when.to_json(),
+            "quorum": self.quorum,
+            "until": self.until and self.until.to_json(),
+            "optional": self.optional,
+            "queue": self.queue,
+        }
         return {
             "at_s": self.at_s,
             "duration_s": self.duration_s,

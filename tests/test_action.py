@@ -21,7 +21,7 @@ sys.exit(1 if "invalid" in sys.argv else 0)
 STEPS = yaml.safe_load((ROOT / "action.yml").read_text())["runs"]["steps"]
 
 
-def carry_out(name: str, folder: Path, context: dict[str, str], **variables: str) -> subprocess.CompletedProcess[str]:
+def execute(name: str, folder: Path, context: dict[str, str], **variables: str) -> subprocess.CompletedProcess[str]:
     """Run the step with this id in `folder`, which is also RUNNER_TEMP."""
     (step,) = (step for step in STEPS if step.get("id") == name)
     assert step["shell"] == "bash"
@@ -44,7 +44,7 @@ def run_step(
     (programs / "capsize").chmod(0o755)
     outputs.touch()
     path = f"{programs}{os.pathsep}{os.environ['PATH']}"
-    done = carry_out("capsize", folder, context, PATH=path, GITHUB_OUTPUT=str(outputs))
+    done = execute("capsize", folder, context, PATH=path, GITHUB_OUTPUT=str(outputs))
     assert STEPS[-1]["with"]["name"] == "${{ steps.capsize.outputs.artifact }}"
     assert STEPS[-1]["with"]["path"] == "${{ steps.capsize.outputs.store }}"
     return done, dict(line.split("=", 1) for line in outputs.read_text().splitlines())
@@ -91,7 +91,7 @@ def test_the_job_gets_the_command_capsize_and_keeps_its_own_python(tmp_path: Pat
     python.write_text('#!/bin/sh\nmkdir -p "$3/bin"\nln -s /bin/echo "$3/bin/python"\n')
     python.chmod(0o755)
     context = {"steps.python.outputs.python-path": str(python), "inputs.packages": "grpcio redis==5.*"}
-    done = carry_out("install", tmp_path, context, GITHUB_PATH=str(tmp_path / "path"), GITHUB_ACTION_PATH="/action")
+    done = execute("install", tmp_path, context, GITHUB_PATH=str(tmp_path / "path"), GITHUB_ACTION_PATH="/action")
     assert done.stdout.endswith(" /action grpcio redis==5.*\n"), done.stderr
     (added,) = (tmp_path / "path").read_text().splitlines()
     assert [program.name for program in Path(added).iterdir()] == ["capsize"]

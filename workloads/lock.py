@@ -34,12 +34,18 @@ def locks_without_lease(history: History) -> Iterator[Anomaly]:
     """A client got a lock although its lease had ended while it waited, so the next client can get it, too."""
     for op in history.with_f("acquire"):
         if op.outcome == "ok" and op.meta.get("ended"):
-            yield Anomaly("lock-without-lease", (
-                f"Client p{op.process} on {op.node} asked for lock {op.key} at {at(op.call_ns)}, waited, and got it at "
-                f"{at(op.return_ns or op.call_ns)}.",
-                f"Its lease had ended meanwhile: the system granted the lock in revision {op.meta.get('revision')}, in "
-                f"which the client's claim to it no longer existed.",
-            ), (op,))  # fmt: skip
+            yield Anomaly(
+                "lock-without-lease",
+                (
+                    f"Client p{op.process} on {op.node} asked for "
+                    f"lock {op.key} at {at(op.call_ns)}, waited, and got it at "
+                    f"{at(op.return_ns or op.call_ns)}.",
+                    f"Its lease had ended meanwhile: the system granted the lock in "
+                    f"revision {op.meta.get('revision')}, in "
+                    f"which the client's claim to it no longer existed.",
+                ),
+                (op,),
+            )
 
 
 class Locks(Workload):

@@ -13,7 +13,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.analysis.consistency_model import Criterion, also_possible, undecided
+from capsize.analysis.consistency_model import ConsistencyModel, also_possible, undecided
 from capsize.checker.budget import Budget
 from capsize.checker.checker import checked, guarded
 from capsize.checker.evidence import lack_of_evidence
@@ -37,18 +37,30 @@ OnVerdict = Callable[[Verdict], object]
 def import_checkers() -> None:
     """Import what `judge` needs. It does so itself; this is for a caller that has time before."""
     for module in (
-        "checker.cluster.crashed", "checker.cluster.health", "checker.cluster.digests", "checker.cluster.dumped",
-        "checker.cluster.polled", "checker.linearizability.engines", "checker.liveness.progress",
-        "checker.cluster.readmission", "checker.cluster.replaced_leaders", "history.formats.jsonl", "analysis.evidence",
+        "checker.cluster.crashed",
+        "checker.cluster.health",
+        "checker.cluster.digests",
+        "checker.cluster.dumped",
+        "checker.cluster.polled",
+        "checker.linearizability.engines",
+        "checker.liveness.progress",
+        "checker.cluster.readmission",
+        "checker.cluster.replaced_leaders",
+        "history.formats.jsonl",
+        "analysis.evidence",
         "analysis.known_bugs",
-    ):  # fmt: skip
+    ):
         import_module(f"capsize.{module}")
 
 
 def judge(
-    folder: Path, *, workload: Workload | None = None, checker: str = "", budget: Budget | None = None,
+    folder: Path,
+    *,
+    workload: Workload | None = None,
+    checker: str = "",
+    budget: Budget | None = None,
     on_verdict: OnVerdict | None = None,
-) -> Verdict:  # fmt: skip
+) -> Verdict:
     """Return the verdict on the run in `folder`, which needs at least run.json and history.jsonl.
 
     The run is judged by its `workload`. Without one, the workload in run.json is used, but a user's own workload only
@@ -61,13 +73,13 @@ def judge(
     from capsize.analysis.coverage_gaps import most_lost_power, untested, unverified_snapshots
     from capsize.analysis.evidence import Evidence
     from capsize.analysis.known_bugs import with_known_bugs
-    from capsize.checker.cluster.crashed import judge_crashes
+    from capsize.checker.cluster.crashed import check_crashes
     from capsize.checker.cluster.digests import ReplicaDigests
     from capsize.checker.cluster.health import Health
     from capsize.checker.cluster.polled import PolledState
-    from capsize.checker.cluster.readmission import judge_readmission
+    from capsize.checker.cluster.readmission import check_readmission
     from capsize.checker.cluster.replaced_leaders import was_asked
-    from capsize.checker.liveness.progress import judge_progress
+    from capsize.checker.liveness.progress import check_progress
     from capsize.config import RunConfig
     from capsize.history.timeline import Timeline
     from capsize.run import library
@@ -89,9 +101,9 @@ def judge(
     model = workload.model() if workload is not None and workload.model is not None else None
     reads = frozenset[str]() if workload is None else frozenset(workload.reads)
     first = [Health(kinds, evidence.nodes, rate=config.rate, model=model, reads=reads).check(history, limit)]
-    first += [guarded(judge_crashes, history), checked(PolledState(), history, limit)]
-    first += [checked(ReplicaDigests(), history, limit), guarded(judge_readmission, history)]
-    first += [guarded(judge_progress, history, evidence.nodes, reads)]
+    first += [guarded(check_crashes, history), checked(PolledState(), history, limit)]
+    first += [checked(ReplicaDigests(), history, limit), guarded(check_readmission, history)]
+    first += [guarded(check_progress, history, evidence.nodes, reads)]
     last = evidence.verdicts(history, limit)
     landed = [kind for kind, by in first[0].figures["faults"].items() if by["landed"]]
     replaced = not reads & history.asked or was_asked(history, reads)
@@ -114,10 +126,13 @@ def judge(
     return with_known_bugs(verdict, evidence.system.known_bugs, run, Timeline.of(history), evidence.logs)
 
 
-def judge_history(
-    history: History, criteria: Sequence[Criterion], *, budget: Budget | None = None,
+def analyze_history(
+    history: History,
+    criteria: Sequence[ConsistencyModel],
+    *,
+    budget: Budget | None = None,
     on_verdict: OnVerdict | None = None,
-) -> Verdict:  # fmt: skip
+) -> Verdict:
     """Return the verdict on a history without a run, by the first of `criteria`.
 
     The others are weaker criteria that also fit its operations (`criterion.fitting`). If the history breaks the first
@@ -139,7 +154,7 @@ def judge_history(
         coverage = Finding("unknown", (f"{own_lack}: the history proves nothing",))
         return replace(verdict, axes={**verdict.axes, Axis.COVERAGE: coverage})
 
-    unknown: list[Criterion] = []
+    unknown: list[ConsistencyModel] = []
     if whole(judged).valid is False:
         for other in weaker:
             marked, its = _judged_alone(history, other, limit)
@@ -155,7 +170,7 @@ def judge_history(
     return replace(verdict, figures={**verdict.figures, "also_possible": also_possible(history, criterion, unknown)})
 
 
-def _judged_alone(history: History, criterion: Criterion, budget: Budget) -> tuple[History, list[Verdict]]:
+def _judged_alone(history: History, criterion: ConsistencyModel, budget: Budget) -> tuple[History, list[Verdict]]:
     """Return the history, with marked final reads if needed, and the verdict of each checker."""
     criterion.refuse_unknown(history)
     if criterion.only_final_reads:
@@ -169,9 +184,13 @@ def _judged_alone(history: History, criterion: Criterion, budget: Budget) -> tup
 
 
 def _explained(
-    judged: Sequence[Verdict], history: History, model: Model[Any] | None, whole: Merge, on_verdict: OnVerdict | None,
+    judged: Sequence[Verdict],
+    history: History,
+    model: Model[Any] | None,
+    whole: Merge,
+    on_verdict: OnVerdict | None,
     evidence: Evidence | None = None,
-) -> Verdict:  # fmt: skip
+) -> Verdict:
     """Return the combined verdict, its anomalies explained as far as possible, and ordered by cause."""
     verdict = whole(judged)
     if on_verdict is not None:
@@ -220,7 +239,7 @@ def _not_judged(folder: Path, word: str) -> Verdict:
     return Verdict("workload", {Axis.SAFETY: Finding("unknown", (reason,))})
 
 
-def _lack_of_evidence(history: History, criterion: Criterion) -> str:
+def _lack_of_evidence(history: History, criterion: ConsistencyModel) -> str:
     """Return why this history could not have shown any anomaly; "" if it could."""
     lack = lack_of_evidence(history, criterion.model)
     if criterion.only_final_reads and not lack and not any(op.f == "read" and op.meta.get("final") for op in history):

@@ -38,7 +38,7 @@ COMMON = frozenset({"read", "write", "delete", "txn"})
 
 
 @dataclass(frozen=True, slots=True)
-class Criterion:
+class ConsistencyModel:
     """The checkers that a history must satisfy, with their `model` if they have one.
 
     `options` are the command-line words that select this criterion. `promise` describes it in a few words. `workload`
@@ -89,16 +89,16 @@ class Criterion:
             )
 
 
-def by_model(word: str, progress: Progress | None = None, promise: str = "") -> Criterion:
+def by_model(word: str, progress: Progress | None = None, promise: str = "") -> ConsistencyModel:
     """Return linearizability for the model that `--model` names. Raises UsageError or AdapterError."""
     from capsize.checker.linearizability import Linearizability
 
     model = _load_model(word)
     judge = Linearizability(model, progress=progress)
-    return Criterion(model.name or word, [judge], model, ("--model", word), promise)
+    return ConsistencyModel(model.name or word, [judge], model, ("--model", word), promise)
 
 
-def by_level(word: str, model: str = "") -> Criterion:
+def by_level(word: str, model: str = "") -> ConsistencyModel:
     """Return the level that `--level` names; for "", all isolation levels are tried. Raises UsageError.
 
     Only the level for registers takes a `model`, for its initial value.
@@ -108,11 +108,11 @@ def by_level(word: str, model: str = "") -> Criterion:
     from capsize.checker.transactions import NAME, TransactionChecker, parse_level
 
     if not word:
-        return Criterion(NAME, [TransactionChecker(None)])
-    return Criterion(word, [TransactionChecker(parse_level(word))], options=("--level", word))
+        return ConsistencyModel(NAME, [TransactionChecker(None)])
+    return ConsistencyModel(word, [TransactionChecker(parse_level(word))], options=("--level", word))
 
 
-def _sequential(word: str) -> Criterion:
+def _sequential(word: str) -> ConsistencyModel:
     from capsize.checker import sequential
 
     model = _load_model(word or KeyValue.name)
@@ -120,23 +120,25 @@ def _sequential(word: str) -> Criterion:
         names = ", ".join(each.name for each in sequential.MODELS)
         raise UsageError(f"--level {SEQUENTIAL}: it judges registers, not a {model.name}; use --model {names}, or none")
     options = ("--level", SEQUENTIAL, *(("--model", word) if word else ()))
-    return Criterion(SEQUENTIAL, [sequential.SequentialConsistency(model.init())], KeyValue(model.init()), options)
+    return ConsistencyModel(
+        SEQUENTIAL, [sequential.SequentialConsistency(model.init())], KeyValue(model.init()), options
+    )
 
 
-def by_checker(word: str, promise: str = "") -> Criterion:
+def by_checker(word: str, promise: str = "") -> ConsistencyModel:
     """Return the checker or workload that `--checker` names. Raises UsageError or AdapterError."""
     from capsize.workloads import WORKLOADS, Workload
     from capsize.workloads.framework import loading
 
-    options, judge = ("--checker", word), loading.judge_named(word, flag="--checker")
+    options, judge = ("--checker", word), loading.check_named(word, flag="--checker")
     if not isinstance(judge, Workload):
-        return Criterion(word, [judge], options=options)
+        return ConsistencyModel(word, [judge], options=options)
     model = None if judge.model is None else judge.model()
     built_in = judge if type(judge) in WORKLOADS.values() else None
-    return Criterion(word, judge.judges(), model, options, promise, built_in)
+    return ConsistencyModel(word, judge.judges(), model, options, promise, built_in)
 
 
-def fitting(history: History, *, own_format: bool, progress: Progress | None = None) -> list[Criterion]:
+def fitting(history: History, *, own_format: bool, progress: Progress | None = None) -> list[ConsistencyModel]:
     """Return the criteria that fit the operations of `history`, the strongest first.
 
     There are several if weaker and stronger objects have the same operations. Then only what all of them forbid is
@@ -156,7 +158,7 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
             from capsize.checker.bank import balanced_books
             from capsize.checker.checker import as_checker
 
-            return [Criterion("bank", [as_checker(balanced_books)])]
+            return [ConsistencyModel("bank", [as_checker(balanced_books)])]
         raise _nothing_fits(history)
     strongest = by_model(name, progress, PROMISES.get(name, ""))
     weaker = None if name == Queue.name and own_format else weaker_model(name, history)
@@ -165,7 +167,7 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
         from capsize.checker.linearizability import Linearizability
 
         judge = Linearizability(weaker)
-        return [strongest, Criterion(weaker.name, [judge], weaker, ("--model", word), PROMISES[weaker.name])]
+        return [strongest, ConsistencyModel(weaker.name, [judge], weaker, ("--model", word), PROMISES[weaker.name])]
     if name in (Set.name, Counter.name) and frozenset(history.words) == ADD_AND_READ:
         workload = "g-set" if name == Set.name else _eventual_counter(history)
         return [strongest, by_checker(workload, PROMISES[workload])]
@@ -190,21 +192,21 @@ class Undecided(UsageError):
     """The log was read, but only the user knows what its object promises."""
 
 
-def undecided(history: History, criteria: Sequence[Criterion]) -> UsageError:
+def undecided(history: History, criteria: Sequence[ConsistencyModel]) -> UsageError:
     """Return the error that asks the user to choose one of `criteria`, with the command for each."""
     path, names = _path(history), " or ".join(criterion.name for criterion in criteria)
     commands = ", or ".join(_command(history, criterion) for criterion in criteria)
     return Undecided(f"{path}: {names}? The operations fit both, the answers fit only one. Choose with {commands}")
 
 
-def also_possible(history: History, criterion: Criterion, others: Sequence[Criterion]) -> str:
+def also_possible(history: History, criterion: ConsistencyModel, others: Sequence[ConsistencyModel]) -> str:
     """Return the note for a history that breaks `criterion`, while it is unknown whether it breaks the weaker ones."""
     commands = ", or ".join(_command(history, other) for other in others)
     names = " or ".join(other.name for other in others)
     return f"judged as a {criterion.name} ({criterion.promise}); if it is a {names}, use {commands}"
 
 
-def _command(history: History, criterion: Criterion) -> str:
+def _command(history: History, criterion: ConsistencyModel) -> str:
     """Return the command that judges the history by `criterion`, and what that promises."""
     command = shlex.join(["capsize", "check", _path(history), *history.options, *criterion.options])
     return f"{command} ({criterion.promise})"

@@ -59,9 +59,14 @@ def simulation(plan: RunPlan) -> str:
 
 
 def untested(
-    run: Mapping[str, Any], landed: Iterable[str], *, replaced: bool = True, powerless: bool = True,
-    simulated: bool = False, unverified: bool = False,
-) -> Verdict:  # fmt: skip
+    run: Mapping[str, Any],
+    landed: Iterable[str],
+    *,
+    replaced: bool = True,
+    powerless: bool = True,
+    simulated: bool = False,
+    unverified: bool = False,
+) -> Verdict:
     """Return no verdict, but figures: those `possible` faults in run.json that nothing that `landed` replaces.
 
     `replaced`: whether clients read from a leader that was cut off, after others had changed what they read.
@@ -118,8 +123,11 @@ def untested_by_all(verdicts: Sequence[Verdict], config: RunConfig) -> str:
         return ""
     left = [verdict.figures.get(NAME, {}) for verdict in verdicts]
     faults = [word for word in TROUBLE if all(word in each.get("faults", ()) for each in left)]
-    states = {name: how for name, how in left[0].get("states", {}).items()
-              if all(name in each.get("states", ()) for each in left)}  # fmt: skip
+    states = {
+        name: how
+        for name, how in left[0].get("states", {}).items()
+        if all(name in each.get("states", ()) for each in left)
+    }
     library = "" if any(not each.get("library") for each in left) else left[0]["library"]
     groups = [each.get("missing_hooks", ()) for each in left]
     hooks = [group for group in groups[0] if all(group in each for each in groups)]

@@ -12,13 +12,13 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import broken, guarded
 from capsize.checker.cluster import dumped
-from capsize.checker.cluster.alarms import judge_alarms
-from capsize.checker.cluster.durability import Synced, judge_durability, judge_votes
-from capsize.checker.cluster.unsynced_files import Unsynced, judge_promises
+from capsize.checker.cluster.alarms import check_alarms
+from capsize.checker.cluster.durability import Synced, check_durability, check_votes
+from capsize.checker.cluster.unsynced_files import Unsynced, check_synced_files
 from capsize.checker.explain.common import INSTALLED, NodeEvent
 from capsize.checker.explain.snapshot_lines import installations_ns
 from capsize.checker.invariants import RaftInvariants
-from capsize.checker.workloads.revisions import judge_revisions
+from capsize.checker.workloads.revisions import check_revisions
 from capsize.cluster.loading.declarations import stored_system
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.loading.typed_values import WrongValueError
@@ -97,16 +97,16 @@ class Evidence:
         verdicts = [self._dated(verdict) for verdict in judged]
         verdicts += [*self._judge_dumped_logs(), *self._missing()]
         if disks:
-            verdicts.append(guarded(judge_durability, history, disks, promised=self.run.get("durable") is True))
+            verdicts.append(guarded(check_durability, history, disks, promised=self.run.get("durable") is True))
         if unchecked := JsonObject.of(self.run.get("unchecked")):
             verdicts.append(_unchecked("adapter", unchecked))
         system = self.system
         if system.synced_files and (unsynced := self._unsynced()):
-            verdicts.append(guarded(judge_promises, history, unsynced, system.synced_files))
+            verdicts.append(guarded(check_synced_files, history, unsynced, system.synced_files))
         if system.revisions:
-            verdicts.append(guarded(judge_revisions, history))
+            verdicts.append(guarded(check_revisions, history))
         if system.alarms:
-            verdicts.append(judge_alarms({node: self._log(node) for node in self.nodes}, system.alarms, history))
+            verdicts.append(check_alarms({node: self._log(node) for node in self.nodes}, system.alarms, history))
         return verdicts
 
     def traces(self) -> list[TraceFile]:
@@ -180,7 +180,7 @@ class Evidence:
             if offset_ns is None or origin_ns is None:
                 return [_without_times(verdict)]
             promised = disks and self.run.get("durable") is True
-            return [verdict, *([judge_votes(traces, disks, origin_ns)] if promised else [])]
+            return [verdict, *([check_votes(traces, disks, origin_ns)] if promised else [])]
         except Exception as error:  # a broken checker must not look like a valid verdict
             return [broken(RAFT, error)]
 
@@ -198,7 +198,7 @@ class Evidence:
                 node: [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
                 for node, path in self._files(RAFT_LOG).items()
             }
-            return [dumped.judge_logs(logs)] if logs else []
+            return [dumped.check_dumped_logs(logs)] if logs else []
         except (ValueError, LookupError, TypeError, OSError) as error:
             reason = f"the nodes' dumped logs could not be read: {in_words(error)}"
             return [Verdict(dumped.NAME, {Axis.HARNESS: Finding("unknown", (reason,))})]
@@ -209,12 +209,15 @@ class Evidence:
         if origin_ns is None or logs.keys() != set(self.nodes):
             return {}
         return {
-            node: Synced.of([
-                (line["at_ns"] - origin_ns, line["last_ns"] - origin_ns)
-                for line in _json_lines(path) if "last_ns" in line
-            ])
+            node: Synced.of(
+                [
+                    (line["at_ns"] - origin_ns, line["last_ns"] - origin_ns)
+                    for line in _json_lines(path)
+                    if "last_ns" in line
+                ]
+            )
             for node, path in logs.items()
-        }  # fmt: skip
+        }
 
     def _unsynced(self) -> list[Unsynced]:
         """Return the files that stayed unsynced while their node went on, in times of the run."""
@@ -224,8 +227,9 @@ class Evidence:
         return [
             Unsynced(node, str(line["file"]), line["unsynced_ns"] - origin_ns, line["at_ns"] - origin_ns)
             for node, path in self._files(DISK_LOG).items()
-            for line in _json_lines(path) if "unsynced_ns" in line
-        ]  # fmt: skip
+            for line in _json_lines(path)
+            if "unsynced_ns" in line
+        ]
 
     def logs(self) -> Iterator[str]:
         """Yield the lines that the system wrote on all nodes."""
@@ -289,7 +293,12 @@ def _lines(path: Path) -> Iterator[str]:
 
 def _without_times(verdict: Verdict) -> Verdict:
     """Return `verdict` without the monotonic times of its events, which are unknown."""
-    return replace(verdict, anomalies=tuple(
-        replace(anomaly, events=tuple({key: event[key] for key in event if key != "mono"} for event in anomaly.events))
-        for anomaly in verdict.anomalies
-    ))  # fmt: skip
+    return replace(
+        verdict,
+        anomalies=tuple(
+            replace(
+                anomaly, events=tuple({key: event[key] for key in event if key != "mono"} for event in anomaly.events)
+            )
+            for anomaly in verdict.anomalies
+        ),
+    )

@@ -29,7 +29,7 @@ GATHER_S = 0.02
 class ManyAtOnce(Protocol):
     """A testbed that carries out several trials faster together."""
 
-    def carry_out_all(self, trials: Sequence[Trial]) -> list[TrialResult]: ...
+    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +38,9 @@ class Together:
 
     testbed: ManyAtOnce
 
-    def carry_out(self, trials: Sequence[Trial], /) -> list[TrialResult]:
+    def execute(self, trials: Sequence[Trial], /) -> list[TrialResult]:
         """Return the results, in the order of the trials."""
-        return self.testbed.carry_out_all(trials)
+        return self.testbed.execute_all(trials)
 
 
 class Groups:
@@ -98,9 +98,9 @@ class Groups:
                 return
 
     def _start(self, group: Sequence[tuple[Task[Any, Any], Any, Future[Any]]]) -> None:
-        together = [item for item in group if hasattr(item[0], "carry_out_all")]
+        together = [item for item in group if hasattr(item[0], "execute_all")]
         for task, given, home in group:
-            if not hasattr(task, "carry_out_all"):
+            if not hasattr(task, "execute_all"):
                 self._workers.submit(task, given).add_done_callback(partial(_hand_over, home))
         if together:
             testbed: Any = together[0][0]
@@ -130,11 +130,11 @@ def in_groups(testbed: ManyAtOnce, trials: Sequence[Trial], jobs: int) -> Iterat
     groups = [trials[begin : begin + MOST] for begin in range(0, len(trials), MOST)]
     if jobs == 1 or len(groups) == 1:
         for group in groups:
-            yield from testbed.carry_out_all(group)
+            yield from testbed.execute_all(group)
         return
     pool = ProcessPoolExecutor(min(jobs, len(groups)), initializer=_leave_signals_to_parent)
     try:
-        for results in pool.map(testbed.carry_out_all, groups):
+        for results in pool.map(testbed.execute_all, groups):
             yield from results
     except BaseException:  # do not wait for runs that are under way
         pool.shutdown(wait=False, cancel_futures=True)

@@ -17,7 +17,7 @@ from capsize.campaign.shrink.shrinker import Tally
 from capsize.errors import AdapterError, UsageError
 
 SURE = 0.95
-TRIES_MOST = 30
+MAX_TRIES = 30
 
 
 def tries_for(rate: float) -> int:
@@ -26,7 +26,7 @@ def tries_for(rate: float) -> int:
     >>> tries_for(1.0), tries_for(0.6), tries_for(0.2), tries_for(0.01)
     (1, 4, 14, 30)
     """
-    return 1 if rate >= SURE else min(TRIES_MOST, math.ceil(math.log(1 - SURE) / math.log(1 - rate)))
+    return 1 if rate >= SURE else min(MAX_TRIES, math.ceil(math.log(1 - SURE) / math.log(1 - rate)))
 
 
 def at_most(tries: int) -> float:

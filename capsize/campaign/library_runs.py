@@ -76,16 +76,21 @@ def _simulate(testbed: SimulatedCore, first: int, folder: Path, sums: dict[str, 
         if not trials:
             trials = [testbed.draw(first + number) for number in range(drawn, drawn + TOGETHER)]
             drawn += TOGETHER
-        for result in testbed.carry_out_all(trials):
+        for result in testbed.execute_all(trials):
             figures.update(result.figures)
             if result.valid is not True:
                 found.append(result.summary)
             if result.valid is False:
                 invalid = invalid or result
         sums |= {
-            "core": testbed.about, "first_seed": first, "runs": drawn + played, **figures, "found": found,
-            "repeat": shlex.join([*testbed.simulate, "--seed", str(first), "--runs", str(drawn)]), "report": None,
-        }  # fmt: skip
+            "core": testbed.about,
+            "first_seed": first,
+            "runs": drawn + played,
+            **figures,
+            "found": found,
+            "repeat": shlex.join([*testbed.simulate, "--seed", str(first), "--runs", str(drawn)]),
+            "report": None,
+        }
         if invalid is not None:
             sums["repeat"] = testbed.repeat(invalid.trial)
         store.write_json(folder / SUMS, sums)

@@ -51,9 +51,14 @@ class RunOutcome:
 
 
 def matrix(
-    base: RunConfig, *, systems: Sequence[str], workloads: Sequence[str], faults: Sequence[tuple[str, ...]], runs: int,
+    base: RunConfig,
+    *,
+    systems: Sequence[str],
+    workloads: Sequence[str],
+    faults: Sequence[tuple[str, ...]],
+    runs: int,
     free: Collection[str] = (),
-) -> list[RunConfig]:  # fmt: skip
+) -> list[RunConfig]:
     """Return every combination with `runs` seeds each, counted up from the seed of `base`.
 
     Runs with default faults take turns with the sets of them: power loss belongs to the second set, for example.
@@ -118,7 +123,7 @@ def where(configs: Sequence[RunConfig]) -> str:
     return why
 
 
-def carry_out(
+def execute(
     configs: Sequence[RunConfig],
     root: Path,
     *,
@@ -179,7 +184,7 @@ class OneRun:
     listener: ProgressListener | None
     open_place: OpenPlace
 
-    def carry_out(self, config: RunConfig) -> Finished:
+    def execute(self, config: RunConfig) -> Finished:
         """Carry out the run; raises CapsizeError if it cannot start."""
         return run(
             config,

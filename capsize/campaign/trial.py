@@ -139,6 +139,12 @@ class TrialResult:
     def from_json(cls, data: Mapping[str, Any]) -> TrialResult:
         """Return the result that `to_json` wrote. In older files "cells" is an object with the situations as keys."""
         return cls(
-            Trial.from_json(data["trial"]), data["valid"], tuple(data["alarms"]), tuple(data["cells"]), data["seconds"],
-            data["evidence"], data.get("missing", ""), data.get("drawn", ""),
-        )  # fmt: skip
+            Trial.from_json(data["trial"]),
+            data["valid"],
+            tuple(data["alarms"]),
+            tuple(data["cells"]),
+            data["seconds"],
+            data["evidence"],
+            data.get("missing", ""),
+            data.get("drawn", ""),
+        )

@@ -1,7 +1,7 @@
 """Workers that carry out the runs of campaigns and hunts: this process, several processes, or other machines with Dask.
 
     with open_workers("4") as workers:
-        workers.submit(task, given).result()  # what task.carry_out(given) returns
+        workers.submit(task, given).result()  # what task.execute(given) returns
 
 A worker writes each run into a temporary store, and sends the files back. If a worker is lost, Dask repeats its task
 elsewhere. A worker with another version of capsize, without an engine or with a full disk is reported once and then no
@@ -47,7 +47,7 @@ TEXTS = ("run.json", "report.html")
 class Task(Protocol[GIVEN, RESULT]):
     """Work for any process: it can be pickled, and writes files only below its `root`, if it has one."""
 
-    def carry_out(self, given: GIVEN, /) -> RESULT:
+    def execute(self, given: GIVEN, /) -> RESULT:
         """Do the work for one input."""
         ...
 
@@ -76,7 +76,7 @@ class InProcess:
         """Carry out the task now."""
         future: Future[RESULT] = Future()
         try:
-            future.set_result(task.carry_out(given))
+            future.set_result(task.execute(given))
         except Exception as error:  # raised by `result()`
             future.set_exception(error)
         return future
@@ -130,14 +130,24 @@ def open_workers(words: str, say: Callable[[str], object] = lambda line: None) -
             try:
                 # Dask restarts a killed worker; on a busy machine that takes longer than the usual 15 s
                 settings = importlib.import_module("dask.config")
-                stack.enter_context(settings.set({
-                    "distributed.deploy.lost-worker-timeout": "5 minutes",
-                    "distributed.worker.preload": [__name__],
-                    "distributed.worker.profile.enabled": False,  # it can halt Python 3.11 for good (cpython#106883)
-                }))  # fmt: skip
-                target = stack.enter_context(dask.LocalCluster(
-                    n_workers=int(words), threads_per_worker=1, dashboard_address="127.0.0.1:0", silence_logs="CRITICAL"
-                ))  # fmt: skip
+                stack.enter_context(
+                    settings.set(
+                        {
+                            "distributed.deploy.lost-worker-timeout": "5 minutes",
+                            "distributed.worker.preload": [__name__],
+                            # it can halt Python 3.11 for good (cpython#106883)
+                            "distributed.worker.profile.enabled": False,
+                        }
+                    )
+                )
+                target = stack.enter_context(
+                    dask.LocalCluster(
+                        n_workers=int(words),
+                        threads_per_worker=1,
+                        dashboard_address="127.0.0.1:0",
+                        silence_logs="CRITICAL",
+                    )
+                )
             finally:
                 if here:
                     signal.signal(signal.SIGINT, before)
@@ -205,7 +215,7 @@ class DaskWorkers:
             reason = next(reversed(self._refused.values()), "lost")
             home.set_exception(BackendError(f"--workers: no usable worker is left; the last one: {reason}"))
             return
-        sent = self._client.submit(carry_out_on_worker, digest(), self._name, task, given, pure=False, workers=able)
+        sent = self._client.submit(execute_on_worker, digest(), self._name, task, given, pure=False, workers=able)
         sent.add_done_callback(partial(self._receive, home, task, given))
 
     def _receive(self, home: Future[Any], task: Task[Any, Any], given: Any, done: Any) -> None:
@@ -244,7 +254,7 @@ def end_on_this_worker(crew: str, by: str) -> None:
             interruption.end(by)
 
 
-def carry_out_on_worker(expected: str, crew: str, task: Any, given: Any) -> WorkerResult:
+def execute_on_worker(expected: str, crew: str, task: Any, given: Any) -> WorkerResult:
     """Carry out a task on a worker, with a temporary store."""
     from distributed import get_worker
 
@@ -258,12 +268,12 @@ def carry_out_on_worker(expected: str, crew: str, task: Any, given: Any) -> Work
     if not hasattr(task, "root"):
         try:
             with interrupts.interruptible():
-                return WorkerResult(name, task.carry_out(given))
+                return WorkerResult(name, task.execute(given))
         except CapsizeError as error:
             return WorkerResult(name, error=error)
     with temporary_folder("worker") as folder:
         try:
-            return WorkerResult(name, replace(task, root=folder).carry_out(given), None, packed(folder), str(folder))
+            return WorkerResult(name, replace(task, root=folder).execute(given), None, packed(folder), str(folder))
         except CapsizeError as error:
             return WorkerResult(name, None, error, packed(folder), str(folder))
 

@@ -47,6 +47,6 @@ def main(argv: Sequence[str] | None = None) -> None:
 
 def invoke(words: list[str]) -> int:
     """Run one command line and return its exit code. Errors are printed to stderr, one line each."""
-    from capsize.cli.invocation import invoke as carry_out
+    from capsize.cli.invocation import invoke as execute
 
-    return carry_out(words)
+    return execute(words)

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.path_result import Judgement
+    from capsize.cli.checking.path_result import PathResult
     from capsize.config import RunConfig
     from capsize.report.result import Result
     from capsize.run.runner import Finished
@@ -27,9 +27,14 @@ def wanted(junit: Path | None, summary: Path | None) -> bool:
 
 
 def deliver(
-    results: Sequence[Result], *, title: str, repeat: str, junit: Path | None = None, summary: Path | None = None,
+    results: Sequence[Result],
+    *,
+    title: str,
+    repeat: str,
+    junit: Path | None = None,
+    summary: Path | None = None,
     note: str = "",
-) -> None:  # fmt: skip
+) -> None:
     """Write the files that the user asked for, and the summary of a GitHub job if this is one, which ends in `note`."""
     step = os.environ.get(STEP_SUMMARY, "")
     if junit is not None:
@@ -61,22 +66,29 @@ def of_run(
         return replace(result, error=f"could not run: {error}")
     landed = faults_landed(finished.verdict).removeprefix("faults landed ")
     return replace(
-        result, verdict=finished.verdict, folder=str(finished.folder), report=str(finished.report or ""),
+        result,
+        verdict=finished.verdict,
+        folder=str(finished.folder),
+        report=str(finished.report or ""),
         facts=[*facts, ("operations", f"{operations_of(finished.verdict):,}"), ("faults landed", landed)],
         ignored=Ignored.of(finished.verdict, ignore).passes,
-    )  # fmt: skip
+    )
 
 
-def of_judgement(judgement: Judgement) -> Result:
+def of_path_result(judgement: PathResult) -> Result:
     """Return the result for a history."""
     from capsize.report.result import Result
 
     known = (("model", judgement.model), ("operations", f"{judgement.operations:,}"))
     return Result(
-        suite=f"check.{judgement.model or 'history'}", name=str(judgement.path),
-        verdict=judgement.verdict, error=judgement.error, seconds=sum(judgement.seconds),
-        repeat=f"capsize check {judgement.path}", facts=() if judgement.verdict is None else known,
-    )  # fmt: skip
+        suite=f"check.{judgement.model or 'history'}",
+        name=str(judgement.path),
+        verdict=judgement.verdict,
+        error=judgement.error,
+        seconds=sum(judgement.seconds),
+        repeat=f"capsize check {judgement.path}",
+        facts=() if judgement.verdict is None else known,
+    )
 
 
 def _write(path: Path, text: str, flag: str, *, append: bool = False) -> None:

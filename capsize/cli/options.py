@@ -83,9 +83,11 @@ program = click.option(
     help="Test a program that speaks Maelstrom's protocol: ./my-raft, 'python3 raft.py'.",
 )
 workers = click.option(
-    "--workers", default="1", metavar="N|ADDRESS",
+    "--workers",
+    default="1",
+    metavar="N|ADDRESS",
     help="Number of processes, or the address of a Dask scheduler: tcp://host:8786 (docs/scale.md).",
-)  # fmt: skip
+)
 quiet = click.option("--quiet", "-q", is_flag=True, help="Print warnings only, no progress.")
 
 TYPES: Mapping[str, Mapping[str, Any]] = {
@@ -100,9 +102,13 @@ TYPES: Mapping[str, Mapping[str, Any]] = {
 
 
 def of(
-    config: Any, *, only: Collection[str] = (), without: Collection[str] = (), drawn: Collection[str] = (),
+    config: Any,
+    *,
+    only: Collection[str] = (),
+    without: Collection[str] = (),
+    drawn: Collection[str] = (),
     **defaults: Any,
-) -> Decorator:  # fmt: skip
+) -> Decorator:
     """Add an option to a command for each field of `config` and of the configs in it; `defaults` replace some.
 
     The help says "drawn" as the default of `drawn` fields. They are None if the user does not give them.
@@ -134,9 +140,13 @@ def _option(item: Field[Any], default: Any, *, drawn: bool = False) -> Decorator
     if (about.left_out and default == item.default) or drawn:
         default = None  # tells that the user did not give it
     return click.option(
-        *names, help=about.help, metavar=about.metavar, show_default=shown,
-        default=None if default is MISSING else default, **TYPES[str(item.type)],
-    )  # fmt: skip
+        *names,
+        help=about.help,
+        metavar=about.metavar,
+        show_default=shown,
+        default=None if default is MISSING else default,
+        **TYPES[str(item.type)],
+    )
 
 
 def config_from(config: type[T], given: Mapping[str, Any]) -> T:
@@ -159,12 +169,16 @@ def run_config(**given: Any) -> RunConfig:
     nodes = given["nodes"]
     if nodes is None:
         nodes = hosts_in(config_from(Ssh, given)) or node_count(given["system"])
-    return config_from(RunConfig, given | {
-        "seed": drawn_seed(given["seed"]),
-        "faults": None if text is None else fault_words(text),
-        "options": parse_options(given["options"]),
-        "nodes": nodes,
-    })  # fmt: skip
+    return config_from(
+        RunConfig,
+        given
+        | {
+            "seed": drawn_seed(given["seed"]),
+            "faults": None if text is None else fault_words(text),
+            "options": parse_options(given["options"]),
+            "nodes": nodes,
+        },
+    )
 
 
 def system_and_options(system: str, program: str | None, pairs: Sequence[str]) -> dict[str, Any]:

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from capsize.campaign.hunt.never_succeeded import Fruitless
+from capsize.campaign.hunt.never_succeeded import NeverSucceeded
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
@@ -33,7 +33,7 @@ class Results:
         self.gone = ""
         """The finding that a repeated trial no longer shows, in a sentence."""
         self._suspects: list[TrialResult] = []
-        self._fruitless = Fruitless({})
+        self._fruitless = NeverSucceeded({})
 
     def add(self, result: TrialResult) -> bool:
         """Count a run; return whether it shows a finding that no earlier one showed."""
@@ -77,9 +77,14 @@ class Results:
     def as_data(self) -> dict[str, Any]:
         """Return the keys of --json that are about the runs."""
         return {
-            "core": self.about, "first_seed": self.trials[0].seed, "runs": len(self.trials), **self.figures,
-            "found": [result.summary for result in self._suspects], "ignored": self.ignored, "notes": self.notes,
-        }  # fmt: skip
+            "core": self.about,
+            "first_seed": self.trials[0].seed,
+            "runs": len(self.trials),
+            **self.figures,
+            "found": [result.summary for result in self._suspects],
+            "ignored": self.ignored,
+            "notes": self.notes,
+        }
 
     def as_cases(self, repeating: Callable[[Trial], str]) -> list[Result]:
         """Return a test case for each kind of finding; without one, a case for all runs together."""

@@ -20,7 +20,7 @@ from capsize.trace.sequence import ROLES
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")
-MOST_ENTRIES, MOST_SKIPPED = 2, 8
+MAX_ENTRIES, MAX_SKIPPED = 2, 8
 Request = tuple[str, str]
 """A client's session, and the number of a request in it."""
 
@@ -141,10 +141,14 @@ def _repeats(node: str, applications: _Applications) -> str:
 def _equal_inputs(events: Sequence[JsonObject], applications: _Applications) -> str:
     """Return that one entry changed equal data in different ways, if it did."""
     sides = [
-        applied for event in events for applied in applications.of(event.text("node"))
-        if event.get("ev") == "apply" and applied.boot == event.whole("inc") and applied.after == event.text("h")
+        applied
+        for event in events
+        for applied in applications.of(event.text("node"))
+        if event.get("ev") == "apply"
+        and applied.boot == event.whole("inc")
+        and applied.after == event.text("h")
         and [applied.entry] == event.children("e")[-1:]
-    ]  # fmt: skip
+    ]
     if len(sides) != 2 or not all(side.changed for side in sides):
         return ""
     if (sides[0].before, sides[0].entry) != (sides[1].before, sides[1].entry):
@@ -156,19 +160,22 @@ def _skipped(applications: _Applications) -> str:
     """Return when entries had no effect, although they changed equal data on another node or in another boot."""
     effective = {(entry.index, entry.before) for entry in applications.everywhere if entry.changed}
     skips = [
-        (node, entry) for node in applications.traces.files for entry in applications.of(node)
+        (node, entry)
+        for node in applications.traces.files
+        for entry in applications.of(node)
         if entry.changed is False and (entry.index, entry.before) in effective
-    ]  # fmt: skip
+    ]
     if not skips:
         return ""
     nodes, roles = (joined(sorted(names)) for names in ({n for n, _ in skips}, {entry.role for _, entry in skips}))
     restarts = "always after a restart" if all(entry.boot > 1 for _, entry in skips) else "also without any restart"
     indices = sorted({entry.index for _, entry in skips})
-    which = joined([*map(str, indices[:MOST_SKIPPED]), *["more"] * (len(indices) > MOST_SKIPPED)])
+    which = joined([*map(str, indices[:MAX_SKIPPED]), *["more"] * (len(indices) > MAX_SKIPPED)])
     return visible(
         f"At least {'entries' if len(indices) > 1 else 'entry'} {which} had no effect, but changed the same data at "
-        f"another time. That happened on {nodes}, as {roles}, {restarts} of that node.", 400,
-    )  # fmt: skip
+        f"another time. That happened on {nodes}, as {roles}, {restarts} of that node.",
+        400,
+    )
 
 
 def _shifted(loaded: JsonObject, applications: _Applications) -> str:
@@ -178,9 +185,11 @@ def _shifted(loaded: JsonObject, applications: _Applications) -> str:
         return ""
     at_ns = applications.traces.time_ns(loaded) or 0
     alike = [
-        (node, applied.index) for node in applications.traces.files for applied in applications.of(node)
+        (node, applied.index)
+        for node in applications.traces.files
+        for applied in applications.of(node)
         if applied.after == loaded["h"] and applied.changed and applied.at_ns <= at_ns
-    ]  # fmt: skip
+    ]
     if not alike or any(other == index for _, other in alike):
         return ""
     text = f"It claims to end at entry {word_text(index, 20)}, but has the data after entry {alike[0][1]}."
@@ -230,6 +239,6 @@ def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
     first = max((index for index, op in placed if op.value is not None and index < last), default=0)
     since = [entry for entry in its if entry.index >= first]
     complete = {entry.index for entry in current} >= set(range(first, last + 1))
-    if not first or not complete or not 0 < len(since) <= MOST_ENTRIES:
+    if not first or not complete or not 0 < len(since) <= MAX_ENTRIES:
         return ""
     return f"{name} applied {listed(since)}. No other entry from {first} to {last} was for this key."

@@ -12,7 +12,7 @@ from capsize.history.operation import Operation
 from capsize.text.formatting import visible
 from capsize.text.joining import joined
 
-MOST_TRIED, MOST_ON_ACCOUNT, MOST_HALVES, MOST_TRANSFERS = 16, 3, 3, 6
+MAX_TRIED, MAX_ON_ACCOUNT, MAX_HALVES, MAX_TRANSFERS = 16, 3, 3, 6
 """Legs tried on an account, and chosen on it; of the transfers of an explanation, the halves and all."""
 Balances = dict[str, Amount]
 
@@ -60,17 +60,17 @@ def fitting_legs(wrong: Read, before: Read, transfers: Sequence[Transfer]) -> li
     legs: list[Leg] = []
     for account, amount in wrong.held.items():
         its = [t for t in known if account in (t.giver, t.taker)]
-        open_ = [t for t in its if not ends_before(t.op, before.op)][:MOST_TRIED]
+        open_ = [t for t in its if not ends_before(t.op, before.op)][:MAX_TRIED]
         done = [t for t in its if ends_before(t.op, before.op) and any(not ends_before(t.op, o.op) for o in open_)]
         tried = [*(Leg(t, account, False) for t in open_), *(Leg(t, account, True) for t in reversed(done))]
-        choices = (some for size in range(MOST_ON_ACCOUNT + 1) for some in combinations(tried[:MOST_TRIED], size))
+        choices = (some for size in range(MAX_ON_ACCOUNT + 1) for some in combinations(tried[:MAX_TRIED], size))
         missing = amount - before.held.get(account, 0)
         fitting = next((some for some in choices if sum(leg.change for leg in some) == missing), None)
         if fitting is None:
             return None
         legs += fitting
     used = Counter(leg.transfer.row for leg in legs)
-    is_small = len(used) <= MOST_TRANSFERS and list(used.values()).count(1) <= MOST_HALVES
+    is_small = len(used) <= MAX_TRANSFERS and list(used.values()).count(1) <= MAX_HALVES
     return sorted(legs, key=lambda leg: leg.transfer.row) if is_small else None
 
 

@@ -14,7 +14,7 @@ from capsize.report.html.timeline.faults import FaultRow
 from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
 from capsize.text.joining import joined
 from capsize.trace.knowledge import STARTS
-from capsize.trace.reader import MOST_LINES
+from capsize.trace.reader import MAX_LINES
 from capsize.trace.recording import Traces
 from capsize.trace.requests import open_requests, request_ids
 from capsize.trace.sequence import Event
@@ -30,7 +30,7 @@ LOST = {
     "renamed": "the data of {} (it had renamed a new file to this name before that file was synced)",
     "keys": "its unsynced writes of {}",
 }
-MOST_NAMES = 3
+MAX_NAMES = 3
 Labelled = tuple[str, str]
 
 
@@ -97,7 +97,7 @@ def _damage(node: str, start_ns: int, end_ns: int, faults: Sequence[FaultRow], t
     if texts:
         ran = _last_start_ns(node, end_ns, traces) >= damages[-1].start_us * 1000
         since = " It had started after that, and had gone on with these files." * ran
-        yield "Damage to its files", f"{visible(node, 40)} was hit by {joined(texts[-MOST_NAMES:])}.{since}"
+        yield "Damage to its files", f"{visible(node, 40)} was hit by {joined(texts[-MAX_NAMES:])}.{since}"
 
 
 def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Labelled]:
@@ -111,7 +111,7 @@ def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Itera
 
 
 def _some(names: Sequence[str]) -> str:
-    return joined([visible(name, 60) for name in names[:MOST_NAMES]] + ["more"] * (len(names) > MOST_NAMES))
+    return joined([visible(name, 60) for name in names[:MAX_NAMES]] + ["more"] * (len(names) > MAX_NAMES))
 
 
 def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]:
@@ -148,9 +148,9 @@ def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Labelled]:
     if late := [e for e in stored if (e.extra.get("term"), e.extra.get("vote")) == (term, vote)]:
         if late[0].place > promise.place:
             yield "Synced too late", f"{node} synced {promised} {duration(late[0].at_ns - promise.at_ns)} later."
-    elif len(syncs) < MOST_LINES and not stored:
+    elif len(syncs) < MAX_LINES and not stored:
         yield "Not synced", f"{node} synced no term or vote after that, as long as this process ran."
-    elif len(syncs) < MOST_LINES and (stored[0].extra.whole("term") or 0) <= (promise.state.whole("term") or 0):
+    elif len(syncs) < MAX_LINES and (stored[0].extra.whole("term") or 0) <= (promise.state.whole("term") or 0):
         held = f"term {word_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
         never = f"{node} never stored {promised} while this process ran"
         yield "Not late, but missing", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}."

@@ -63,9 +63,11 @@ class Loss(NamedTuple):
         lost = f"{self.node} lost writes when it went down at {self.at_us / 1e6:.3f} s"
         if self.never:
             return f"{lost}: it had never synced its disk."
-        return f"{lost}." if self.sent is None else (
-            f"{lost}: it had sent {self.sent[1]} a message ({self.sent[0]}) before it synced them."
-        )  # fmt: skip
+        return (
+            f"{lost}."
+            if self.sent is None
+            else (f"{lost}: it had sent {self.sent[1]} a message ({self.sent[0]}) before it synced them.")
+        )
 
 
 @dataclass(slots=True)
@@ -155,9 +157,13 @@ def _first_without(reports: Reports, there: Sequence[Applied], first: Applied, o
 
 
 def _missing(
-    reports: Reports, log: Sequence[Applied], leader: Leadership, had: Mapping[str, Applied], heard: Collection[str],
+    reports: Reports,
+    log: Sequence[Applied],
+    leader: Leadership,
+    had: Mapping[str, Applied],
+    heard: Collection[str],
     needed: int,
-) -> str:  # fmt: skip
+) -> str:
     """Say why a leader could be elected without an entry that nodes `had` applied; "" if that is not clear.
 
     It had `heard` from these nodes, and `needed` the votes of so many.

@@ -18,9 +18,13 @@ MATTERS = {
 }  # fmt: skip
 """What a node's state has to do with an event, by its word and the type of its message."""
 FACTS = {
-    "last": "its log ends at {}", "dur": "on its disk up to {}", "commit": "its commit index is {}",
-    "applied": "applied up to {}", "vote": "its vote: {}", "base": "it has discarded its log up to {}",
-}  # fmt: skip
+    "last": "its log ends at {}",
+    "dur": "on its disk up to {}",
+    "commit": "its commit index is {}",
+    "applied": "applied up to {}",
+    "vote": "its vote: {}",
+    "base": "it has discarded its log up to {}",
+}
 
 
 def event_text(recorded: JsonObject) -> str:

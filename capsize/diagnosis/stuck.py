@@ -13,14 +13,14 @@ from capsize.diagnosis.event_words import entry_text
 from capsize.report.html.timeline.nodes import NodeLane
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
-from capsize.trace.reader import MOST_LINES
+from capsize.trace.reader import MAX_LINES
 from capsize.trace.recording import Traces
 from capsize.trace.sequence import Event, sent_entries
 
 PERIODS_NS = (5_000_000_000, 200_000_000)
 """The end of the run that is looked at; the shorter one if the longer one has too many events."""
 OFTEN = 3
-MOST_SENTENCES = 3
+MAX_SENTENCES = 3
 Events = Mapping[str, Sequence[Event]]
 """The events of each node that still runs."""
 
@@ -32,7 +32,7 @@ def what_is_stuck(nodes: Sequence[NodeLane], traces: Traces) -> str:
     for period_ns in PERIODS_NS:
         start_ns = max(end_ns - period_ns, 0)
         recent = traces.between(start_ns, end_ns)
-        if max(Counter(event.node for event in recent).values(), default=0) >= MOST_LINES:
+        if max(Counter(event.node for event in recent).values(), default=0) >= MAX_LINES:
             continue
         events = {node.name: its for node in running if (its := [e for e in recent if e.node == node.name])}
         roles = {span[2] for node in nodes for span in node.spans if span[1] * 1000 > start_ns}
@@ -41,7 +41,7 @@ def what_is_stuck(nodes: Sequence[NodeLane], traces: Traces) -> str:
         else:
             found = [*_not_applied(events)]
             found += _of_leaders(events, traces) if "leader" in roles else _of_elections(events)
-        text = " ".join([*filter(None, found)][:MOST_SENTENCES])
+        text = " ".join([*filter(None, found)][:MAX_SENTENCES])
         return text and visible(f"In the last {(end_ns - start_ns) / 1e9:.2g} s, {text}", 600)
     return ""
 

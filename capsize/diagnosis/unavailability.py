@@ -19,7 +19,7 @@ from capsize.text.formatting import count, seconds, visible
 from capsize.text.joining import joined
 
 NAME = "unavailable"
-MOST_ASKED = 4
+MAX_ASKED = 4
 """Unanswered operations shown beside the last answer."""
 
 
@@ -41,7 +41,7 @@ def unavailability(
     lines = lines or ["The system did not answer again."]
     lines += [_last_answer(last, history), _requests_since(last, [history[row] for row in after])]
     lines += [_last_fault(history, faults), *_nodes_at_the_end(nodes, history, since_ns // 1000)]
-    rows = ([] if last is None else [last]) + after[:MOST_ASKED]
+    rows = ([] if last is None else [last]) + after[:MAX_ASKED]
     bars = [Bar(number, row, history[row]) for number, row in enumerate(rows, 1)]
     explanation = ShownAnomaly(NAME, "", [linked(line, bars) for line in lines], bars=bars)
     explanation.ticks, _ = place(bars)

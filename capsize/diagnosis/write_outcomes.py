@@ -16,7 +16,7 @@ from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, request_ids, session_of
 from capsize.trace.sequence import Event
 
-MOST_FAILED = 12
+MAX_FAILED = 12
 """Failed increments that are looked for in the logs, if a counter is too high."""
 Placed = tuple[Event, JsonObject]
 """A log entry, and the event that names it."""
@@ -35,7 +35,7 @@ def _failed_increments(anomaly: ShownAnomaly, history: History) -> Iterator[Requ
     if anomaly.name == "double-increment" and rows and "incr" in history.words:
         failed = (columns.outcome == FAIL) & (columns.f == history.words.index("incr"))
         failed &= (columns.key == columns.key[rows[0]]) & (columns.call <= columns.ret[rows].max())
-        yield from (Request(f"#{row}", history[row]) for row in np.flatnonzero(failed)[-MOST_FAILED:].tolist())
+        yield from (Request(f"#{row}", history[row]) for row in np.flatnonzero(failed)[-MAX_FAILED:].tolist())
 
 
 def _fate(request: Request, traces: Traces) -> str:
@@ -50,9 +50,11 @@ def _fate(request: Request, traces: Traces) -> str:
     if session is None or (op.outcome == "ok" and (other is None or session_of(other) == session)):
         return ""
     its = [
-        (event, entry) for event in traces.between(op.call_ns, op.return_ns + REACH_NS, [session[0]])
-        for entry in event.entries if session_of(entry) == session
-    ]  # fmt: skip
+        (event, entry)
+        for event in traces.between(op.call_ns, op.return_ns + REACH_NS, [session[0]])
+        for entry in event.entries
+        if session_of(entry) == session
+    ]
     appended, applied = ([placed for placed in its if placed[0].word == word] for word in ("append", "apply"))
     if op.outcome == "fail" and appended and applied:
         traced = next((event.extra.text("outcome") for event in reversed(own) if event.word == "client_reply"), "fail")

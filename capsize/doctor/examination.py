@@ -99,9 +99,15 @@ def examine(
 
 
 def _examine(
-    make_system: Callable[[], System], make_backend: Callable[[str], Backend], nodes: int, timeout_s: float,
-    only: Collection[str], say: Callable[[CheckResult], object], logs: Path | None, interruption: Interruption,
-) -> Examination:  # fmt: skip
+    make_system: Callable[[], System],
+    make_backend: Callable[[str], Backend],
+    nodes: int,
+    timeout_s: float,
+    only: Collection[str],
+    say: Callable[[CheckResult], object],
+    logs: Path | None,
+    interruption: Interruption,
+) -> Examination:
     examination = Examination()
 
     def report(result: CheckResult) -> None:

@@ -145,7 +145,7 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _why_isolated_writes(
     cluster: ExaminedCluster, problem: str, others: tuple[Node, ...], key: str, value: int
-) -> CheckResult:  # fmt: skip
+) -> CheckResult:
     """Return whether the adapter bypasses the links, or the server acknowledges writes that no other node has."""
     advice = (
         "take the peers' addresses from peer.reach(port, frm=node); if that is impossible, have refuses() name "
@@ -164,13 +164,15 @@ def _why_isolated_writes(
         cluster.write(cluster.key(), cluster.number(), among=others, within_s=ELECTION_S / 2)
     except AdapterError:
         return note(
-            "links", f"{problem}, while the others accepted none: either the server needs no majority, which is its "
+            "links",
+            f"{problem}, while the others accepted none: either the server needs no majority, which is its "
             f"bug, or the node was never isolated: {advice}",
-        )  # fmt: skip
+        )
     return note(
-        "links", f"{problem}, while the others continued without them: probably a bug of the server; a run with "
+        "links",
+        f"{problem}, while the others continued without them: probably a bug of the server; a run with "
         "--faults partition judges it",
-    )  # fmt: skip
+    )
 
 
 def _named(cluster: ExaminedCluster, *, not_before: int | None = None) -> tuple[Node, int | None]:

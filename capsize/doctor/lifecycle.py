@@ -90,10 +90,15 @@ def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             yield note("restart", f"{words}{in_memory}")
             return
         why = _why_lost(cluster)
-        yield bad("restart", words + why) if why else note(
-            "restart", f"{words}the adapter did not touch the data directory, so this may be the server's own bug; a "
-            "run with --faults kill judges it",
-        )  # fmt: skip
+        yield (
+            bad("restart", words + why)
+            if why
+            else note(
+                "restart",
+                f"{words}the adapter did not touch the data directory, so this may be the server's own bug; a "
+                "run with --faults kill judges it",
+            )
+        )
     else:
         yield good("restart", "data survives a restart of all nodes")
 

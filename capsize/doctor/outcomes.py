@@ -68,8 +68,13 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         odd = True
         yield bad("answers", f"a key that was never written returns {absent!r}; expected None")
     others: tuple[tuple[str, Value], ...] = (
-        ("cas", (1, 2)), ("put", 1), ("get", None), ("delete", None), ("append", 1), ("incr", 1),
-    )  # fmt: skip
+        ("cas", (1, 2)),
+        ("put", 1),
+        ("get", None),
+        ("delete", None),
+        ("append", 1),
+        ("incr", 1),
+    )
     for f, argument in others:
         try:
             cluster.ask(node, Invocation(f, cluster.key(), argument))

@@ -22,8 +22,14 @@ if TYPE_CHECKING:
     from datetime import datetime
 
 RUN, HISTORY, SCHEDULE, VERDICT, REPORT, ISSUE, LOG = (
-    "run.json", "history.jsonl", "schedule.json", "verdict.json", "report.html", "issue.md", "capsize.log"
-)  # fmt: skip
+    "run.json",
+    "history.jsonl",
+    "schedule.json",
+    "verdict.json",
+    "report.html",
+    "issue.md",
+    "capsize.log",
+)
 RAFT_LOG = "raft-log.jsonl"
 """The entries of a node's Raft log at the end of the run: one for each line, the oldest first."""
 VERSION = 1
@@ -85,8 +91,10 @@ def new_folder(store: Path, name: str, seed: int, started: datetime) -> Path:
 
 def link_latest(folder: Path) -> None:
     """Point `latest` of the name and of the whole store at this run, atomically."""
-    for link, target in ((folder.parent / LATEST, folder.name),
-                         (folder.parent.parent / LATEST, f"{folder.parent.name}/{folder.name}")):  # fmt: skip
+    for link, target in (
+        (folder.parent / LATEST, folder.name),
+        (folder.parent.parent / LATEST, f"{folder.parent.name}/{folder.name}"),
+    ):
         with explained(link, "write the link"):
             if link.exists() and not link.is_symlink():
                 continue  # a user's folder called latest

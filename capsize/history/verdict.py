@@ -166,10 +166,14 @@ def _finding(stored: JsonObject) -> Finding:
 
 def _anomaly(stored: JsonObject) -> Anomaly:
     return Anomaly(
-        stored.text("name") or "anomaly", tuple(stored.texts("because")),
-        tuple(map(operation_of, stored.children("operations"))), tuple(stored.children("events")), stored.get("key"),
-        stored.child("details"), _bug_reference(stored.child("known_bug")),
-    )  # fmt: skip
+        stored.text("name") or "anomaly",
+        tuple(stored.texts("because")),
+        tuple(map(operation_of, stored.children("operations"))),
+        tuple(stored.children("events")),
+        stored.get("key"),
+        stored.child("details"),
+        _bug_reference(stored.child("known_bug")),
+    )
 
 
 def _bug_reference(stored: JsonObject) -> BugReference | None:
@@ -182,11 +186,20 @@ def operation_of(stored: JsonObject) -> Operation:
     key, value, result = (freeze(stored.get(name)) for name in ("key", "value", "result"))
     outcome: Outcome = stored["outcome"] if stored.get("outcome") in OUTCOMES else "info"
     return Operation(
-        stored.whole("process") or 0, stored.text("f"), key, value, stored.whole("call_ns") or 0,
-        stored.whole("return_ns"), outcome, result, stored.whole("call") or 0, stored.whole("ret"),
-        stored.text("node") or None, stored.text("error") or None,
+        stored.whole("process") or 0,
+        stored.text("f"),
+        key,
+        value,
+        stored.whole("call_ns") or 0,
+        stored.whole("return_ns"),
+        outcome,
+        result,
+        stored.whole("call") or 0,
+        stored.whole("ret"),
+        stored.text("node") or None,
+        stored.text("error") or None,
         {name: freeze(fact) for name, fact in stored.child("meta").items()},
-    )  # fmt: skip
+    )
 
 
 def gravest(values: Iterable[Validity]) -> Validity:
@@ -203,13 +216,13 @@ def gravest(values: Iterable[Validity]) -> Validity:
     return "unknown"
 
 
-def gravest_code(codes: Collection[int], planned: int = 1) -> int:
+def most_severe_code(codes: Collection[int], planned: int = 1) -> int:
     """Return the exit code of several runs: 1 if any is invalid, then 255 and 254 (could not run), 2, and 0.
 
     If fewer than `planned` runs exist, it is never 0.
 
-    >>> gravest_code([0, 2, 1]), gravest_code([0, 255, 2]), gravest_code([0, 0]), gravest_code([0, 0], 5)
-    (1, 255, 0, 2)
+    >>> [most_severe_code(codes) for codes in ([0, 2, 1], [0, 255, 2], [0, 0])], most_severe_code([0, 0], 5)
+    ([1, 255, 0], 2)
     """
     for grave in (1, 255, 254, 2):
         if grave in codes:

@@ -21,10 +21,10 @@ from capsize.text.formatting import command_line, several_lines, visible
 from capsize.version import __version__
 
 REPEAT = "## To repeat"
-REASONS_MOST = 12
-FILE_MOST = 12_000
+MAX_REASONS = 12
+MAX_FILE = 12_000
 """Characters of an adapter's file that the issue contains."""
-CHAPTERS_MOST = 4
+MAX_GROUPS = 4
 """Separate problems that are described; further ones are counted."""
 
 
@@ -82,12 +82,12 @@ def _was_carried_out(run: JsonObject) -> bool:
 def _problems(system: str, stored: StoredRun) -> list[str]:
     story = stored.story
     lines = [f"# {system}: {visible(_title(story), 300).rstrip('.')}", *known_bugs(story.order)]
-    for number, chapter in enumerate(story.chapters[:CHAPTERS_MOST]):
+    for number, chapter in enumerate(story.chapters[:MAX_GROUPS]):
         if number:
             lines += ["", f"## Also seen: {visible(chapter.sentence, 300).rstrip('.')}"]
         lines += _evidence(chapter)
     if len(story.chapters) > 1:
-        more = len(story.chapters) - CHAPTERS_MOST
+        more = len(story.chapters) - MAX_GROUPS
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
         lines += ["", "Whether these problems have the same cause is unknown."]
     return lines + _after_that(stored.verdict)
@@ -128,7 +128,7 @@ def _own_files(config: RunConfig, client: str) -> dict[str, str]:
     for name in dict.fromkeys(names):
         with contextlib.suppress(OSError, ValueError):
             text = Path(name).read_text(encoding="utf-8")
-            files[Path(name).name] = text if len(text) <= FILE_MOST else f"({len(text):,} characters: attach it)"
+            files[Path(name).name] = text if len(text) <= MAX_FILE else f"({len(text):,} characters: attach it)"
     return files
 
 
@@ -146,7 +146,7 @@ def _evidence(chapter: Chapter) -> Iterator[str]:
 def proof(anomaly: Anomaly) -> Iterator[str]:
     """Yield the reasons that prove an anomaly as a list, and the last lines of a server that crashed."""
     yield ""
-    for reason in anomaly.because[:REASONS_MOST]:
+    for reason in anomaly.because[:MAX_REASONS]:
         yield f"- {visible(reason, 600)}"
     if lines := several_lines(anomaly.details.get("last_lines")):
         yield from ("", "The end of the server's log:", "", "```", lines, "```")

@@ -28,12 +28,14 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
     suite = SubElement(root, "testsuite", {"name": visible(name, 200), "skipped": str(words["ignored"]), **totals})
     for result in results:
         case = SubElement(
-            suite, "testcase",
+            suite,
+            "testcase",
             {
-                "classname": visible(f"capsize.{result.suite}", 200), "name": visible(result.name, 400),
+                "classname": visible(f"capsize.{result.suite}", 200),
+                "name": visible(result.name, 400),
                 "time": f"{result.seconds:.3f}",
             },
-        )  # fmt: skip
+        )
         properties = SubElement(case, "properties")
         facts = [("verdict", result.word), *result.facts, ("repeat", result.repeat), ("folder", result.folder)]
         for key, value in facts:

@@ -10,7 +10,7 @@ from capsize.history.verdict import Verdict, word_of
 from capsize.report.text import anomaly_line, problems
 from capsize.text.formatting import visible
 
-MOST_EXPLAINED = 20
+MAX_EXPLAINED = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,5 +47,5 @@ class Result:
 
     def reasons(self) -> list[str]:
         """Return all problems in lines, the gravest first."""
-        lines = [self.error] if self.verdict is None else problems(self.verdict, in_full=MOST_EXPLAINED, rest="")
+        lines = [self.error] if self.verdict is None else problems(self.verdict, in_full=MAX_EXPLAINED, rest="")
         return [visible(line, 2000) for line in lines]

@@ -12,8 +12,8 @@ from capsize.text.formatting import visible
 
 SIGNS = {"invalid": "❌", "error": "🛑", "unknown": "⚠️", "ignored": "☑️", "valid": "✅"}
 """The gravest first."""
-MOST_ROWS = 200
-MOST_CHARACTERS = 400_000
+MAX_ROWS = 200
+MAX_CHARACTERS = 400_000
 """GitHub shows at most 1 MiB for each step."""
 _MARKED = re.compile(r"([\\`*_{}\[\]()|~@$])")
 
@@ -27,13 +27,13 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
     columns = list(dict.fromkeys(word for result in results for word, _ in result.facts))
     lines += ["| | " + " | ".join([plain(word) for word in ("run", *columns)]) + " | first problem |"]
     lines += ["|---" * (len(columns) + 3) + "|"]
-    for result in results[:MOST_ROWS]:
+    for result in results[:MAX_ROWS]:
         facts = dict(result.facts)
         cells = [result.name, *(facts.get(word, "") for word in columns), result.headline]
         lines.append(f"| {SIGNS[result.word]} {result.word} | " + " | ".join(plain(cell) for cell in cells) + " |")
-    if len(results) > MOST_ROWS:
-        lines.append(f"\n{len(results) - MOST_ROWS} more runs are not shown.")
-    for result in results[:MOST_ROWS]:
+    if len(results) > MAX_ROWS:
+        lines.append(f"\n{len(results) - MAX_ROWS} more runs are not shown.")
+    for result in results[:MAX_ROWS]:
         reasons = result.reasons()
         if result.word != "valid" and reasons:
             lines += ["", f"<details><summary>{SIGNS[result.word]} {_in_html(result.name)}</summary>", "", "<pre>"]
@@ -44,10 +44,8 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
     if repeat:
         lines += ["", "<pre>" + _in_html(repeat) + "</pre>"]
     text = "\n".join(lines) + "\n"
-    if len(text) > MOST_CHARACTERS:
-        text = (
-            text[:MOST_CHARACTERS].rsplit("\n", 1)[0] + "\n</pre></details>\n\nShortened: GitHub limits the length.\n"
-        )
+    if len(text) > MAX_CHARACTERS:
+        text = text[:MAX_CHARACTERS].rsplit("\n", 1)[0] + "\n</pre></details>\n\nShortened: GitHub limits the length.\n"
     return text
 
 

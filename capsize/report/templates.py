@@ -16,13 +16,20 @@ from capsize.text.formatting import duration, seconds, size, value_text, visible
 def templates(folder: Path) -> jinja2.Environment:
     """Return the templates of `folder`, each compiled once. Values are escaped; a missing value is an error."""
     environment = jinja2.Environment(
-        loader=jinja2.FileSystemLoader(folder), autoescape=True, undefined=jinja2.StrictUndefined,
-        trim_blocks=True, lstrip_blocks=True,
-    )  # fmt: skip
+        loader=jinja2.FileSystemLoader(folder),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
     environment.filters.update(
-        value=value_text, visible=visible, duration=_in_micro(duration), at=_in_micro(seconds), size=size,
+        value=value_text,
+        visible=visible,
+        duration=_in_micro(duration),
+        at=_in_micro(seconds),
+        size=size,
         part=partial(quote, safe="", errors="surrogateescape"),
-    )  # fmt: skip
+    )
     return environment
 
 

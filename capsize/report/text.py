@@ -15,7 +15,7 @@ from capsize.text.formatting import count, visible
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
-MOST_KEYS = 50
+MAX_KEYS = 50
 """Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
 LOW_RATE = 0.5
 """Below this share of --rate a note appears. Faults alone cost some of the rate."""
@@ -69,18 +69,32 @@ def faults_landed(*verdicts: Verdict) -> str:
 
 
 def render(
-    verdict: Verdict, *, workload: str, seed: int, report: Path | None, repeat: str, note: str = "",
-    run: Mapping[str, Any] | None = None, ignored: str = "",
-) -> str:  # fmt: skip
+    verdict: Verdict,
+    *,
+    workload: str,
+    seed: int,
+    report: Path | None,
+    repeat: str,
+    note: str = "",
+    run: Mapping[str, Any] | None = None,
+    ignored: str = "",
+) -> str:
     """Return the whole text, without a last newline; `note` is one more note, `run` the content of run.json.
 
     `ignored` says what `--ignore` made of the verdict.
     """
     notes = (
-        *skip_reasons(verdict), *missed_faults(verdict), suspect_client(verdict, run or {}), low_rate(verdict),
-        few_succeeded(verdict), long_gap(verdict, repeat), longest_stall(verdict), simulated(verdict),
-        not_tested(verdict), note,
-    )  # fmt: skip
+        *skip_reasons(verdict),
+        *missed_faults(verdict),
+        suspect_client(verdict, run or {}),
+        low_rate(verdict),
+        few_succeeded(verdict),
+        long_gap(verdict, repeat),
+        longest_stall(verdict),
+        simulated(verdict),
+        not_tested(verdict),
+        note,
+    )
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     if ignored:
         lines.append(f"  ignored {ignored}")
@@ -129,7 +143,7 @@ def reasons_of(verdict: Verdict, axis: Axis) -> list[str]:
     from capsize.diagnosis.root_cause.parts import LONGEST_KEY, with_short_keys
 
     unknown = verdict.valid == "unknown"
-    long = [anomaly for anomaly in verdict.anomalies[:MOST_KEYS] if len(str(anomaly.key)) > LONGEST_KEY]
+    long = [anomaly for anomaly in verdict.anomalies[:MAX_KEYS] if len(str(anomaly.key)) > LONGEST_KEY]
     reasons = [(with_short_keys(reason, long), name) for reason, name in verdict.reasons(axis)]
     return [f"{reason} (checker: {name})" if unknown and name else reason for reason, name in reasons]
 

@@ -50,9 +50,13 @@ class FirstAnomaly:
     def to_json(self) -> dict[str, Any]:
         """Return the anomaly for run.json."""
         return {
-            "at_s": self.at_s, "seen_s": self.seen_s, "event": self.event, "operation": self.operation,
-            "what": self.what, "why": self.why,
-        }  # fmt: skip
+            "at_s": self.at_s,
+            "seen_s": self.seen_s,
+            "event": self.event,
+            "operation": self.operation,
+            "what": self.what,
+            "why": self.why,
+        }
 
     def __str__(self) -> str:
         return f"at {self.at_s:.3f} s, operation {self.operation:,}: {self.what}: {self.why}"
@@ -122,9 +126,13 @@ class EarlyStop:
                 last, because = checker.event_at, checker.verdict.axes[Axis.SAFETY].because
                 seen_ns = max(int(event.get("time_ns", 0)) for event in events) if events else int(last["time_ns"])
                 self.anomaly = FirstAnomaly(
-                    int(last["time_ns"]) / 1e9, seen_ns / 1e9, int(last["index"]), checker.row_at, _answer(last),
+                    int(last["time_ns"]) / 1e9,
+                    seen_ns / 1e9,
+                    int(last["index"]),
+                    checker.row_at,
+                    _answer(last),
                     because[0] if because else checker.checker.name,
-                )  # fmt: skip
+                )
                 return
 
 

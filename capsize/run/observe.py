@@ -32,7 +32,7 @@ CRASH_EVERY = 4
 """Processes are checked only in every fourth round."""
 STOOD_STILL_S = 3.0
 """Even on a busy machine, a thread that sleeps for `POLL_S` wakes up earlier than this."""
-SEEN_MOST = 2
+MAX_SEEN = 2
 """How often an unchanged answer of a node is recorded."""
 
 
@@ -69,7 +69,7 @@ class StatusPoller:
             self._thread.join(5.0)
         with contextlib.suppress(StoreError):  # kept in the recorder
             for name, poll in self._last.items():
-                if self._times[name] > SEEN_MOST:
+                if self._times[name] > MAX_SEEN:
                     self._record(poll, {})
 
     def _poll(self) -> None:
@@ -116,7 +116,7 @@ class StatusPoller:
             if name in again and (name, state.pid) not in self._crashed:
                 self._crashed.add((name, state.pid))
                 node = self._cluster.node(name)
-                words, lines = self._cluster.last_words(node), self._cluster.last_lines(node)
+                words, lines = self._cluster.crash_output(node), self._cluster.last_lines(node)
                 value = {"node": name, "pid": state.pid, "code": state.code, "last_words": words, "last_lines": lines}
                 self._recorder.nemesis("crash", value)
                 log.info("the process of %s ended by itself (code %s): %s", name, state.code, words)
@@ -143,7 +143,7 @@ class StatusPoller:
         shrank = {} if before is None else _shrank(before.status, poll.status)
         again = before is not None and _same_state(before.status, poll.status) and not shrank
         self._times[name] = self._times.get(name, 0) + 1 if again else 1
-        if self._times[name] <= SEEN_MOST or poll.status.wrong:
+        if self._times[name] <= MAX_SEEN or poll.status.wrong:
             more: dict[str, Any] = {"before": shrank} if shrank else {}
             if before is not None:
                 more["last_call_ns"] = before.call_ns - self._origin_ns

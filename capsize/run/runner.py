@@ -41,9 +41,15 @@ OnFinished = Callable[[Finished], object]
 
 
 def run(
-    config: RunConfig, root: Path, *, argv: Sequence[str] = (), listener: ProgressListener | None = None,
-    open_place: OpenPlace | None = None, campaign: str = "", on_finished: OnFinished | None = None,
-) -> Finished:  # fmt: skip
+    config: RunConfig,
+    root: Path,
+    *,
+    argv: Sequence[str] = (),
+    listener: ProgressListener | None = None,
+    open_place: OpenPlace | None = None,
+    campaign: str = "",
+    on_finished: OnFinished | None = None,
+) -> Finished:
     """Carry out one run and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 
     `on_finished` gets it earlier: before the cluster is gone, which may take long.

@@ -45,7 +45,7 @@ from capsize.run.interrupts import Interruption
 from capsize.run.library import LibraryBeside
 from capsize.run.observe import StatusPoller
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
-from capsize.run.plan.planner import OpenPlace, RunPlan, as_it_runs, fit, open_real
+from capsize.run.plan.planner import OpenPlace, RunPlan, fit, open_real, plan_for_ready_cluster
 from capsize.run.plan.rare_states import possible_states, unreached
 from capsize.run.plan.requirements import refused_while_running
 from capsize.run.progress import ProgressListener, RunProgress
@@ -81,9 +81,16 @@ class ClusterSession:
     service: ServiceWatch
 
     def __init__(
-        self, plan: RunPlan, root: Path, *, repeat: str = "", argv: Sequence[str] = (), campaign: str = "",
-        listener: ProgressListener | None = None, interruption: Interruption | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        plan: RunPlan,
+        root: Path,
+        *,
+        repeat: str = "",
+        argv: Sequence[str] = (),
+        campaign: str = "",
+        listener: ProgressListener | None = None,
+        interruption: Interruption | None = None,
+    ) -> None:
         self.plan = plan
         self.interruption = interruption or Interruption()
         self.messages: list[str] = []
@@ -95,13 +102,22 @@ class ClusterSession:
         self.folder = store.new_folder(root, self.config.folder_name, self.config.seed, started)
         self.label = f"{self.folder.name}-{os.getpid()}".lower()
         self.facts: dict[str, Any] = {
-            "version": 1, "seed": self.config.seed, **self._planned(), "argv": list(argv), "label": self.label,
-            "owner": str(ProcessIdentity.this()), "campaign": campaign or None,
+            "version": 1,
+            "seed": self.config.seed,
+            **self._planned(),
+            "argv": list(argv),
+            "label": self.label,
+            "owner": str(ProcessIdentity.this()),
+            "campaign": campaign or None,
             "model": plan.workload.model and plan.workload.model.name,
-            "isolation": plan.workload.isolation, "durable": plan.system.durable,
-            "election_log": plan.system.election_log, "tested": product(plan.system),
-            "client": users_program(plan.system), "started_at": started.isoformat(timespec="seconds"), **origin(),
-        }  # fmt: skip
+            "isolation": plan.workload.isolation,
+            "durable": plan.system.durable,
+            "election_log": plan.system.election_log,
+            "tested": product(plan.system),
+            "client": users_program(plan.system),
+            "started_at": started.isoformat(timespec="seconds"),
+            **origin(),
+        }
         """The contents of run.json."""
         self._writing = threading.RLock()
         self._processes = itertools.count()
@@ -176,7 +192,7 @@ class ClusterSession:
         self._note_what_cannot_be_tested()
         self.facts["release"] = cluster.release()
         known = len(self.plan.left_out)
-        self.plan = as_it_runs(self.plan)
+        self.plan = plan_for_ready_cluster(self.plan)
         for reason in self.plan.left_out[known:]:
             self.say(f"left out  {reason}")
         self.keep_schedule(self.plan.schedule)
@@ -234,19 +250,31 @@ class ClusterSession:
     def new_load(self, rate: float | None = None) -> Load:
         """Return a new load, not yet started; it continues the requests of the one before."""
         load = Load(
-            self.plan.workload, [node.name for node in self.cluster.nodes], make=self._make_client,
-            recorder=self.recorder, clock=self.clock, rate=rate or self.config.rate, timeout_s=self.config.timeout_s,
-            processes=self._processes, requests=self._requests, election_s=self.plan.system.election_s,
-        )  # fmt: skip
+            self.plan.workload,
+            [node.name for node in self.cluster.nodes],
+            make=self._make_client,
+            recorder=self.recorder,
+            clock=self.clock,
+            rate=rate or self.config.rate,
+            timeout_s=self.config.timeout_s,
+            processes=self._processes,
+            requests=self._requests,
+            election_s=self.plan.system.election_s,
+        )
         self._loads.append(load)
         return load
 
     def new_client(self, node: str) -> Worker:
         """Return an additional client, pinned to `node`, for the operations of a test."""
         worker = Worker(
-            node, processes=self._processes, make=self._make_client, recorder=self.recorder,
-            reads=self.plan.workload.reads, timeout_s=self.config.timeout_s, clock=self.clock,
-        )  # fmt: skip
+            node,
+            processes=self._processes,
+            make=self._make_client,
+            recorder=self.recorder,
+            reads=self.plan.workload.reads,
+            timeout_s=self.config.timeout_s,
+            clock=self.clock,
+        )
         self._workers.append(worker)
         return worker
 
@@ -275,11 +303,18 @@ class ClusterSession:
     def show(self, phase: str, waits_for: str = "") -> None:
         """Send the current state to the listener."""
         if self._listener is not None:
-            self._listener.show(RunProgress(
-                self.clock.now_ns() / 1e9, self.config.time_limit_s, phase, dict(self.recorder.outcomes),
-                *self.poller.current, tuple(self.nemesis.under_way.values()), waits_for,
-                "status" in self.plan.system.capabilities(),
-            ))  # fmt: skip
+            self._listener.show(
+                RunProgress(
+                    self.clock.now_ns() / 1e9,
+                    self.config.time_limit_s,
+                    phase,
+                    dict(self.recorder.outcomes),
+                    *self.poller.current,
+                    tuple(self.nemesis.under_way.values()),
+                    waits_for,
+                    "status" in self.plan.system.capabilities(),
+                )
+            )
 
     def _show_only(self, phase: str) -> None:
         """Send a phase without clients and faults to the listener."""
@@ -386,9 +421,14 @@ class ClusterSession:
         self.recorder.phase("recover")
         self._healed_ns = self.clock.now_ns()
         recover(
-            self.cluster, self.recorder, self.poller, within_s=self.config.recovery_timeout_s,
-            interrupted=self.interruption, say=self.say, look=lambda: self.show("recovery"),
-        )  # fmt: skip
+            self.cluster,
+            self.recorder,
+            self.poller,
+            within_s=self.config.recovery_timeout_s,
+            interrupted=self.interruption,
+            say=self.say,
+            look=lambda: self.show("recovery"),
+        )
 
     def _read_finally(self) -> None:
         if settles_s := self.plan.workload.settles_s:

@@ -40,9 +40,15 @@ def unreachable(cluster: Cluster) -> list[str]:
 
 
 def recover(
-    cluster: Cluster, recorder: Recorder, poller: StatusPoller, *, within_s: float, interrupted: threading.Event,
-    say: Callable[[str], object], look: Callable[[], object] = lambda: None,
-) -> None:  # fmt: skip
+    cluster: Cluster,
+    recorder: Recorder,
+    poller: StatusPoller,
+    *,
+    within_s: float,
+    interrupted: threading.Event,
+    say: Callable[[str], object],
+    look: Callable[[], object] = lambda: None,
+) -> None:
     """Restart processes that ended by themselves, and wait until the cluster has a leader.
 
     If it has none after `within_s`, that is recorded. `look` is called a few times a second meanwhile.
@@ -102,9 +108,13 @@ def _runs(node: Node) -> bool:
 
 
 def compare_replicas(
-    cluster: Cluster, recorder: Recorder, *, interrupted: threading.Event, within_s: float = REPLICAS_S,
+    cluster: Cluster,
+    recorder: Recorder,
+    *,
+    interrupted: threading.Event,
+    within_s: float = REPLICAS_S,
     recovery_s: float = 0.0,
-) -> None:  # fmt: skip
+) -> None:
     """Wait until all replicas have the same index and digest, at most `within_s`, and record them as `replicas`.
 
     Replicas catch up and compact at different times, so only a difference that lasts counts. A replica that is behind

@@ -56,11 +56,21 @@ class Profile:
         """Return the config of a run with a mutant, or with the clean core."""
         chosen = {} if mutant == CLEAN else {"mutant": mutant}
         return RunConfig(
-            seed=seed, system="raft", workload=self.workload, faults=self.faults, time_limit_s=self.time_limit_s,
-            nodes=self.nodes, concurrency=self.concurrency, rate=self.rate, backend=backend,
-            name=f"mutants-{self.name}", options={**HASTY, **self.options, **chosen}, timeout_s=self.timeout_s,
-            recovery_timeout_s=15.0, disk=self.disk,
-        )  # fmt: skip
+            seed=seed,
+            system="raft",
+            workload=self.workload,
+            faults=self.faults,
+            time_limit_s=self.time_limit_s,
+            nodes=self.nodes,
+            concurrency=self.concurrency,
+            rate=self.rate,
+            backend=backend,
+            name=f"mutants-{self.name}",
+            options={**HASTY, **self.options, **chosen},
+            timeout_s=self.timeout_s,
+            recovery_timeout_s=15.0,
+            disk=self.disk,
+        )
 
 
 PROFILES = (
@@ -196,7 +206,7 @@ class Attempting:
     open_place: OpenPlace
     stamp: Mapping[str, str]
 
-    def carry_out(self, name: str) -> Attempt:
+    def execute(self, name: str) -> Attempt:
         """Make one attempt. If a mutant only failed to recover in time, repeat it: a busy machine looks the same."""
         first = self._attempt(name)
         if not first.checks or not set(first.checks) <= BY_TIME:
@@ -224,10 +234,18 @@ class Attempting:
             shutil.rmtree(finished.folder, ignore_errors=True)
             folder = ""
         return Attempt(
-            name, self.profile.name, self.seed, self.backend, checks,
-            "error" if finished is None else finished.verdict.valid, round(time.monotonic() - began, 1),
-            self.stamp.get("commit", ""), self.stamp.get("date", ""), folder, error,
-        )  # fmt: skip
+            name,
+            self.profile.name,
+            self.seed,
+            self.backend,
+            checks,
+            "error" if finished is None else finished.verdict.valid,
+            round(time.monotonic() - began, 1),
+            self.stamp.get("commit", ""),
+            self.stamp.get("date", ""),
+            folder,
+            error,
+        )
 
 
 def read_record(path: Path | None) -> list[Attempt]:

@@ -79,9 +79,17 @@ class SimulatedScore:
         """Return the score that `to_json` wrote."""
         directed = {name: tuple(alarms) for name, alarms in data["directed"].items()}
         return cls(
-            data["name"], data["deviation"], data["control"], data["runs"], data["caught"], dict(data["checks"]),
-            data["first_seed"], data["first_s"], directed, data["seconds"],
-        )  # fmt: skip
+            data["name"],
+            data["deviation"],
+            data["control"],
+            data["runs"],
+            data["caught"],
+            dict(data["checks"]),
+            data["first_seed"],
+            data["first_s"],
+            directed,
+            data["seconds"],
+        )
 
 
 def examine(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> SimulatedScore:
@@ -92,14 +100,14 @@ def examine(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> Simula
     testbed = simulated_core(REFERENCE, fixed={"mutant": ",".join(names)})
     directed: dict[str, tuple[str, ...]] = {}
     for scenario in scenarios:
-        results = testbed.carry_out_all(plain_trials(testbed, named_script(scenario, "--scenario")))
+        results = testbed.execute_all(plain_trials(testbed, named_script(scenario, "--scenario")))
         if alarms := tuple(dict.fromkeys(alarm for result in results for alarm in result.alarms)):
             directed[scenario] = alarms
     checks: Counter[str] = Counter()
     runs = caught = 0
     first_seed, first_s, computing = None, None, 0.0
     for seed in seeds:
-        outcome = testbed.carry_out(testbed.draw(seed))
+        outcome = testbed.execute(testbed.draw(seed))
         runs += 1
         computing += outcome.seconds
         if outcome.valid is False:
@@ -148,7 +156,7 @@ class Examination:
     seeds: range
     scenarios: tuple[str, ...]
 
-    def carry_out(self, name: str) -> SimulatedScore:
+    def execute(self, name: str) -> SimulatedScore:
         """Return the score of one mutant."""
         return examine(name, self.seeds, self.scenarios)
 

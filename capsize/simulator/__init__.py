@@ -15,7 +15,7 @@
     drawing    draws a run from its seed
     script     the text of a script; `scripted` plays it, with one of the `single_faults`
     judge      the verdict on a finished run
-    last_words names a crash
+    crash_output names a crash
     many       carries out many runs side by side in one driver
 
 A seed repeats exactly: no code here reads a clock, and every draw comes from a named stream of the seed.

@@ -17,7 +17,7 @@ ORDERS = ("members", "snapshot", "transfer")
 ORDER_US = 200_000
 """How often an order to a leader is repeated."""
 REPEATS = 5
-NEW_MOST = 5
+MAX_NEW = 5
 """So many members of a run are replaced at most: all the old ones go on running, and would thin out the faults."""
 LINGER_US = 1_000_000
 """How long a removed node runs on in a healed cluster: the others may need it until they know of its removal."""
@@ -102,7 +102,7 @@ class Operator:
             return False
         member = node.number in self.members
         if self._fresh:
-            if not member or len(self._run.nodes) + self._vacant >= size + NEW_MOST:
+            if not member or len(self._run.nodes) + self._vacant >= size + MAX_NEW:
                 return False
             self._vacant += 1
             self._leaving.append(node)

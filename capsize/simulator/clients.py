@@ -27,11 +27,11 @@ A_BLOCK = 160
 NEVER = 1 << 60
 FEW: tuple[Any, ...] = (0, 1, False, "", [], "a", None)
 """Values that careless code confuses with each other, or with a missing key."""
-A_WHILE_US = 1_000_000
+RETRY_DELAY_US = 1_000_000
 """After an election, both leaders are read for so long."""
 PROBE_US = 100_000
 """After all faults were healed, a write is sent so often until one succeeds."""
-CHECK_KEY, CHECK_PATIENCE_US = "check-", 3_000_000
+CHECK_KEY, CHECK_TIMEOUT_US = "check-", 3_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +67,16 @@ class Request:
     __slots__ = ("call_us", "client", "f", "id", "key", "node", "process", "tries", "value")
 
     def __init__(
-        self, id: str, f: str, key: str, value: Any, node: SimulatedNode, call_us: int, process: int,
+        self,
+        id: str,
+        f: str,
+        key: str,
+        value: Any,
+        node: SimulatedNode,
+        call_us: int,
+        process: int,
         client: SimulatedClient | None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.id, self.f, self.key, self.value = id, f, key, value
         self.node, self.call_us, self.process, self.client = node, call_us, process, client
         self.tries = 0
@@ -124,7 +131,7 @@ class Clients:
         self.open[request.id] = request
         self.sent[request.id] = request.key
         run.successes.asked(request.f)
-        patience_us = CHECK_PATIENCE_US if request.is_check else int(self.load.patience_ms * 1000)
+        patience_us = CHECK_TIMEOUT_US if request.is_check else int(self.load.patience_ms * 1000)
         run.after(patience_us, self._give_up, (request, request.tries))
         return run.offer(node, ("request", request.id, request.f, request.key, request.value))
 
@@ -168,9 +175,13 @@ class Clients:
         return self.send(request) if self.open.get(request.id) is request else None
 
     def end(
-        self, request: Request, outcome: Outcome, result: Any = None, error: str | None = None,
+        self,
+        request: Request,
+        outcome: Outcome,
+        result: Any = None,
+        error: str | None = None,
         meta: Mapping[str, Any] = NOTHING,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Record the outcome. After an unknown one, the client continues as a new process."""
         self.open.pop(request.id, None)
         f, value, now = request.f, request.value, self.run.now
@@ -180,10 +191,21 @@ class Clients:
             value = tuple(value)
         if type(result) is list or type(result) is dict:
             result = freeze(result)
-        self.history.append(Operation(
-            request.process, f, request.key, value, request.call_us * 1000, None if outcome == "info" else now * 1000,
-            outcome, result, node=request.node.name, error=error, meta=meta,
-        ))  # fmt: skip
+        self.history.append(
+            Operation(
+                request.process,
+                f,
+                request.key,
+                value,
+                request.call_us * 1000,
+                None if outcome == "info" else now * 1000,
+                outcome,
+                result,
+                node=request.node.name,
+                error=error,
+                meta=meta,
+            )
+        )
         if outcome == "ok" and f != "read":
             self.written = request.key
             if f == "write":
@@ -213,7 +235,7 @@ class Clients:
                 share **= 3  # it may err until it has committed an entry
             if self.load.only is None or id in self.load.only:
                 request = Request(id, "read", "", None, reader, 0, next(self.processes), None)
-                self.run.after(int(share * A_WHILE_US), self._read_written, request)
+                self.run.after(int(share * RETRY_DELAY_US), self._read_written, request)
         return old
 
     def _read_written(self, request: Request) -> Any:

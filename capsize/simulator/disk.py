@@ -23,9 +23,24 @@ class Disk:
     """Keeps batches until they are durable or lost."""
 
     __slots__ = (
-        "_fates", "_loose", "_pending", "_seed", "broken", "damaged", "data", "failing", "frozen", "losses", "lost",
-        "moves", "range_ms", "synced", "syncs", "waiting", "written",
-    )  # fmt: skip
+        "_fates",
+        "_loose",
+        "_pending",
+        "_seed",
+        "broken",
+        "damaged",
+        "data",
+        "failing",
+        "frozen",
+        "losses",
+        "lost",
+        "moves",
+        "range_ms",
+        "synced",
+        "syncs",
+        "waiting",
+        "written",
+    )
 
     def __init__(self, seed: str) -> None:
         self._seed, rng = seed, random.Random(seed)

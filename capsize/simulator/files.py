@@ -217,9 +217,13 @@ def lost_parts(disk: Batch, lost: Sequence[Batch], moves: Iterable[Move] = ()) -
     files = [int(_parts(key)[1]) for key, _ in writes if CONTENTS.match(key)]
     gone = set(map(id, lost))
     renamed = {
-        number for move, unsynced in moves for key, number in move.items() if NAME.match(key)
-        for batch in unsynced if id(batch) in gone and any(name.startswith(f"file {number} ") for name in batch)
-    }  # fmt: skip
+        number
+        for move, unsynced in moves
+        for key, number in move.items()
+        if NAME.match(key)
+        for batch in unsynced
+        if id(batch) in gone and any(name.startswith(f"file {number} ") for name in batch)
+    }
     parts = {
         "names": {path(*_parts(key)[1:]) for key, data in writes if NAME.match(key) and data is not None},
         "contents": {path(*named[number]) for number in files if number in named and number not in renamed},

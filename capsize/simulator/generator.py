@@ -29,7 +29,7 @@ from capsize.simulator.run import Settings
 
 BEGIN_S, END_S = 0.4, 0.2
 """Without faults at the beginning and at the end of the load."""
-FAULTS_MOST = 32
+MAX_FAULTS = 32
 LEADERS_ONLY = 0.3
 """Share of runs in which only leaders are cut off, and messages disturbed. Many other faults at once would end what a
 slow message can do."""
@@ -49,17 +49,26 @@ LATE: tuple[dict[str, Any], ...] = (
 def words_for(about: About) -> tuple[str, ...]:
     """Return the faults that make sense for a core."""
     needs = {
-        "remove-member": "members" in about.requests, "transfer-leader": "transfer" in about.requests,
-        "snapshot": "snapshot" in about.requests, "power-loss:reordered": "reordered" in about.accepts,
-        "bit-flip": "damaged" in about.accepts, "torn-tail": "damaged" in about.accepts,
-    }  # fmt: skip
+        "remove-member": "members" in about.requests,
+        "transfer-leader": "transfer" in about.requests,
+        "snapshot": "snapshot" in about.requests,
+        "power-loss:reordered": "reordered" in about.accepts,
+        "bit-flip": "damaged" in about.accepts,
+        "torn-tail": "damaged" in about.accepts,
+    }
     return tuple(word for word in FAULTS if needs.get(word, True))
 
 
 def draw(
-    seed: int, about: About, *, words: Sequence[str], kinds: Sequence[str] = (), fixed: Mapping[str, Any] | None = None,
-    nodes: int | None = None, operations: int | None = None,
-) -> tuple[dict[str, Any], Schedule]:  # fmt: skip
+    seed: int,
+    about: About,
+    *,
+    words: Sequence[str],
+    kinds: Sequence[str] = (),
+    fixed: Mapping[str, Any] | None = None,
+    nodes: int | None = None,
+    operations: int | None = None,
+) -> tuple[dict[str, Any], Schedule]:
     """Return the options of a run, as `settings_from` reads them, and its faults.
 
     `words`: the faults to draw from. `kinds`: the kinds of messages that the core sends. `fixed`: settings of the core
@@ -132,9 +141,12 @@ def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> 
     given: dict[str, Any] = {item.name: options[item.name] for item in fields(Settings) if item.name in options}
     last_s = max((step.at_s for step in schedule.steps), default=0.0)
     given |= {
-        "seed": seed, "core": options.get("options", {}), "load": Load(**options.get("load", {})), "schedule": schedule,
+        "seed": seed,
+        "core": options.get("options", {}),
+        "load": Load(**options.get("load", {})),
+        "schedule": schedule,
         "time_limit_s": max(float(options.get("time_limit_s", 9.0)), last_s + END_S),
-    }  # fmt: skip
+    }
     return Settings(**given)
 
 
@@ -146,7 +158,7 @@ def _strikes(rng: random.Random, words: Sequence[str], places: Sequence[str], li
     stretch, leaders, timed = 3 ** rng.uniform(-1, 1), rng.uniform(0.2, 0.8), rng.choice((0.0, 0.2, 0.5))
     writing = rng.choice((0.1, 0.4, 0.8))
     steps: list[Step] = []
-    for nth, word in enumerate(swarmed(rng, others, FAULTS_MOST)):
+    for nth, word in enumerate(swarmed(rng, others, MAX_FAULTS)):
         at_s = round(rng.uniform(BEGIN_S, limit_s - END_S), 3)
         duration_s = round(stretch * rng.uniform(0.1, 1.5), 3)
         if word == "remove-member" and rng.random() < 0.5:  # the server returns while its removal is under way

@@ -100,7 +100,10 @@ def _health(run: Run) -> Verdict:
         axes[Axis.LIVENESS] = Finding(False, (why,))
         anomalies.append(Anomaly(NEVER, (why,), details={"signature": run.settings.must_succeed}))
     figures = {
-        "succeeded": succeeded, "operations": len(run.clients.history), "landed": run.nemesis.landed,
-        "virtual_s": round(run.now / 1e6, 3), "events": run.asked,
-    }  # fmt: skip
+        "succeeded": succeeded,
+        "operations": len(run.clients.history),
+        "landed": run.nemesis.landed,
+        "virtual_s": round(run.now / 1e6, 3),
+        "events": run.asked,
+    }
     return Verdict("health", axes, tuple(anomalies), figures)

@@ -24,7 +24,7 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import DAY_S, Schedule, Step, parse
 from capsize.nemesis.state.connectivity import Cuts
 from capsize.nemesis.trigger import Failpoint, LogMatches, Look, Serving, StepsDone, Trigger
-from capsize.raft.runtime.network_conditions import Weather
+from capsize.raft.runtime.network_conditions import NetworkConditions
 from capsize.seed import stream
 from capsize.simulator import node as nodes
 from capsize.simulator.admin import Operator
@@ -257,7 +257,7 @@ class SimulatedNemesis:
             if isinstance(fault, Shaping):
                 everywhere = len(targets) == len(self.names)
                 hit = None if everywhere else frozenset(int(name[1:]) for name in targets)
-                run.network.disturb(number, Trouble(weather_of(fault), getattr(fault, "type", ""), hit))
+                run.network.disturb(number, Trouble(conditions_of(fault), getattr(fault, "type", ""), hit))
                 self._later(step, lambda: run.network.calm(number))
             else:
                 for name in targets:
@@ -452,8 +452,8 @@ class SimulatedNemesis:
         return f"{fault} of {hit} while {state}"
 
 
-def weather_of(fault: Shaping) -> Weather:
+def conditions_of(fault: Shaping) -> NetworkConditions:
     """Return how a shaping fault treats single messages: those not drawn for `reorder` come late."""
     late = 1.0 - fault.reorder if fault.delay_ms or fault.jitter_ms else 0.0
     bounds = max(0, int(fault.delay_ms - fault.jitter_ms)), int(fault.delay_ms + fault.jitter_ms)
-    return Weather(fault.loss, fault.duplicate, late, bounds if bounds[1] else (20, 400))
+    return NetworkConditions(fault.loss, fault.duplicate, late, bounds if bounds[1] else (20, 400))

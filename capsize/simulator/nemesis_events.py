@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from capsize.simulator.node import SimulatedNode
     from capsize.simulator.run import Run
 
-MOST_LOST = 8
+MAX_LOST = 8
 """Names of one kind in a line about lost writes."""
 
 
@@ -61,21 +61,31 @@ class NemesisLines:
     def lost_writes(self, node: SimulatedNode, by: str) -> None:
         """Note what the disk of a node has just lost, if anything: `by` its "end" or a "failed sync"."""
         if parts := lost_parts(node.disk.data, node.disk.lost, node.disk.moves):
-            names = {word: names[:MOST_LOST] for word, names in parts.items()}
+            names = {word: names[:MAX_LOST] for word, names in parts.items()}
             self.note("lost-writes", {"node": node.name, "by": by, **names})
 
     def landed(
-        self, number: int, kind: str, fault: Mapping[str, Any], targets: Sequence[str],
-        does: Iterable[str] | None = None, at_us: int | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        number: int,
+        kind: str,
+        fault: Mapping[str, Any],
+        targets: Sequence[str],
+        does: Iterable[str] | None = None,
+        at_us: int | None = None,
+    ) -> None:
         """Note that a fault strikes. The simulator carries it out itself, so it lands."""
         self.injected(number, kind, fault, targets, does, at_us)
         self.probed(number, landed=True, at_us=at_us)
 
     def injected(
-        self, number: int, kind: str, fault: Mapping[str, Any], targets: Sequence[str],
-        does: Iterable[str] | None = None, at_us: int | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        number: int,
+        kind: str,
+        fault: Mapping[str, Any],
+        targets: Sequence[str],
+        does: Iterable[str] | None = None,
+        at_us: int | None = None,
+    ) -> None:
         """Note a fault that a core has to carry out, such as a change of members."""
         line = {"id": number, "kind": kind, "fault": fault, "targets": list(targets)}
         line |= {} if does is None else {"does": sorted(does)}

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.raft.runtime.network_conditions import Weather
+from capsize.raft.runtime.network_conditions import NetworkConditions
 
 Disturbance = tuple[int, int, str, int, tuple[int, ...]]
 """(from, to, kind, ms, delays in µs): the fate of the messages that are sent on a link at this time. No delay: lost."""
@@ -37,7 +37,7 @@ REPLACED_US = 1_000_000
 class Trouble:
     """What one fault does to messages: of one kind or all, on the links of some nodes or all."""
 
-    weather: Weather
+    weather: NetworkConditions
     kind: str = ""
     nodes: frozenset[int] | None = None
 
@@ -56,9 +56,14 @@ class Network:
     """Decides what happens to each message."""
 
     def __init__(
-        self, seed: int, range_ms: Sequence[float], *, echoes: float = 0.0, fixed: Iterable[Disturbance] | None = None,
+        self,
+        seed: int,
+        range_ms: Sequence[float],
+        *,
+        echoes: float = 0.0,
+        fixed: Iterable[Disturbance] | None = None,
         record: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """With `fixed`, exactly these messages are disturbed, and the faults' own disturbances have no effect."""
         self._seed = seed
         self.echoes = echoes if fixed is None else 0.0
@@ -116,9 +121,7 @@ class Network:
         self._close()
 
     def _close(self) -> None:
-        self._closed = {
-            (frm, to) for cuts in self._cuts.values() for to, senders in cuts.items() for frm in senders
-        }  # fmt: skip
+        self._closed = {(frm, to) for cuts in self._cuts.values() for to, senders in cuts.items() for frm in senders}
         self.quiet = not self._closed and not self._troubles and self._fixed is None and self.recorded is None
         self.changed()
 
@@ -184,7 +187,7 @@ class Network:
                 self.recorded.append((old.frm, to, kind, old.sent_us // 1000, (*old.delays, now - old.sent_us + late)))
         return echoes
 
-    def _disturbed(self, weather: Weather, delays: tuple[int, ...], draw: int) -> tuple[int, ...]:
+    def _disturbed(self, weather: NetworkConditions, delays: tuple[int, ...], draw: int) -> tuple[int, ...]:
         """Return the delays after one fault; `draw` selects the random numbers."""
         lost, late, doubled, first, second = (self._fates[(draw >> shift) % FATES] for shift in (0, 4, 8, 12, 16))
         if lost < weather.loss:

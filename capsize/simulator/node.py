@@ -26,11 +26,40 @@ class SimulatedNode:
     """One node of a run."""
 
     __slots__ = (
-        "answer", "answered_us", "applied", "armed", "base_us", "busy", "candidacy", "caused", "commit", "disk",
-        "facts", "for_client", "gone", "id", "inbox", "last_applied", "life", "name", "number", "paused", "queue",
-        "rate", "reached", "role", "since_us", "skewed", "state", "tick_for", "ticked", "ticking", "unheard", "up",
+        "answer",
+        "answered_us",
+        "applied",
+        "armed",
+        "base_us",
+        "busy",
+        "candidacy",
+        "caused",
+        "commit",
+        "disk",
+        "facts",
+        "for_client",
+        "gone",
+        "id",
+        "inbox",
+        "last_applied",
+        "life",
+        "name",
+        "number",
+        "paused",
+        "queue",
+        "rate",
+        "reached",
+        "role",
+        "since_us",
+        "skewed",
+        "state",
+        "tick_for",
+        "ticked",
+        "ticking",
+        "unheard",
+        "up",
         "wake",
-    )  # fmt: skip
+    )
 
     def __init__(self, number: int, handle: int, seed: int) -> None:
         self.number, self.name, self.id = number, f"n{number}", handle + number

@@ -38,7 +38,7 @@ from capsize.simulator.traffic import LOOK_US, Flood, Traffic
 from capsize.trace.causality import SOME_APPLIED
 from capsize.trace.events import NOTHING, NodeState, TraceEvent
 
-NODES_MOST = 64
+MAX_NODES = 64
 """Nodes of one run have numbers below this; so `node // 64` is the run."""
 TICK_LATE_US = 4_000
 """A tick may come so much later; often another event has brought the time before."""
@@ -118,7 +118,7 @@ class Run:
         self.nodes = {number: SimulatedNode(number, handle, self.seed) for number in range(1, settings.nodes + 1)}
         self.network = Network(
             self.seed, settings.network_ms, echoes=settings.echoes, fixed=settings.disturbed, record=record
-        )  # fmt: skip
+        )
         self._handle = handle
         self.successes = Successes()
         self.clients = Clients(self, settings.load)
@@ -182,7 +182,7 @@ class Run:
         for node in self.nodes.values():
             self._note_applied(node, commit=None)
         if self.settings.disturbed is not None:
-            self.nemesis.lines.messages(self.network.recorded or (), 2 * NODES_MOST + len(self.nemesis.steps))
+            self.nemesis.lines.messages(self.network.recorded or (), 2 * MAX_NODES + len(self.nemesis.steps))
         self.nemesis.operator.end()
         self.nemesis.lines.end(self.nodes.values())
         for node in self.nodes.values():
@@ -297,7 +297,7 @@ class Run:
         return node.id, node.clock(self.now) if node.skewed else self.now, "message", *letters
 
     def _arrive(self, slot: int) -> Event | None:
-        letters, node = self._letters.pop(slot), self.nodes[slot % NODES_MOST]
+        letters, node = self._letters.pop(slot), self.nodes[slot % MAX_NODES]
         if not node.up or not letters:
             return None
         if node.busy or node.paused:
@@ -472,7 +472,7 @@ class Run:
     def _post(self, frm: int, to: int, data: Any, delay: int) -> None:
         together, letters = self._together_us, self._letters
         at = (self.now + delay) // together * together + together
-        slot = at * NODES_MOST + to
+        slot = at * MAX_NODES + to
         if self.messages is not None:
             key = frm, to, _key(data)
             insort(self._due.setdefault(key, []), (at, self.messages[key]), key=itemgetter(0))
@@ -493,10 +493,19 @@ class Run:
         seed = random.Random(f"{self.seed} {node.number} {node.life}").getrandbits(32)
         first = self.settings.voters or self.settings.nodes
         members = [number for number in self.nodes if number <= first] if node.number <= first else []
-        return self.offer(node, ("boot", {
-            "name": node.number, "members": members, "seed": seed, "disk": dict(node.disk.data),
-            "settings": self.settings.core,
-        }))  # fmt: skip
+        return self.offer(
+            node,
+            (
+                "boot",
+                {
+                    "name": node.number,
+                    "members": members,
+                    "seed": seed,
+                    "disk": dict(node.disk.data),
+                    "settings": self.settings.core,
+                },
+            ),
+        )
 
     def new_node(self) -> SimulatedNode:
         """Start a node with a number that the run has not used, and an empty disk."""
@@ -530,8 +539,16 @@ class Run:
             self.clients.broken(node)
 
     # -- facts -------------------------------------------------------------------------------------------------------
-    def note(self, node: SimulatedNode, event: str, state: NodeState, *, e: Sequence[Any] = (), x: Any = NOTHING,
-             msg: Mapping[str, Any] = NOTHING) -> None:  # fmt: skip
+    def note(
+        self,
+        node: SimulatedNode,
+        event: str,
+        state: NodeState,
+        *,
+        e: Sequence[Any] = (),
+        x: Any = NOTHING,
+        msg: Mapping[str, Any] = NOTHING,
+    ) -> None:
         """Note a fact for the judge of Raft's rules, unless the core reports all facts itself."""
         node.facts += 1
         if self.about.traces:
@@ -616,9 +633,13 @@ class Run:
         node = self.nodes[frm]
         matters = node.for_client or not usual or "vote" in kind.lower()
         message = {
-            "type": kind, "id": str(self._sent), "from": node.name, "to": f"n{to}", "term": node.state.term,
+            "type": kind,
+            "id": str(self._sent),
+            "from": node.name,
+            "to": f"n{to}",
+            "term": node.state.term,
             "matters": matters,
-        }  # fmt: skip
+        }
         self.messages[frm, to, _key(data)] = message
         self.note(node, "send", node.state, msg=message)
 

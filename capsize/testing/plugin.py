@@ -56,9 +56,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--capsize-seed", metavar="N", type=int, help="seed of all tests (random)")
     group.addoption("--capsize-nodes-file", metavar="FILE", help="ssh: file of hosts, one [user@]host[:port] per line")
     group.addoption(
-        "--capsize-ssh", metavar="OPTIONS", default="",
+        "--capsize-ssh",
+        metavar="OPTIONS",
+        default="",
         help="ssh options: 'user=root,key=FILE,known-hosts=FILE,port=22,sudo,any-host-key'",
-    )  # fmt: skip
+    )
     parser.addini("capsize_system", "system under test, if the test's marker names none")
     parser.addini("capsize_backend", "auto, docker, local or ssh, if the test's marker names none")
     parser.addini("capsize_store", "folder for the runs of all tests (store)")
@@ -270,17 +272,20 @@ def _config(request: pytest.FixtureRequest) -> RunConfig:
     ssh = _ssh(options)
     try:
         return RunConfig(
-            seed=int(seed), system=str(system), backend="auto" if ssh.nodes_file and backend == "ssh" else str(backend),
+            seed=int(seed),
+            system=str(system),
+            backend="auto" if ssh.nodes_file and backend == "ssh" else str(backend),
             workload=str(settings.get("workload", "register")),
             nodes=int(settings.get("nodes") or load(str(system)).node_count or 3),
             faults=fault_names(words or ["none"]),
             options={str(name): str(value) for name, value in dict(settings.get("options", {})).items()},
             name=re.sub(r"[^A-Za-z0-9._-]+", "-", request.node.name).strip("-._")[:100] or "test",
-            concurrency=int(settings.get("concurrency", 2)), rate=float(settings.get("rate", 300.0)),
+            concurrency=int(settings.get("concurrency", 2)),
+            rate=float(settings.get("rate", 300.0)),
             timeout_s=float(settings.get("timeout", 2.0)),
             recovery_timeout_s=float(settings.get("recovery_timeout", 30.0)),
             ssh=ssh if backend in ("auto", "ssh") else type(ssh)(),
-        )  # fmt: skip
+        )
     except (TypeError, ValueError) as error:
         raise UsageError(f"@pytest.mark.capsize: {error}") from error
 

@@ -18,9 +18,9 @@ Moment = tuple[int, int, int]
 Entry = tuple[int, str]
 """Term and hash of a log entry; the hash is "" if unknown."""
 LATEST = 1 << 62
-MOST_CHANGES = 500_000
+MAX_CHANGES = 500_000
 """Changes of one node that are kept. Nothing is known after the last of them."""
-MOST_REMOVED = 10_000
+MAX_REMOVED = 10_000
 STARTS, WITH_ENTRIES = ("recover", "boot"), ("append", "apply")
 
 
@@ -58,7 +58,7 @@ class Knowledge:
 
     def at(self, moment: Moment) -> Known:
         """Return the state after all events up to this moment. Cost: the part of the trace that was not read yet."""
-        while self._read_ns <= moment[0] and len(self._states) < MOST_CHANGES:
+        while self._read_ns <= moment[0] and len(self._states) < MAX_CHANGES:
             event = next(self._events, None)
             if event is None:
                 self._read_ns = LATEST
@@ -90,9 +90,9 @@ class Knowledge:
         if word in STARTS and last is None:
             self._since = number
         if before is not None and last is not None and last < before:
-            for index in range(last + 1, min(before, last + MOST_REMOVED) + 1):
+            for index in range(last + 1, min(before, last + MAX_REMOVED) + 1):
                 self._entries.setdefault(index, []).append((number, None))
-            self._since = number if before - last > MOST_REMOVED else self._since
+            self._since = number if before - last > MAX_REMOVED else self._since
         entries = event.get("e") if word in WITH_ENTRIES else None
         for entry in entries if isinstance(entries, list) else ():
             if isinstance(entry, dict) and type(entry.get("i")) is int and type(entry.get("t")) is int:
@@ -105,11 +105,21 @@ class Knowledge:
         if (applied := _whole(state.get("applied"))) is not None:  # a core behind a driver reports it only at times
             self._applied = applied
         self._moments.append((self._read_ns, _whole(event.get("inc")) or 0, _whole(event.get("lc")) or 0))
-        self._states.append(Known(
-            str(state.get("role") or ""), _whole(state.get("term")), str(state.get("vote") or ""),
-            _whole(state.get("commit")), self._applied, last, base, _whole(state["base"][-1]) if base else None,
-            _index(state.get("dur")), self._moments[-1][1], range(self._since, number + 1),
-        ))  # fmt: skip
+        self._states.append(
+            Known(
+                str(state.get("role") or ""),
+                _whole(state.get("term")),
+                str(state.get("vote") or ""),
+                _whole(state.get("commit")),
+                self._applied,
+                last,
+                base,
+                _whole(state["base"][-1]) if base else None,
+                _index(state.get("dur")),
+                self._moments[-1][1],
+                range(self._since, number + 1),
+            )
+        )
 
 
 def _whole(value: object) -> int | None:

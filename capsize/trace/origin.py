@@ -14,7 +14,7 @@ from typing import Any
 from capsize.history.operation import Operation
 from capsize.history.status import integer
 
-MOST_PLACED = 2_000
+MAX_PLACED = 2_000
 """Operations that connect the two clocks."""
 
 
@@ -46,7 +46,7 @@ def computed_origin_ns(
         for op in operations
         if (named := place_of(op)) in first and op.return_ns is not None and op.value is not None
     )
-    bounds = list(islice(each, MOST_PLACED))
+    bounds = list(islice(each, MAX_PLACED))
     if not bounds:
         return None
     low, high = max(low for low, _ in bounds), min(high for _, high in bounds)

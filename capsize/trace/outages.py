@@ -68,10 +68,11 @@ def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
     for at_ns in sorted({one.since_ns for one, _ in spans} | {end for _, end in spans if end is not None}):
         active = [one for one, end in spans if one.since_ns <= at_ns and (end is None or at_ns < end)]
         yield Outage(
-            at_ns, frozenset(link for one in active for link in one.cut),
+            at_ns,
+            frozenset(link for one in active for link in one.cut),
             frozenset(node for one in active for node in one.down),
             frozenset(node for one in active for node in one.paused),
-        )  # fmt: skip
+        )
 
 
 def cut_text(cut: frozenset[Link]) -> str:

@@ -22,13 +22,13 @@ from capsize.trace.clock_offsets import OneWayDelays
 from capsize.trace.events import events_of
 from capsize.trace.origin import computed_origin_ns, one_clock, recorded_origin_ns
 
-MOST_APPLIED = 3_000
+MAX_APPLIED = 3_000
 """Applied entries read from each trace to find the origin."""
-MOST_MESSAGES = 50_000
+MAX_MESSAGES = 50_000
 """Messages read from each trace to compare clocks."""
-MOST_LINES = 20_000
+MAX_LINES = 20_000
 """Lines read from one trace file for one drawing."""
-MOST_SEARCHED = 1 << 24
+MAX_SEARCHED = 1 << 24
 """Bytes of a trace file in which the other end of a message is looked for."""
 _MONO = re.compile(rb'"mono":\s?(\d{1,19})\b')
 
@@ -95,14 +95,14 @@ def parse_events(line: bytes) -> list[dict[str, Any]]:
 def host_shifts(run: dict[str, Any], traces: Mapping[str, Sequence[Path]]) -> dict[str, int]:
     """Return what to add to each node's clock to get one common clock; {} if they share one, or sent no messages.
 
-    Cost: linear in the traces, up to `MOST_MESSAGES` for each node.
+    Cost: linear in the traces, up to `MAX_MESSAGES` for each node.
     """
     if one_clock(run):
         return {}
     delays = OneWayDelays()
     for node, paths in traces.items():
         delays.nodes.setdefault(node)
-        for event in islice(read_events(paths, "send", "recv"), MOST_MESSAGES):
+        for event in islice(read_events(paths, "send", "recv"), MAX_MESSAGES):
             message = event.get("msg")
             if isinstance(message, dict) and isinstance(message.get("id"), str):
                 take = delays.send if event["ev"] == "send" else delays.recv
@@ -112,9 +112,13 @@ def host_shifts(run: dict[str, Any], traces: Mapping[str, Sequence[Path]]) -> di
 
 
 def origin_ns(
-    run: dict[str, Any], history: History, traces: Mapping[str, Sequence[Path]], shifts: Mapping[str, int],
-    *, node: str = "",
-) -> int | None:  # fmt: skip
+    run: dict[str, Any],
+    history: History,
+    traces: Mapping[str, Sequence[Path]],
+    shifts: Mapping[str, int],
+    *,
+    node: str = "",
+) -> int | None:
     """Return when the run began on the traces' clock, or None if that is unknown.
 
     `shifts` converts the clocks of several hosts to one. With `node`, only answers of that node count: the result is on
@@ -140,7 +144,7 @@ def _applied(paths: Sequence[Path]) -> dict[tuple[int, int], int]:
         for entry in entries if isinstance(entries, list) else ():
             if isinstance(entry, dict) and isinstance(entry.get("i"), int) and isinstance(entry.get("t"), int):
                 applied.setdefault((entry["i"], entry["t"]), event["mono"])
-        if len(applied) >= MOST_APPLIED:
+        if len(applied) >= MAX_APPLIED:
             break
     return applied
 
@@ -149,9 +153,12 @@ def _applied(paths: Sequence[Path]) -> dict[tuple[int, int], int]:
 
 
 def events_between(
-    traces: Mapping[str, Sequence[Path]], start: int, end: int, shifts: Mapping[str, int] | None = None,
+    traces: Mapping[str, Sequence[Path]],
+    start: int,
+    end: int,
+    shifts: Mapping[str, int] | None = None,
     words: Iterable[str] = (),
-) -> list[dict[str, Any]]:  # fmt: skip
+) -> list[dict[str, Any]]:
     """Return the events of all nodes from `start` to `end` (ns on the common clock), in order of time.
 
     `shifts` converts each node's clock to the common one. With `words`, only lines that contain one of them are read.
@@ -174,7 +181,7 @@ def events_between(
 
 
 def _lines_between(path: Path, start: int, end: int, wanted: re.Pattern[bytes]) -> Iterator[bytes]:
-    left = MOST_LINES
+    left = MAX_LINES
     try:
         with path.open("rb") as file:
             file.seek(_first(file, start))
@@ -193,15 +200,15 @@ def _lines_between(path: Path, start: int, end: int, wanted: re.Pattern[bytes]) 
 def message_event(paths: Sequence[Path], word: str, message: str, near: int) -> dict[str, Any] | None:
     """Return the first event `word` ("send" or "recv") of a message in one node's trace; None if there is none.
 
-    `near` is the time of its other end on this node's clock; the search covers `MOST_SEARCHED` bytes on that side.
+    `near` is the time of its other end on this node's clock; the search covers `MAX_SEARCHED` bytes on that side.
     """
     name = json.dumps(message).encode()
     for path in paths:
         try:
             with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
                 middle = _first(file, near)
-                start = max(0, middle - (MOST_SEARCHED if word == "send" else MOST_SEARCHED >> 6))  # clocks differ
-                end = middle + (MOST_SEARCHED >> 6 if word == "send" else MOST_SEARCHED)
+                start = max(0, middle - (MAX_SEARCHED if word == "send" else MAX_SEARCHED >> 6))  # clocks differ
+                end = middle + (MAX_SEARCHED >> 6 if word == "send" else MAX_SEARCHED)
                 while (start := data.find(name, start, end)) >= 0:
                     file.seek(data.rfind(b"\n", 0, start) + 1)
                     for event in parse_events(file.readline(1 << 20)):

@@ -14,7 +14,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.trace.knowledge import Knowledge
 from capsize.trace.outages import Outage, outages_of
-from capsize.trace.reader import MOST_LINES, events_between, message_event
+from capsize.trace.reader import MAX_LINES, events_between, message_event
 from capsize.trace.sequence import Event, Mark, mark_of
 
 
@@ -42,7 +42,7 @@ class Traces:
     def whole_run(self, words: Iterable[str]) -> list[Event]:
         """Return the events of all lines that have one of `words`; none if a trace has too many to read."""
         events = self.between(0, self.history.last_ns, words)
-        return events if max(Counter(event.node for event in events).values(), default=0) < MOST_LINES else []
+        return events if max(Counter(event.node for event in events).values(), default=0) < MAX_LINES else []
 
     def leaderships(self, words: Iterable[str]) -> list[list[Event]]:
         """Return the events of `whole_run` that leaders recorded, for each leader and term."""

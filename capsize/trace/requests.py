@@ -15,7 +15,7 @@ from capsize.text.formatting import answer_text, middle_out, value_text, visible
 from capsize.trace.knowledge import LATEST
 from capsize.trace.sequence import Event, Mark
 
-MOST_OPEN = 200
+MAX_OPEN = 200
 """Operations that were called last before a request are compared with it."""
 
 
@@ -83,7 +83,7 @@ def open_requests(history: History, events: Sequence[Event], ids: Collection[str
     """Return the operations that may be the requests with these ids."""
     requests: dict[int, Request] = {}
     for submit in (event for event in events if event.word == "client_submit" and event.request in ids):
-        for row in np.flatnonzero(history.columns.call_ns <= submit.at_ns)[-MOST_OPEN:].tolist():
+        for row in np.flatnonzero(history.columns.call_ns <= submit.at_ns)[-MAX_OPEN:].tolist():
             op = history[row]
             if _asks_for(op, submit) and op.call_ns >= events[0].at_ns:
                 requests[row] = Request(f"#{row}", op)

@@ -64,9 +64,16 @@ class Event:
     def of(cls, recorded: Mapping[str, Any], at_ns: int = 0) -> Event:
         event = JsonObject(recorded)
         return cls(
-            at_ns, event.text("node"), event.text("ev"), (event.whole("inc") or 0, event.whole("lc") or 0),
-            event.child("st"), event.child("msg"), event.child("x"), event.children("e"), event.text("h"),
-        )  # fmt: skip
+            at_ns,
+            event.text("node"),
+            event.text("ev"),
+            (event.whole("inc") or 0, event.whole("lc") or 0),
+            event.child("st"),
+            event.child("msg"),
+            event.child("x"),
+            event.children("e"),
+            event.text("h"),
+        )
 
 
 @dataclass(slots=True)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from capsize.history.json_object import JsonObject
-from capsize.trace.reader import MOST_LINES, events_between, message_event
+from capsize.trace.reader import MAX_LINES, events_between, message_event
 from capsize.trace.recording import Traces
 
 REACH_NS = (0, 100_000_000, 1_000_000_000, 8_000_000_000)
@@ -35,7 +35,7 @@ class Trail:
         """Return the node's last wanted event before this one; with a `reach` of 1, only of the same instant."""
         for reach_ns in REACH_NS[:reach]:
             near = self.of(event.text("node"), event["at"] - reach_ns, event["at"])
-            if len(near) >= MOST_LINES:  # the end of the period was not read
+            if len(near) >= MAX_LINES:  # the end of the period was not read
                 break
             if found := [other for other in near if place_of(other) < place_of(event) and wanted(other)]:
                 return found[-1]

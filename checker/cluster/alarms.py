@@ -19,10 +19,10 @@ from capsize.text.joining import joined
 
 NAME = "alarms"
 LOSE_DATA = ("power-loss", "dead-disk", "full-disk", "fail-fsync")
-LINE_MOST = 300
+MAX_LINE = 300
 
 
-def judge_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], history: History) -> Verdict:
+def check_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], history: History) -> Verdict:
     """Return the verdict on the nodes' logs; `alarms`: regular expression for a line -> what it says.
 
     Cost: linear in the logs.
@@ -36,7 +36,7 @@ def judge_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], h
         for line in lines:
             for pattern, says in patterns.items():
                 if pattern.search(line):
-                    found.setdefault(says, {}).setdefault(node, line.strip()[:LINE_MOST])
+                    found.setdefault(says, {}).setdefault(node, line.strip()[:MAX_LINE])
     anomalies = tuple(_anomaly(says, lines) for says, lines in found.items())
     return safety_verdict(NAME, anomalies) if anomalies else Verdict(NAME, {})
 

@@ -33,13 +33,13 @@ HOST = re.compile(
 )
 RECENT_NS = 5_000_000_000
 """Requests this long before the end was noticed may have caused it."""
-MOST_ASKED = 4
+MAX_ASKED = 4
 MAX_FILES = 4
 VARIABLE = re.compile(r"0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+", re.I)
 """Parts that differ between two crashes with the same cause: numbers, addresses, hashes."""
 
 
-def judge_crashes(history: History) -> Verdict:
+def check_crashes(history: History) -> Verdict:
     """Judge the `crash` lines of a recording; without any, the verdict has no axes."""
     timeline = Timeline.of(history)
     crashes, faults = timeline.lines("crash"), timeline.intended()
@@ -96,10 +96,15 @@ def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault
     if fault.end_ns is None or fault.may("damages"):
         return False
     return any(
-        node in later.targets and later.does is not None and "restarts" in later.does and "ends" not in later.does
-        and later.start_ns > fault.end_ns and later.end_ns is not None and later.end_ns <= when
+        node in later.targets
+        and later.does is not None
+        and "restarts" in later.does
+        and "ends" not in later.does
+        and later.start_ns > fault.end_ns
+        and later.end_ns is not None
+        and later.end_ns <= when
         for later in faults
-    )  # fmt: skip
+    )
 
 
 def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault], history: History) -> Anomaly:
@@ -110,9 +115,10 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
     because = [sentence(f"the process of {nodes} ended by itself (code {crash.get('code')}){last and f': {last}'}")]
     because += _unanswered(node, when, history)
     restarted = {
-        fault.name: fault for fault in faults
+        fault.name: fault
+        for fault in faults
         if node in fault.targets and fault.start_ns <= when and fault.does is not None and "restarts" in fault.does
-    }  # fmt: skip
+    }
     cut_files = _cut_files(node, when, Timeline.of(history))
     if restarted:
         because.append(f"Faults that had restarted {node} before: {'; '.join(map(str, restarted.values()))}.")
@@ -126,9 +132,12 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
     shown = [{"node": name, "ev": f"ended by itself at {time}"} for name, time in ends]
     lines = str(crash.get("last_lines") or last)
     details: dict[str, Any] = {
-        "signature": words, "deed": f"crashed: {last}" if last else "ended by itself", "at_s": round(when / 1e9, 3),
-        "nodes": sorted({name for name, _ in ends}), "last_lines": lines,
-    }  # fmt: skip
+        "signature": words,
+        "deed": f"crashed: {last}" if last else "ended by itself",
+        "at_s": round(when / 1e9, 3),
+        "nodes": sorted({name for name, _ in ends}),
+        "last_lines": lines,
+    }
     if cut_files:
         details["cut_files"] = cut_files
     return Anomaly("crashed", tuple(because), events=tuple(shown), details=details)
@@ -178,7 +187,7 @@ def _unanswered(node: str, when: int, history: History) -> list[str]:
     if not mine:
         return []
     named = [
-        f"{action(op, op.key)} (#{row}, p{op.process}, called at {at(op.call_ns)})" for row, op in mine[:MOST_ASKED]
+        f"{action(op, op.key)} (#{row}, p{op.process}, called at {at(op.call_ns)})" for row, op in mine[:MAX_ASKED]
     ]
-    more = f", and {len(mine) - MOST_ASKED} more" if len(mine) > MOST_ASKED else ""
+    more = f", and {len(mine) - MAX_ASKED} more" if len(mine) > MAX_ASKED else ""
     return [f"Requests to {node} that broke off around then: {'; '.join(named)}{more}."]

@@ -52,9 +52,11 @@ class ReplicaDigests:
             anomalies += (_behind(left, answers),)
         compared = sum(len(alike) for groups in where.values() for alike in groups.values())
         figures = {
-            "compared": compared, "points": len(where), "failed": dict(answers.get("failed", {})),
+            "compared": compared,
+            "points": len(where),
+            "failed": dict(answers.get("failed", {})),
             "behind": dict(answers.get("behind", {})),
-        }  # fmt: skip
+        }
         if left and starved and not anomalies:
             machine = f"the machine of {starved[0].value.get('node')}"
             reason = f"{joined(list(left))} lacked entries in the end, but {machine} had hardly any free processor time"

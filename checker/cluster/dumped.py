@@ -24,7 +24,7 @@ NAME = "dumped-logs"
 Entry = Mapping[str, Any]
 
 
-def judge_logs(logs: Mapping[str, Sequence[Entry]]) -> Verdict:
+def check_dumped_logs(logs: Mapping[str, Sequence[Entry]]) -> Verdict:
     """Return the verdict on the logs of all nodes, by name, the oldest entry first. Cost: linear for each pair."""
     held = {node: entries for node, entries in sorted(logs.items()) if entries}
     if not held:

@@ -71,7 +71,7 @@ class Synced:
         return sorted(time for time in times if time >= 0)
 
 
-def judge_durability(history: History, disks: Mapping[str, Synced], *, promised: bool) -> Verdict:
+def check_durability(history: History, disks: Mapping[str, Synced], *, promised: bool) -> Verdict:
     """Judge the acknowledged writes; `promised`: the system claims that they are on a majority's disks."""
     writes = [op for op in history if op.outcome == "ok" and op.return_ns is not None and changes(op)]
     if not writes or not disks:
@@ -115,7 +115,7 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
     return Anomaly("acknowledged-before-durable", because, (write,), tuple(events), write.key, {"synced": synced})
 
 
-def judge_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Synced], origin_ns: int) -> Verdict:
+def check_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Synced], origin_ns: int) -> Verdict:
     """Judge the votes whose sending and receipt the traces show. All disks and nodes must share one clock.
 
     A vote is sent after its event `send`, which may come before the vote is written. `origin_ns` is the start of the

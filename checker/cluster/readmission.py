@@ -26,7 +26,7 @@ MIN_REFUSED_S = 10.0
 """A shorter refusal proves nothing: etcd refuses until its members have been connected for 5 s."""
 
 
-def judge_readmission(history: History) -> Verdict:
+def check_readmission(history: History) -> Verdict:
     """Judge the `member-refused` lines of a recording; without any, the verdict has no axes."""
     timeline = Timeline.of(history)
     lines = refusals(timeline)

@@ -31,7 +31,7 @@ class Unsynced:
     seen_ns: int
 
 
-def judge_promises(history: History, unsynced: Sequence[Unsynced], must: Mapping[str, str]) -> Verdict:
+def check_synced_files(history: History, unsynced: Sequence[Unsynced], must: Mapping[str, str]) -> Verdict:
     """Judge the files that the adapter has named; `must`: pattern for their paths -> what they hold."""
     timeline = Timeline.of(history)
     faults = timeline.intended()

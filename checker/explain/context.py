@@ -12,7 +12,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.text.joining import joined
-from capsize.trace.origin import MOST_PLACED, computed_origin_ns, place_of
+from capsize.trace.origin import MAX_PLACED, computed_origin_ns, place_of
 
 if TYPE_CHECKING:
     from capsize.trace.events import Entry, TraceEvent
@@ -33,9 +33,12 @@ class Context:
 
     @classmethod
     def of(
-        cls, history: History, traces: Iterable[TraceEvent] = (), origin: int | None = None,
+        cls,
+        history: History,
+        traces: Iterable[TraceEvent] = (),
+        origin: int | None = None,
         keys: Iterable[Value] | None = None,
-    ) -> Context:  # fmt: skip
+    ) -> Context:
         """Gather what is known around `history`. Cost: linear, and a sort of the events that are kept.
 
         `origin` is the start of the run on the traces' clock, if it was recorded; else it follows from the answers.
@@ -80,7 +83,7 @@ def _indices(history: History, keys: Iterable[Value], *, placed: bool) -> set[in
     indices = {place[0] for part in parts for op in part if (place := place_of(op)) is not None}
     if not placed:
         named = (place[0] for op in history if (place := place_of(op)) is not None)
-        indices.update(islice(named, 2 * MOST_PLACED))
+        indices.update(islice(named, 2 * MAX_PLACED))
     return indices
 
 
@@ -148,7 +151,7 @@ def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
     if led:
         sentences.append(led[0] + ".")
     if lost:
-        sentences.append("; ".join(lost[:MOST_LOST]) + f": entry {index} was gone there.")
+        sentences.append("; ".join(lost[:MAX_LOST]) + f": entry {index} was gone there.")
     if other:
         sentences.append(other[0] + ".")
     return Fate(sentences, gone=bool(lost and other) and not has)
@@ -160,7 +163,7 @@ def _digest(place: tuple[int, int], server: str, until_ns: int, context: Context
     return next((entry.digest for event in its for entry in event.entries() if entry[:2] == place), None)
 
 
-MOST_LOST = 5
+MAX_LOST = 5
 """Losses of an entry that are listed: a node may lose it more than once."""
 
 

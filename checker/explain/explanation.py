@@ -11,7 +11,7 @@ from capsize.checker.explain.anomalies.case import Case, Match, ends_before
 from capsize.checker.explain.anomalies.phrases import STALE
 from capsize.checker.explain.context import Context
 from capsize.checker.explain.effects import READS
-from capsize.checker.explain.minimize.ddmin import Allowance
+from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.explain.proof import NOT_LINEARIZABLE, smallest_proof
 from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.models import as_delivered
@@ -26,11 +26,11 @@ from capsize.trace.origin import place_of
 if TYPE_CHECKING:
     from capsize.trace.events import TraceEvent
 
-MOST_EXPLAINED = 200
+MAX_EXPLAINED = 200
 """Anomalies of a verdict that are explained; the others stay as the engine returned them."""
 STEPS = 50_000
 """Steps for the explanation of one anomaly; all anomalies of a verdict together may use four times as many."""
-GRAVITY = (
+SEVERITY = (
     "lost-write", "lost-element", "lost-increment", "lost-update", "two-holders", "released-unheld", "stale-token",
     "duplicate-token", "duplicate-element", "double-increment", "dequeued-twice", "diverged-reads", "fractured-read",
     "dirty-read", "garbage-read", "future-read", "out-of-order", "stale-read",
@@ -60,17 +60,17 @@ def explained(
     """
     if not any(anomaly.name == NOT_LINEARIZABLE for anomaly in verdict.anomalies):
         return verdict
-    keys = [anomaly.key for anomaly in verdict.anomalies[:MOST_EXPLAINED]]
+    keys = [anomaly.key for anomaly in verdict.anomalies[:MAX_EXPLAINED]]
     context = Context.of(history, chain(*traces), origin, keys)
     roles = RoleHistory.of(Timeline.of(history), chain(*traces), context.placed)
     left = 4 * STEPS
     pairs: list[tuple[Anomaly, Anomaly]] = []
     for number, old in enumerate(verdict.anomalies):
-        allowance = Allowance(left // 4)
-        new = explain(old, history, model, context, roles, allowance) if number < MOST_EXPLAINED else old
+        allowance = SearchBudget(left // 4)
+        new = explain(old, history, model, context, roles, allowance) if number < MAX_EXPLAINED else old
         pairs.append((old, new))
         left -= left // 4 - max(0, allowance.left)
-    pairs.sort(key=lambda pair: GRAVITY.index(pair[1].name) if pair[1].name in GRAVITY else len(GRAVITY))
+    pairs.sort(key=lambda pair: SEVERITY.index(pair[1].name) if pair[1].name in SEVERITY else len(SEVERITY))
     axes = dict(verdict.axes)
     safety = axes.get(Axis.SAFETY)
     if safety is not None:
@@ -82,9 +82,13 @@ def explained(
 
 
 def explain(
-    anomaly: Anomaly, history: History, model: Model[Any], context: Context | None = None,
-    roles: RoleHistory | None = None, allowance: Allowance | None = None,
-) -> Anomaly:  # fmt: skip
+    anomaly: Anomaly,
+    history: History,
+    model: Model[Any],
+    context: Context | None = None,
+    roles: RoleHistory | None = None,
+    allowance: SearchBudget | None = None,
+) -> Anomaly:
     """Return `anomaly` with its smallest proven witness, its name and its argument; unchanged if none is proven.
 
     If `allowance` runs out, the smallest witness so far counts, and a sentence says that a smaller one may exist.
@@ -98,7 +102,7 @@ def explain(
     numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}
     until = _until(anomaly, everything, numbers)
     case = Case(anomaly.key, (), everything, numbers, context or Context.of(history), timed=history.timed, until=until)
-    allowance = allowance or Allowance(STEPS)
+    allowance = allowance or SearchBudget(STEPS)
     proof = smallest_proof(case, model, allowance)
     if proof is None:
         return anomaly
@@ -114,9 +118,12 @@ def explain(
     if allowance.left <= 0 and len(proof.items) > 2:
         sentences.append("Fewer operations may be enough: the search for them ran out of its budget.")
     details = {
-        **anomaly.details, "proven_by": "wgl", "operations_in_proof": len(proof.items),
-        "model": model.name, **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),
-    }  # fmt: skip
+        **anomaly.details,
+        "proven_by": "wgl",
+        "operations_in_proof": len(proof.items),
+        "model": model.name,
+        **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),
+    }
     return replace(anomaly, name=proof.name, because=tuple(sentences), operations=tuple(witness), details=details)
 
 
@@ -140,9 +147,13 @@ def _wrong_answer(
         return {}
     node, term = op.meta.get("served_by") or op.node, op.meta.get("term")
     facts: dict[str, Any] = {
-        "row": case.numbers[op.identity], "process": op.process, "call_ns": op.call_ns, "return_ns": op.return_ns,
-        "f": op.f, "node": node,
-    }  # fmt: skip
+        "row": case.numbers[op.identity],
+        "process": op.process,
+        "call_ns": op.call_ns,
+        "return_ns": op.return_ns,
+        "f": op.f,
+        "node": node,
+    }
     if isinstance(term, int):  # another node may have answered in a newer term before
         newer = [
             (its, str(other.meta.get("served_by") or other.node))
@@ -164,7 +175,7 @@ def _until(anomaly: Anomaly, everything: Sequence[Operation], numbers: Any) -> i
     return max(ends, default=max((op.ret for op in everything if op.ret is not None), default=0))
 
 
-MOST_FAULTS = 4
+MAX_FAULTS = 4
 
 
 def _faults(case: Case, witness: Sequence[Operation]) -> list[str]:
@@ -172,6 +183,6 @@ def _faults(case: Case, witness: Sequence[Operation]) -> list[str]:
     end = max(op.return_ns if op.return_ns is not None else op.call_ns for op in witness)
     active = list(dict.fromkeys(map(str, faults_between(case.context.faults, start, end))))
     if active:
-        more = f"; and {len(active) - MOST_FAULTS} more" if len(active) > MOST_FAULTS else ""
-        return [f"Active faults: {'; '.join(active[:MOST_FAULTS])}{more}."]
+        more = f"; and {len(active) - MAX_FAULTS} more" if len(active) > MAX_FAULTS else ""
+        return [f"Active faults: {'; '.join(active[:MAX_FAULTS])}{more}."]
     return ["No fault was active between the first and the last of these operations."] if case.context.faults else []

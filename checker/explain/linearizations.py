@@ -18,10 +18,10 @@ from capsize.checker.models import Model
 from capsize.checker.models.model import Inconsistent
 from capsize.history.operation import Operation
 
-MOST_OPERATIONS = 24
+MAX_OPERATIONS = 24
 ACCUMULATE = frozenset({"append", "incr", "increment", "decrement"})
 """Operations that build on all earlier ones: a witness leaves most of those out, so its order alone would mislead."""
-MOST_TRIED = 60_000
+MAX_TRIED = 60_000
 """Steps of the model; after them the longest orders found so far count."""
 
 
@@ -57,7 +57,7 @@ class PartialLinearizations:
 
 def partial_linearizations(operations: Sequence[Operation], model: Model[Any]) -> PartialLinearizations | None:
     """Return how far `operations` can be ordered; None if completely, or if they are too many or accumulate."""
-    if not 0 < len(operations) <= MOST_OPERATIONS or any(op.f in ACCUMULATE for op in operations):
+    if not 0 < len(operations) <= MAX_OPERATIONS or any(op.f in ACCUMULATE for op in operations):
         return None
     judged, as_writes = list(operations), list[int]()
     for place, op in enumerate(operations):  # the witness may lack the write of the compared value
@@ -87,7 +87,7 @@ class _Ordering:
         start = self.model.init()
         seen: set[tuple[int, Any]] = {(0, start)}
         waiting: list[tuple[int, Any, tuple[int, ...], tuple[Any, ...]]] = [(0, start, (), ())]
-        while waiting and self.steps < MOST_TRIED:
+        while waiting and self.steps < MAX_TRIED:
             done, state, order, states = waiting.pop()
             if done & self.must == self.must:
                 return None

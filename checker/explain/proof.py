@@ -12,10 +12,10 @@ from functools import partial
 from importlib import import_module
 from typing import Any
 
-from capsize.checker.explain.anomalies.case import MOST_STEPS, Case, Match, ends_before
+from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match, ends_before
 from capsize.checker.explain.anomalies.phrases import counted, listed
 from capsize.checker.explain.effects import PLAIN_WRITES, READS, observed, reads_and_writes_only, written
-from capsize.checker.explain.minimize.ddmin import Allowance
+from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.models.model import Model, plain, same
 from capsize.history.operation import Operation, Value
 
@@ -31,14 +31,14 @@ def _find(kind: str, case: Case, model: Model[Any]) -> Match | None:
 
 PATTERNS = tuple(partial(_find, kind) for kind in ("register", "list", "set", "queue", "counter", "lock"))
 """Patterns of a whole key, each for its own kind of object."""
-MOST_SOURCES, MOST_SHOWN = 6, 12
+MAX_SOURCES, MAX_SHOWN = 6, 12
 """Appends shown beside a proof for one value that they made; operations shown at most with such additions."""
 
 
-def smallest_proof(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
+def smallest_proof(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
     """Return a recognised pattern if it is small; else the smaller one of that pattern and of the reduced history."""
     pattern = _recognised(case, model, allowance)
-    if pattern is not None and len(pattern.items) <= MOST_SHOWN:
+    if pattern is not None and len(pattern.items) <= MAX_SHOWN:
         return pattern
     proof = _in_registers(case, model, allowance) or _narrowed(case, model, allowance)
     return min(
@@ -46,7 +46,7 @@ def smallest_proof(case: Case, model: Model[Any], allowance: Allowance) -> Match
     )
 
 
-def _recognised(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
+def _recognised(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
     """Return the first pattern of the whole key whose operations the oracle finds impossible."""
     # Reads, writes and compare-and-sets fit no other patterns: their modules need not be loaded.
     for pattern in PATTERNS[:1] if reads_and_writes_only(case.happened, model) else PATTERNS:
@@ -56,7 +56,7 @@ def _recognised(case: Case, model: Model[Any], allowance: Allowance) -> Match | 
     return None
 
 
-def _in_registers(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
+def _in_registers(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
     """Return the smallest proof as registers, explained by a pattern of registers if one fits."""
     from capsize.checker.explain.anomalies import register_patterns, transition_patterns
     from capsize.checker.explain.minimize.registers import shrunk
@@ -69,14 +69,14 @@ def _in_registers(case: Case, model: Model[Any], allowance: Allowance) -> Match 
     is_register = reads_and_writes_only(case.everything, model)
     if is_register and (match := register_patterns.argue(case, model)):
         return match
-    shown = [item.shown for item in proof][-MOST_STEPS:]  # the patterns compare every pair with all writes
+    shown = [item.shown for item in proof][-MAX_STEPS:]  # the patterns compare every pair with all writes
     match = transition_patterns.find(case, model, shown)
     if match is not None and allowance.confirmed([item.judged for item in match.items], match.judge):
         return match
     return _without_pattern(case, model, _writers_of(case, model, allowance), is_register=is_register)
 
 
-def _narrowed(case: Case, model: Model[Any], allowance: Allowance) -> Match | None:
+def _narrowed(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
     """Return the proof by rules that hold for any model; for a queue or a list it keeps only a few values."""
     from capsize.checker.explain.minimize.generic import CONTAINERS, narrowed
 
@@ -100,7 +100,7 @@ def _narrowed(case: Case, model: Model[Any], allowance: Allowance) -> Match | No
     return case.match(NOT_LINEARIZABLE, _no_order(len(proof)), (proof, model), *sentences)
 
 
-def _writers_of(case: Case, model: Model[Any], allowance: Allowance) -> list[Operation]:
+def _writers_of(case: Case, model: Model[Any], allowance: SearchBudget) -> list[Operation]:
     """Return the last write before each read of the proof whose value no operation of the proof wrote."""
     if model.name not in PLAIN_WRITES:
         return []
@@ -110,10 +110,10 @@ def _writers_of(case: Case, model: Model[Any], allowance: Allowance) -> list[Ope
         for value in observed(op) if op.outcome == "ok" else ():
             sources = [other for other in case.happened if _brought(other, value) and ends_before(other, op)]
             if any(other.f == "append" for other in sources):
-                writers += [other for other in sources[-MOST_SOURCES:] if other not in (*shown, *writers)]
+                writers += [other for other in sources[-MAX_SOURCES:] if other not in (*shown, *writers)]
             elif not any(_brought(other, value) for other in (*shown, *writers) if other is not op):
                 writers += sources[-1:]
-    writers = writers[-max(0, MOST_SHOWN - len(shown)) :] if len(shown) < MOST_SHOWN else []
+    writers = writers[-max(0, MAX_SHOWN - len(shown)) :] if len(shown) < MAX_SHOWN else []
     return writers if allowance.confirmed([*shown, *writers], model) else []
 
 

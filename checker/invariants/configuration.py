@@ -110,7 +110,7 @@ class Configurations(Invariant):
             self._settle(event, replica)
         elif (
             stack and at < stack[-1].at and stack[-1].at in _places(replica) and event.state.base == replica.state.base
-        ):  # fmt: skip
+        ):
             self.pending[event.node] = event  # it may name the newest next
         elif at <= (event.state.base or (0, 0))[0]:  # it came with a snapshot, which may skip others
             stack[:] = [Used(at, voters, event)]

@@ -91,11 +91,9 @@ class Invariant:
                     name=self.name,
                     because=(self.sentence(because),),
                     events=tuple(event.to_json() for event in events if event is not None),
-                    details={
-                        "invariant": self.id, "node": node, "deed": deed, "event": self.cluster.events, **details
-                    },
+                    details={"invariant": self.id, "node": node, "deed": deed, "event": self.cluster.events, **details},
                 )
-            )  # fmt: skip
+            )
         for doer in filter(None, doers):
             by_node[doer] = by_node.get(doer, 0) + 1
 

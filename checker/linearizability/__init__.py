@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability.engines import judge_keys
+from capsize.checker.linearizability.engines import check_keys
 from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
@@ -51,7 +51,7 @@ def check_linearizable(
     Raises UsageError if the history has operation types that the model does not know.
     """
     model.refuse_unknown(history)
-    return _verdict(history, judge_keys(history, model, budget or Budget(), progress=progress))
+    return _verdict(history, check_keys(history, model, budget or Budget(), progress=progress))
 
 
 @dataclass(frozen=True, slots=True)

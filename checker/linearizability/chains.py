@@ -86,13 +86,31 @@ def _split_readings(
     one, other = np.full(keys, -1, dtype=np.int32), np.full(keys, -1, dtype=np.int32)
     unlike = kernel.SPLIT_READINGS(
         compiled,
-        columns.key, columns.kind, columns.a, columns.b, columns.initial, flags, *rows_by_key,
-        sealed(texts.text), texts.begin, texts.finish, text_of, codes.astype(np.int32), hash_table(len(texts)),
-        np.full(len(texts), -1, dtype=np.int32), np.empty(len(texts), dtype=np.int32),
+        columns.key,
+        columns.kind,
+        columns.a,
+        columns.b,
+        columns.initial,
+        flags,
+        *rows_by_key,
+        sealed(texts.text),
+        texts.begin,
+        texts.finish,
+        text_of,
+        codes.astype(np.int32),
+        hash_table(len(texts)),
+        np.full(len(texts), -1, dtype=np.int32),
+        np.empty(len(texts), dtype=np.int32),
         np.empty(int((texts.finish - texts.begin).max(initial=0)), dtype=np.int32),
-        np.full(count, -1, dtype=np.int32), np.empty(count, dtype=np.int32),
-        kind, a, b, one, other, columns.slots,
-    )  # fmt: skip
+        np.full(count, -1, dtype=np.int32),
+        np.empty(count, dtype=np.int32),
+        kind,
+        a,
+        b,
+        one,
+        other,
+        columns.slots,
+    )
     if unlike:
         return None
     disagreeing = {int(k): (int(one[k]), int(other[k])) for k in np.flatnonzero(one >= 0)}

@@ -87,21 +87,45 @@ def _find(
         return np.zeros(size, dtype=dtype)
 
     ops = kernel.Operations(
-        sealed(columns.kind), sealed(columns.a), sealed(columns.b), sealed(columns.ret),
-        status=room(count, np.int8), before=room(count + 1), behind=room(count + 1),
-    )  # fmt: skip
+        sealed(columns.kind),
+        sealed(columns.a),
+        sealed(columns.b),
+        sealed(columns.ret),
+        status=room(count, np.int8),
+        before=room(count + 1),
+        behind=room(count + 1),
+    )
     pending = kernel.Pending(
-        class_of=room(count), table=room(2 * waiting + 1),
-        kind=room(waiting, np.int8), a=room(waiting), b=room(waiting), called=room(waiting), used=room(waiting),
-    )  # fmt: skip
+        class_of=room(count),
+        table=room(2 * waiting + 1),
+        kind=room(waiting, np.int8),
+        a=room(waiting),
+        b=room(waiting),
+        called=room(waiting),
+        used=room(waiting),
+    )
     choices = kernel.Choices(
-        event=room(longest), height=room(longest), state=room(longest), idle=room(longest, np.int8),
-        digest=room(longest, np.int64), tried=room(longest, np.int64), trail=room(2 * longest),
-    )  # fmt: skip
+        event=room(longest),
+        height=room(longest),
+        state=room(longest),
+        idle=room(longest, np.int8),
+        digest=room(longest, np.int64),
+        tried=room(longest, np.int64),
+        trail=room(2 * longest),
+    )
     found, spent = np.zeros(len(wanted), dtype=np.int8), np.zeros(len(wanted), dtype=np.int64)
     kernel.FIND_ORDERS(
-        compiled, sealed(columns.initial), wanted.astype(np.int8), found, spent, limits,
-        ops, kernel.Events(sealed(start), sealed(events), room(len(events))), automaton.appends, pending, choices,
+        compiled,
+        sealed(columns.initial),
+        wanted.astype(np.int8),
+        found,
+        spent,
+        limits,
+        ops,
+        kernel.Events(sealed(start), sealed(events), room(len(events))),
+        automaton.appends,
+        pending,
+        choices,
         kernel.Failed(room(FAILED_PLACES, np.int64), room(FAILED_PLACES, np.int64)),
-    )  # fmt: skip
+    )
     return FirstTry(found != 0, spent, used)

@@ -39,13 +39,32 @@ def encode(history: History, initial: Value) -> tuple[KeyColumns, Mask] | None:
     call, ret, row = (np.empty(count, dtype=np.int64) for _ in range(3))
     kept: int = kernel.ENCODE_ROWS(
         compiled,
-        kinds, deletes,
-        *(sealed(each) for each in (
-            columns.f, columns.outcome, columns.value, columns.result, columns.key, columns.call, columns.ret,
-        )),
-        pairs, -1 if false is None else false, -1 if true is None else true,
-        key, kind, a, b, call, ret, row, number,
-    )  # fmt: skip
+        kinds,
+        deletes,
+        *(
+            sealed(each)
+            for each in (
+                columns.f,
+                columns.outcome,
+                columns.value,
+                columns.result,
+                columns.key,
+                columns.call,
+                columns.ret,
+            )
+        ),
+        pairs,
+        -1 if false is None else false,
+        -1 if true is None else true,
+        key,
+        kind,
+        a,
+        b,
+        call,
+        ret,
+        row,
+        number,
+    )
     if kept < 0:
         return None
     found = table.find(initial)
@@ -55,9 +74,17 @@ def encode(history: History, initial: Value) -> tuple[KeyColumns, Mask] | None:
     if APPEND in kinds:
         appends[key[:kept][kind[:kept] == APPEND]] = True
     return KeyColumns(
-        key[:kept], kind[:kept], a[:kept], b[:kept], call[:kept], ret[:kept], columns.row[row[:kept]],
-        np.full(len(keys), start, dtype=np.int32), len(table) + 1, keys,
-    ), appends  # fmt: skip
+        key[:kept],
+        kind[:kept],
+        a[:kept],
+        b[:kept],
+        call[:kept],
+        ret[:kept],
+        columns.row[row[:kept]],
+        np.full(len(keys), start, dtype=np.int32),
+        len(table) + 1,
+        keys,
+    ), appends
 
 
 def slotted(columns: KeyColumns) -> KeyColumns:
@@ -67,9 +94,17 @@ def slotted(columns: KeyColumns) -> KeyColumns:
     a, b, initial = (np.empty(size, dtype=np.int32) for size in (count, count, keys))
     slots: int = kernel.NUMBER_SLOTS(
         compiled,
-        columns.kind, columns.a, columns.b, columns.initial, *by_key(columns, compiled=compiled),
-        np.full(columns.slots, -1, dtype=np.int32), np.empty(columns.slots, dtype=np.int32), a, b, initial,
-    )  # fmt: skip
+        columns.kind,
+        columns.a,
+        columns.b,
+        columns.initial,
+        *by_key(columns, compiled=compiled),
+        np.full(columns.slots, -1, dtype=np.int32),
+        np.empty(columns.slots, dtype=np.int32),
+        a,
+        b,
+        initial,
+    )
     return replace(columns, a=a, b=b, initial=initial, slots=slots)
 
 

@@ -13,25 +13,25 @@ from capsize.checker.linearizability.automaton import Automaton, register_automa
 from capsize.checker.linearizability.chains import unchain
 from capsize.checker.linearizability.depth_first import find_orders
 from capsize.checker.linearizability.encoding import KINDS, by_key, encode, slotted
-from capsize.checker.linearizability.frontier import COMPILE_FROM, judge_frontier
+from capsize.checker.linearizability.frontier import COMPILE_FROM, check_frontier
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.jit.compiled import compilation_allowed, in_threads, usable_cores
 from capsize.checker.linearizability.kernels.depth_first import FIND_ORDERS, GROUP_EVENTS
 from capsize.checker.linearizability.kernels.encoding import ENCODE_ROWS, NUMBER_SLOTS, ORDER_BY_KEY
 from capsize.checker.linearizability.kernels.frontier import ADVANCE
 from capsize.checker.linearizability.kernels.strings import GROW_STATES, SPLIT_READINGS, WRITTEN_ONCE
-from capsize.checker.linearizability.kernels.unique import ILLEGAL, JUDGE_UNIQUE, UNPLACED, VALID
+from capsize.checker.linearizability.kernels.unique import CHECK_UNIQUE, ILLEGAL, UNPLACED, VALID
 from capsize.checker.linearizability.key_columns import Ints, KeyColumns, Mask
-from capsize.checker.linearizability.one_by_one import GENERAL, HARD_KEYS, REGISTERS, KeyOutcome, judge_apart
+from capsize.checker.linearizability.one_by_one import GENERAL, HARD_KEYS, REGISTERS, KeyOutcome, check_apart
 from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
-from capsize.checker.linearizability.unique import judge_unique
+from capsize.checker.linearizability.unique import check_unique
 from capsize.checker.models import Model
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 
 KERNELS = (
     *(ENCODE_ROWS, ORDER_BY_KEY, NUMBER_SLOTS, WRITTEN_ONCE, SPLIT_READINGS, GROW_STATES),
-    *(JUDGE_UNIQUE, GROUP_EVENTS, FIND_ORDERS, ADVANCE),
+    *(CHECK_UNIQUE, GROUP_EVENTS, FIND_ORDERS, ADVANCE),
 )
 """All compiled loops, so that a caller can load them before the first history."""
 
@@ -46,7 +46,7 @@ PREFIXES_FIRST_TRY = 1 << 24
 """If the strings of all keys together have more prefixes, the keys are searched one by one."""
 
 
-def judge_keys(
+def check_keys(
     history: History,
     model: Model[Any],
     budget: Budget,
@@ -60,11 +60,12 @@ def judge_keys(
         slow = _with_foreign_words(history) if encoded is None else np.zeros(0, dtype=bool)
         if bool(slow.any()) and not bool(slow.all()):  # a counter in a map must not slow down the other keys
             return [
-                outcome for part in (history.take(~slow), history.take(slow))
-                for outcome in judge_keys(part, model, budget, progress=progress)
-            ]  # fmt: skip
+                outcome
+                for part in (history.take(~slow), history.take(slow))
+                for outcome in check_keys(part, model, budget, progress=progress)
+            ]
     if encoded is None:
-        return judge_apart(list(model.partition(history)), model, budget, progress)
+        return check_apart(list(model.partition(history)), model, budget, progress)
     return _Keys(history, model, *encoded).judge(budget, progress or (lambda done, total: None))
 
 
@@ -92,7 +93,7 @@ class _Keys:
     def judge(self, budget: Budget, progress: Callable[[int, int], None]) -> list[KeyOutcome]:
         """Return the outcome of every key."""
         total = len(self.columns.keys)
-        self._judge_unique()
+        self._check_unique()
         if len(self.outcomes) < total:
             self._first_try(budget)
         if self.outcomes:
@@ -113,7 +114,7 @@ class _Keys:
         undecided[list(self.outcomes)] = False
         return undecided
 
-    def _judge_unique(self) -> None:
+    def _check_unique(self) -> None:
         """Decide the keys whose values each have one writer."""
         columns, possible = self.columns, ~self.appends
         if bool(self.appends.any()):
@@ -125,7 +126,7 @@ class _Keys:
                 return
             columns = chained.columns.only(possible[columns.key])
         self.in_slots = slotted(columns)
-        answer = judge_unique(self.in_slots)
+        answer = check_unique(self.in_slots)
         for number in np.flatnonzero(possible).tolist():
             if answer.status[number] == VALID:
                 self._note(number, UNIQUE, Legal())
@@ -187,9 +188,9 @@ class _Keys:
             return KeyOutcome(key, FRONTIER, Illegal("never-written", (automaton.impossible[number],)))
         if self.unplaced[number]:
             settled = register_automaton(self.settled.only(self.settled.key == number), self.history.table)
-            if isinstance(outcome := judge_frontier(settled, budget, legal_only=True), Legal):
+            if isinstance(outcome := check_frontier(settled, budget, legal_only=True), Legal):
                 return KeyOutcome(key, FRONTIER, outcome)
-        return KeyOutcome(key, FRONTIER, judge_frontier(automaton, budget))
+        return KeyOutcome(key, FRONTIER, check_frontier(automaton, budget))
 
     def _keep_own_order(self, budget: Budget) -> None:
         """Check legal keys again on which operations of one process seem to overlap: the general engine orders them."""

@@ -73,7 +73,7 @@ ROOM_AT_FIRST = 1 << 9
 """Room for so many configurations of a search that keeps all; it grows as far as the budget allows."""
 
 
-def judge_frontier(
+def check_frontier(
     automaton: Automaton, budget: Budget, *, compiled: bool | None = None, legal_only: bool = False
 ) -> Outcome:
     """Decide one key: first a relaxed run for a quick "illegal", then beams for "legal", then an exact search.
@@ -276,9 +276,20 @@ class Walk:
         room_max = max(run.budget.bytes_or_all // run.row_bytes, 16)
         while True:
             status: int = kernel.ADVANCE(
-                run.compiled, run.events, until, self.head, self.frontier, self.survivors, self.queue,
-                run.ops, run.groups, run.automaton.appends, self.now, self.marks, rules,
-            )  # fmt: skip
+                run.compiled,
+                run.events,
+                until,
+                self.head,
+                self.frontier,
+                self.survivors,
+                self.queue,
+                run.ops,
+                run.groups,
+                run.automaton.appends,
+                self.now,
+                self.marks,
+                rules,
+            )
             run.steps = self.steps_before + int(self.head[kernel.STEPS])
             if status != kernel.OUT_OF_ROOM or self.room >= room_max:
                 return status

@@ -71,6 +71,14 @@ class KeyColumns:
     def take(self, rows: Ints | Slots) -> KeyColumns:
         """Return the given rows, with unchanged slots and keys."""
         return KeyColumns(
-            self.key[rows], self.kind[rows], self.a[rows], self.b[rows], self.call[rows], self.ret[rows],
-            self.row[rows], self.initial, self.slots, self.keys,
-        )  # fmt: skip
+            self.key[rows],
+            self.kind[rows],
+            self.a[rows],
+            self.b[rows],
+            self.call[rows],
+            self.ret[rows],
+            self.row[rows],
+            self.initial,
+            self.slots,
+            self.keys,
+        )

@@ -35,7 +35,7 @@ class KeyOutcome:
     outcome: Outcome
 
 
-def judge_apart(
+def check_apart(
     parts: list[tuple[Value, History]],
     model: Model[Any],
     budget: Budget,

@@ -36,11 +36,11 @@ class UniqueAnswer:
     """Per row: the position before which a pending operation took effect, because its value was observed; else -1."""
 
 
-def judge_unique(columns: KeyColumns, *, compiled: bool | None = None) -> UniqueAnswer:
+def check_unique(columns: KeyColumns, *, compiled: bool | None = None) -> UniqueAnswer:
     """Check every key of `columns`, which must not hold APPEND. Linear in operations, slots and positions."""
     count, slots, keys = len(columns), columns.slots, len(columns.initial)
     if compiled is None:
-        compiled = worth_compiling(kernel.JUDGE_UNIQUE, count, COMPILE_FROM)
+        compiled = worth_compiling(kernel.CHECK_UNIQUE, count, COMPILE_FROM)
 
     def per(size: int, fill: int, dtype: type = np.int32) -> np.ndarray:
         return np.full(size, fill, dtype=dtype)
@@ -51,18 +51,42 @@ def judge_unique(columns: KeyColumns, *, compiled: bool | None = None) -> Unique
     block_first, block_last, block_head = per(heads, -1), per(heads, -1), per(heads, -1)
     status, why, one, other = (per(keys, fill) for fill in (0, 0, -1, -1))
     took_effect = per(count, 0, np.int8)
-    kernel.JUDGE_UNIQUE(
+    kernel.CHECK_UNIQUE(
         compiled,
-        columns.key, columns.kind, columns.a, columns.b, columns.call, columns.ret, columns.initial,
-        per(slots, 0, np.int8), writer, follower, first_read, per(slots, -1),
-        per(slots, -1, np.int64), per(slots, -1, np.int64), per(slots, -1),
-        took_effect, per(count, 0, np.int8),
-        per(heads, -1), block_f, block_s, block_first, block_last, block_head,
-        per(heads, -1, np.int64), per(heads, kernel.NEVER, np.int64),
+        columns.key,
+        columns.kind,
+        columns.a,
+        columns.b,
+        columns.call,
+        columns.ret,
+        columns.initial,
+        per(slots, 0, np.int8),
+        writer,
+        follower,
+        first_read,
+        per(slots, -1),
+        per(slots, -1, np.int64),
+        per(slots, -1, np.int64),
+        per(slots, -1),
+        took_effect,
+        per(count, 0, np.int8),
+        per(heads, -1),
+        block_f,
+        block_s,
+        block_first,
+        block_last,
+        block_head,
+        per(heads, -1, np.int64),
+        per(heads, kernel.NEVER, np.int64),
         per(columns.positions, -1),
-        per(keys, -1, np.int64), per(keys, -1), per(keys, -1),
-        status, why, one, other,
-    )  # fmt: skip
+        per(keys, -1, np.int64),
+        per(keys, -1),
+        per(keys, -1),
+        status,
+        why,
+        one,
+        other,
+    )
 
     def seen_by(row: int) -> list[int]:
         """Return the rows that prove that the pending `row` took effect, up to one that returned."""

@@ -86,7 +86,7 @@ class Probe:
         return cls(value.text("node"), call_ns, line.time_ns, ok, error, value.get("final") is True, owed and not ok)
 
 
-def judge_progress(history: History, nodes: Sequence[str], reads: Collection[str]) -> Verdict:
+def check_progress(history: History, nodes: Sequence[str], reads: Collection[str]) -> Verdict:
     """Return the verdict on liveness; `reads` are the operations that change nothing."""
     if not Timeline.of(history).lines("liveness"):
         return Verdict(NAME, {})

@@ -262,8 +262,9 @@ class _Search:
             bits = [0]
             for bit in self._undone(amount, done):
                 bits.append(bits[-1] | bit)
-            subsets = [(chosen | more, total + count * amount) for count, more in enumerate(bits)
-                       for chosen, total in subsets][:most]  # fmt: skip
+            subsets = [
+                (chosen | more, total + count * amount) for count, more in enumerate(bits) for chosen, total in subsets
+            ][:most]
             self._spend(len(subsets))
         return subsets
 

@@ -31,7 +31,7 @@ from capsize.history.operation import Operation
 
 LATER = sys.maxsize // 2
 """The position of the first read; its elements count as dequeued after it."""
-MOST_ORDERS = 500
+MAX_ORDERS = 500
 """Orders of overlapping reads that are tried."""
 
 
@@ -96,7 +96,7 @@ class Contents:
             return None
         first: Contradiction | None = None
         for number, order in enumerate(_orders(self.reads)):
-            if number >= MOST_ORDERS:
+            if number >= MAX_ORDERS:
                 return None
             moments: list[ReadUntil] = []
             until = LATER
@@ -215,9 +215,10 @@ def _judge(queue: Contents, moments: list[ReadUntil]) -> Contradiction | None:
         if element in queue.taken:
             return Contradiction("order", (*queue.taken[element], moments[0].read))
     unseen = [
-        op for element, op in queue.put.items()
+        op
+        for element, op in queue.put.items()
         if op.ret is not None and element not in queue.taken and element not in first
-    ]  # fmt: skip
+    ]
     unseen.sort(key=lambda op: op.ret or 0)
     if moments:
         gone = _gone_between(queue, moments)

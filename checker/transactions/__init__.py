@@ -30,7 +30,7 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 __all__ = ["LEVELS", "Level", "TransactionChecker", "check_transactions", "parse_level"]
 NAME = "transactions"
 SHORT = ("r", "w", "append")
-EACH_MOST = 3
+MAX_EACH = 3
 """Contradictions of one name that are reported."""
 
 
@@ -109,7 +109,7 @@ class TransactionChecker:
 
 
 def _answered_otherwise(history: History, table: Transactions) -> Iterator[Anomaly]:
-    for row in table.answered_otherwise[:EACH_MOST]:
+    for row in table.answered_otherwise[:MAX_EACH]:
         op = history[row]
         client = f"Client p{op.process}{f' on {op.node}' if op.node else ''}"
         because = f"{client} sent {plain(op.value)}, but got the answer {plain(op.result)}."
@@ -132,7 +132,7 @@ def _anomalies(history: History, decided: Isolation, level: Level | None) -> lis
         explainer.of_contradiction(name, place, other)
         for name, places in decided.contradictions.items()
         if names.intersection(REFUTED_BY[name]) and name != LOST_UPDATE
-        for place, other in places[:EACH_MOST]
+        for place, other in places[:MAX_EACH]
     ]
     cycles = _cycles(explainer, decided, weakest)
     if list(cycles) == [NO_ORDER]:  # a cycle that refutes a stronger level says more
@@ -140,7 +140,7 @@ def _anomalies(history: History, decided: Isolation, level: Level | None) -> lis
     lost = decided.contradictions.get(LOST_UPDATE, []) if LOST_UPDATE not in cycles else []
     if lost and names.intersection(REFUTED_BY[LOST_UPDATE]):
         blocks = decided.versions.block
-        places = [tuple(int(np.flatnonzero(blocks == block)[0]) for block in pair) for pair in lost[:EACH_MOST]]
+        places = [tuple(int(np.flatnonzero(blocks == block)[0]) for block in pair) for pair in lost[:MAX_EACH]]
         found += [explainer.of_contradiction(LOST_UPDATE, place, other) for place, other in places]
     if found or len(cycles) > 1:
         cycles.pop(NO_ORDER, None)

@@ -90,14 +90,22 @@ class Explainer:
         details = {
             "level": str(level),
             "cycle": [
-                {"from": self.number(step.first), "to": self.number(step.then), "kind": KINDS[step.kind],
-                 "key": self._table.keys[step.key] if step.key >= 0 else None} for step in cycle
+                {
+                    "from": self.number(step.first),
+                    "to": self.number(step.then),
+                    "kind": KINDS[step.kind],
+                    "key": self._table.keys[step.key] if step.key >= 0 else None,
+                }
+                for step in cycle
             ],
-        }  # fmt: skip
+        }
         return Anomaly(
-            name, tuple(because), tuple(self.operation(one) for one in transactions),
-            key=self._table.keys[keys.pop()] if len(keys) == 1 else None, details=details,
-        )  # fmt: skip
+            name,
+            tuple(because),
+            tuple(self.operation(one) for one in transactions),
+            key=self._table.keys[keys.pop()] if len(keys) == 1 else None,
+            details=details,
+        )
 
     def of_no_order(self, level: Level, transactions: Sequence[int], keys: Sequence[int]) -> Anomaly:
         """Return the anomaly of a level that every order of the writes to some keys breaks."""

@@ -44,9 +44,9 @@ from capsize.checker.transactions.versions import LOST_UPDATE, LOST_WRITE, versi
 from capsize.checker.transactions.weak_edges import acknowledged_edges, unforced, weak_edges
 from capsize.history.columns import OK
 
-OPEN_MOST, OPEN_OTHERS_MOST = 20_000, 2_000
+MAX_OPEN, MAX_OPEN_OTHERS = 20_000, 2_000
 """Most transactions for which an order of unseen versions is searched: for the level in question, and for others."""
-TRIES, STEPS_MOST = 200, 1_000_000_000
+TRIES, MAX_STEPS = 200, 1_000_000_000
 """Limits of that search: pairs of versions that are tried in both orders, and machine words that are compared."""
 
 
@@ -208,7 +208,7 @@ class Isolation:
         edges, nodes = self._ordered(level)
         if self._in_order_of_time(level) or self._in_probable_order(level, edges, nodes):
             return True
-        if self.table.count > (OPEN_MOST if level == self._asked else OPEN_OTHERS_MOST):
+        if self.table.count > (MAX_OPEN if level == self._asked else MAX_OPEN_OTHERS):
             return None
         self._tries = TRIES
         return self._search(level, Inference(self.versions, level, nodes), edges)
@@ -281,7 +281,7 @@ class Isolation:
         if pair is None:
             return False
         self._tries -= 1
-        if self._tries < 0 or inference.steps > STEPS_MOST:
+        if self._tries < 0 or inference.steps > MAX_STEPS:
             return None
         first, then, key = pair
         answers = set[bool | None]()

@@ -20,7 +20,7 @@ from capsize.history.columns import OK
 
 WW, WR, RW, SESSION, TIME, KNOWN = range(6)
 KINDS = 6
-PAIRS_MOST = 200_000
+MAX_PAIRS = 200_000
 """Edges of one key from the readers of its last known version to the writers of unseen ones."""
 
 
@@ -174,7 +174,7 @@ def data_edges(versions: Versions, order: Successors, readers: Readers) -> Edges
         sizes = np.array([len(item.parts) for item in several])
         tails, keys = (np.repeat([getattr(item, name) for item in several], sizes) for name in ("tail", "key"))
         heads = owner[[part[0] for item in several for part in item.parts]]
-        place, reader = readers.of(tails, keys, PAIRS_MOST // np.repeat(sizes, sizes) + 1)
+        place, reader = readers.of(tails, keys, MAX_PAIRS // np.repeat(sizes, sizes) + 1)
         some = tails >= 0
         parts.append(Edges.of(RW, reader, heads[place], keys[place]))
         parts.append(Edges.of(WW, owner[tails[some]], heads[some], keys[some]))

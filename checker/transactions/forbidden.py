@@ -19,7 +19,7 @@ from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.past import Accesses, Past
 from capsize.checker.transactions.table import NEVER, Ints
 
-STARTS_MOST = 2_000
+MAX_STARTS = 2_000
 """Transactions from which a smaller cycle is searched."""
 
 
@@ -59,7 +59,7 @@ class Forbidden:
             return np.empty(0, dtype=np.int64)
         return np.flatnonzero(self.graph.latest(self._calls) > self._returns)
 
-    def smallest(self, starts: int = STARTS_MOST) -> list[Step]:
+    def smallest(self, starts: int = MAX_STARTS) -> list[Step]:
         """Return a smallest cycle among those found from `starts` transactions; [] if there is none."""
         if not self.graph.acyclic:
             return self._steps(_smallest_cycle(self.graph, starts))
@@ -138,9 +138,14 @@ class OneReplacement(Forbidden):
         # Each of these targets counts as the only write of a key, of which the reader saw the initial state.
         written = distinct(self._target[closing])
         accesses = Accesses(
-            nodes, nodes, reader=self._source[closing], read=self._target[closing], writer=np.full(len(closing), -1),
-            owner=written, written=written,
-        )  # fmt: skip
+            nodes,
+            nodes,
+            reader=self._source[closing],
+            read=self._target[closing],
+            writer=np.full(len(closing), -1),
+            owner=written,
+            written=written,
+        )
         ignored = Past(nodes, self._source[known], self._target[known]).ignored(accesses, order, position)
         back = closing[accesses.number[ignored >= 0]]
         far = position[self._source[back]] - position[self._target[back]]
@@ -161,7 +166,7 @@ class OneReplacement(Forbidden):
         twice = Graph(2 * count, source, target)
         return np.flatnonzero(twice.latest(calls) > returns), (2 * count, source, target, calls, returns)
 
-    def smallest(self, starts: int = STARTS_MOST) -> list[Step]:
+    def smallest(self, starts: int = MAX_STARTS) -> list[Step]:
         """Return a smallest cycle among those found from `starts` `RW` edges; [] if there is none."""
         best: list[int] = []
         for edge in self._back[:starts]:
@@ -205,7 +210,7 @@ def _smallest_cycle(graph: Graph, starts: int) -> list[int]:
     from_core = np.repeat(inner, np.diff(graph.heads[: graph.nodes + 1]))
     coming = np.bincount(graph.targets[from_core], minlength=graph.nodes).tolist()
     best: list[int] = []
-    for tried, start in enumerate(sorted(alive)[:STARTS_MOST], 1):
+    for tried, start in enumerate(sorted(alive)[:MAX_STARTS], 1):
         if start not in alive:
             continue
         found = graph.path(start, start, within=alive, most=len(best) - 2 if best else graph.nodes)

@@ -13,7 +13,7 @@ from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.knowledge import Commits
 from capsize.checker.transactions.versions import Versions
 
-READS_MOST = 50
+MAX_READS = 50
 """Reads whose cycles are compared."""
 
 
@@ -27,7 +27,7 @@ def ignored_cycle(commits: Commits, level: str) -> list[Step]:
     reads, newer = commits.ignored
     best: list[Step] = []
     closest = np.argsort(position[accesses.reader[reads]] - position[newer], kind="stable")
-    for at in closest[:READS_MOST].tolist():
+    for at in closest[:MAX_READS].tolist():
         read, writer = int(reads[at]), int(newer[at])
         reader, key, seen = int(accesses.reader[read]), int(accesses.read[read]), int(accesses.writer[read])
         if not _replaced(commits.versions, key, seen, writer):

@@ -13,11 +13,30 @@ COMPILE_FROM = 5_000
 
 
 def scan_transactions(
-    first: Any, key: Any, writes: Any, seen: Any, length: Any, succeeded: Any,  # the table
-    is_list: Any, chain: Any, chain_at: Any, place: Any,  # the longest reads, and where a write stands in its key's
-    mark: Any, elements: Any, shown: Any, most: Any, own: Any, newest: Any, now: Any,  # per key, of this transaction
-    previous: Any, outside: Any, final: Any, block: Any, base: Any, wrong: Any,  # per micro-operation: the answer
-) -> int:  # fmt: skip
+    first: Any,
+    key: Any,
+    writes: Any,
+    seen: Any,
+    length: Any,
+    succeeded: Any,  # the table
+    is_list: Any,
+    chain: Any,
+    chain_at: Any,
+    place: Any,  # the longest reads, and where a write stands in its key's
+    mark: Any,
+    elements: Any,
+    shown: Any,
+    most: Any,
+    own: Any,
+    newest: Any,
+    now: Any,  # per key, of this transaction
+    previous: Any,
+    outside: Any,
+    final: Any,
+    block: Any,
+    base: Any,
+    wrong: Any,  # per micro-operation: the answer
+) -> int:
     """Check each transaction for contradictions in itself, and number its blocks: its writes to one key.
 
     Returns the number of blocks. `outside` marks reads before any write of their transaction to that key, `final` the

@@ -29,9 +29,14 @@ def accesses_of(versions: Versions) -> Accesses:
     writer[written] = versions.owner[versions.saw[written]]
     kept = (versions.saw >= -1) & (writer != versions.reader)
     return Accesses(
-        versions.table.count, len(versions.end), reader=versions.reader[kept], read=versions.of[kept],
-        writer=writer[kept], owner=versions.owner, written=versions.key,
-    )  # fmt: skip
+        versions.table.count,
+        len(versions.end),
+        reader=versions.reader[kept],
+        read=versions.of[kept],
+        writer=writer[kept],
+        owner=versions.owner,
+        written=versions.key,
+    )
 
 
 def in_time(table: Transactions) -> Ints:

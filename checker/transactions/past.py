@@ -16,7 +16,7 @@ from capsize.checker.transactions.kernels import COMPILE_FROM
 from capsize.checker.transactions.table import Ints
 
 NODE = np.int32
-VISITS_MOST = 20_000_000_000
+MAX_VISITS = 20_000_000_000
 """Most visits of nodes; about a minute."""
 
 
@@ -48,9 +48,19 @@ class Accesses:
         """
         ignored = _nothing(len(self.read))
         kernels.READ(
-            self.compiled, in_turn, position, self.first_write, self.written, self.first_read, self.read, self.writer,
-            _nothing(self.nodes), _nothing(self.keys), _nothing(self.keys), ignored,
-        )  # fmt: skip
+            self.compiled,
+            in_turn,
+            position,
+            self.first_write,
+            self.written,
+            self.first_read,
+            self.read,
+            self.writer,
+            _nothing(self.nodes),
+            _nothing(self.keys),
+            _nothing(self.keys),
+            ignored,
+        )
         return ignored
 
     def threats(self, position: Ints) -> Ints:
@@ -79,7 +89,7 @@ class Past:
         self._following[source[:chained]] = target[:chained]
         self._led[target[:chained]] = True
         self._joined = False
-        self._left = VISITS_MOST
+        self._left = MAX_VISITS
 
     def ignored(self, accesses: Accesses, order: Ints, position: Ints) -> Ints:
         """Return for each read the newest write of that key in the reader's past, if newer than what it saw, else -1.
@@ -94,11 +104,27 @@ class Past:
             kernels.CHAINS(accesses.compiled, before.heads, before.targets, order, self._following, self._led)
             self._joined = True
         self._left -= kernels.PAST(
-            accesses.compiled, before.heads, before.targets, order, position, self._following, self._led,
-            accesses.first_write, accesses.written, accesses.first_read, accesses.read, accesses.writer, threat,
-            _nothing(accesses.nodes), _nothing(accesses.nodes), _nothing(accesses.keys), _nothing(accesses.keys),
-            _nothing(accesses.nodes + 1), ignored, self._left,
-        )  # fmt: skip
+            accesses.compiled,
+            before.heads,
+            before.targets,
+            order,
+            position,
+            self._following,
+            self._led,
+            accesses.first_write,
+            accesses.written,
+            accesses.first_read,
+            accesses.read,
+            accesses.writer,
+            threat,
+            _nothing(accesses.nodes),
+            _nothing(accesses.nodes),
+            _nothing(accesses.keys),
+            _nothing(accesses.keys),
+            _nothing(accesses.nodes + 1),
+            ignored,
+            self._left,
+        )
         if self._left < 0:
             raise TooManyVisitsError
         return ignored

@@ -27,10 +27,26 @@ def join_chains(heads: Any, sources: Any, order: Any, following: Any, led: Any) 
 
 
 def find_ignored_in_past(
-    heads: Any, sources: Any, order: Any, position: Any, following: Any, led: Any,
-    first_write: Any, written: Any, first_read: Any, read: Any, writer: Any, threat: Any,
-    low: Any, visited: Any, newest: Any, of: Any, stack: Any, ignored: Any, most: int,
-) -> int:  # fmt: skip
+    heads: Any,
+    sources: Any,
+    order: Any,
+    position: Any,
+    following: Any,
+    led: Any,
+    first_write: Any,
+    written: Any,
+    first_read: Any,
+    read: Any,
+    writer: Any,
+    threat: Any,
+    low: Any,
+    visited: Any,
+    newest: Any,
+    of: Any,
+    stack: Any,
+    ignored: Any,
+    most: int,
+) -> int:
     """Set `ignored` for each read of an old value: to the newest writer of that key in the reader's past.
 
     `threat` is the position of the first write after the one that was read, or the number of nodes if that one came
@@ -78,9 +94,18 @@ def find_ignored_in_past(
 
 
 def find_ignored_among_read(
-    in_turn: bool, position: Any, first_write: Any, written: Any, first_read: Any, read: Any, writer: Any,
-    met: Any, newest: Any, of: Any, ignored: Any,
-) -> None:  # fmt: skip
+    in_turn: bool,
+    position: Any,
+    first_write: Any,
+    written: Any,
+    first_read: Any,
+    read: Any,
+    writer: Any,
+    met: Any,
+    newest: Any,
+    of: Any,
+    ignored: Any,
+) -> None:
     """Set `ignored` for each read of an old value: to the newest write of that key by a node that its reader read from.
 
     `in_turn` counts only the earlier reads of the same node. `written` is sorted for each node, so that the shorter of

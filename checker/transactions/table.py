@@ -129,11 +129,18 @@ def _transactions(history: History, rows: Ints, otherwise: tuple[int, ...] = ())
         _refuse(parts, columns.row[rows])
     ret = columns.ret[rows]
     return reader.finish(
-        first=np.concatenate([[0], np.cumsum(sizes)]), owner=np.repeat(np.arange(len(parts), dtype=PLACE), sizes),
-        row=rows, process=columns.process[rows], call=columns.call[rows],
-        ret=np.where((outcomes == INFO) | (ret < 0), NEVER, ret), outcome=outcomes, timed=not history.sessions_only,
-        last_reads=_last_reads(history), revision=_revisions(history, rows), answered_otherwise=otherwise,
-    )  # fmt: skip
+        first=np.concatenate([[0], np.cumsum(sizes)]),
+        owner=np.repeat(np.arange(len(parts), dtype=PLACE), sizes),
+        row=rows,
+        process=columns.process[rows],
+        call=columns.call[rows],
+        ret=np.where((outcomes == INFO) | (ret < 0), NEVER, ret),
+        outcome=outcomes,
+        timed=not history.sessions_only,
+        last_reads=_last_reads(history),
+        revision=_revisions(history, rows),
+        answered_otherwise=otherwise,
+    )
 
 
 def _may_differ(requests: list[Any], steps: list[Any]) -> bool:
@@ -235,9 +242,15 @@ class _Reader:
         for code in sorted(lists):
             chains[code] = self._read_list(code, reads.get(code, []), seen, length, odd)
         return Transactions(
-            key=self.key, writes=self.kind != _READ, seen=seen, length=length, keys=self.names, chain=chains, odd=odd,
+            key=self.key,
+            writes=self.kind != _READ,
+            seen=seen,
+            length=length,
+            keys=self.names,
+            chain=chains,
+            odd=odd,
             **columns,
-        )  # fmt: skip
+        )
 
     def _find_initial_values(self, seen: Ints, columns: dict[str, Any]) -> None:
         """Treat a value that was never written as the register's initial value, if that is possible.

@@ -78,10 +78,25 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
     wrong = np.zeros(size, dtype=np.int8)
     of_key = [np.full(keys, -1, dtype=np.int64) for _ in range(7)]
     blocks = kernels.SCAN(
-        worth_compiling(kernels.SCAN, size, kernels.COMPILE_FROM), table.first, table.key, table.writes, table.seen,
-        table.length, succeeded, is_list, flat, chain_at, place, *of_key, previous, outside, final, block, base_read,
+        worth_compiling(kernels.SCAN, size, kernels.COMPILE_FROM),
+        table.first,
+        table.key,
+        table.writes,
+        table.seen,
+        table.length,
+        succeeded,
+        is_list,
+        flat,
+        chain_at,
+        place,
+        *of_key,
+        previous,
+        outside,
+        final,
+        block,
+        base_read,
         wrong,
-    )  # fmt: skip
+    )
 
     answered = ~table.writes & succeeded[table.owner]
     visible = np.zeros(size, dtype=bool)
@@ -138,9 +153,21 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
     version[reads] = saw
     base = np.where(base_read[starts] >= 0, version[base_read[starts]], -2)
     return Versions(
-        table, committed, owner, key, block, after, first, behind, base, end, table.owner[reads], saw, table.key[reads],
+        table,
+        committed,
+        owner,
+        key,
+        block,
+        after,
+        first,
+        behind,
+        base,
+        end,
+        table.owner[reads],
+        saw,
+        table.key[reads],
         _contradictions(table, answered, final, place, previous, wrong),
-    )  # fmt: skip
+    )
 
 
 def _contradictions(

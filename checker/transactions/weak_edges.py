@@ -33,11 +33,13 @@ def weak_edges(versions: Versions, order: Successors, readers: Readers) -> Edges
     lists[list(versions.table.chain)] = True
     registers = based[~lists[key[based]]]
     place, reader = readers.of(base[registers], key[registers])
-    return Edges.joined([
-        data_edges(versions, order, readers),
-        Edges.of(WW, owner[base[based]], owner[based], key[based]),
-        Edges.of(RW, reader, owner[registers][place], key[registers][place]),
-    ])  # fmt: skip
+    return Edges.joined(
+        [
+            data_edges(versions, order, readers),
+            Edges.of(WW, owner[base[based]], owner[based], key[based]),
+            Edges.of(RW, reader, owner[registers][place], key[registers][place]),
+        ]
+    )
 
 
 def acknowledged_edges(table: Transactions) -> Edges:

@@ -72,10 +72,15 @@ def everything_arrives(history: History) -> Iterator[Anomaly]:
         shown = (first.value,) if first.f != "read" else _elements(first)
         lost = next(element for element in shown if typed(element) in missing)
         verb = "showed" if first.f == "read" else "acknowledged"
-        yield Anomaly("lost-element", (
-            f"{node} lacks {len(missing):,} of {len(known):,} elements in the end, the first of them {plain(lost)}.",
-            f"{_place(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
-        ), (first, read))  # fmt: skip
+        yield Anomaly(
+            "lost-element",
+            (
+                f"{node} lacks {len(missing):,} of {len(known):,} elements in the end, the first of "
+                f"them {plain(lost)}.",
+                f"{_place(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
+            ),
+            (first, read),
+        )
 
 
 def everything_is_counted(history: History) -> Iterator[Anomaly]:
@@ -121,8 +126,10 @@ def _diverged(reads: Collection[Operation], possible: Sums) -> bool:
         return True
     changes = [
         (_whole(after.result) or 0) - (_whole(before.result) or 0)
-        for before in reads for after in reads if _in_order(before, after)
-    ]  # fmt: skip
+        for before in reads
+        for after in reads
+        if _in_order(before, after)
+    ]
     return any(change not in possible for change in changes)
 
 

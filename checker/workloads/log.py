@@ -32,10 +32,15 @@ def _never_shown(log: Sequence[Operation]) -> Iterator[Anomaly]:
     for op in log:
         offset: Any = op.result
         if op.f == "send" and op.outcome == "ok" and offset is not None and offset < furthest and offset not in shown:
-            yield Anomaly("lost-element", (
-                f"{plain(op.value)} was acknowledged at offset {offset}, but no client ever got it, although one got "
-                f"offset {furthest}.",
-            ), (op, shown[furthest]))  # fmt: skip
+            yield Anomaly(
+                "lost-element",
+                (
+                    f"{plain(op.value)} was acknowledged at offset {offset}, but no client ever got it, "
+                    "although one got "
+                    f"offset {furthest}.",
+                ),
+                (op, shown[furthest]),
+            )
 
 
 def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
@@ -77,12 +82,16 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
         lacks = sorted({offset for offset in in_order if start <= offset <= until} - set(shown))
         if lacks:
             message, first = known[lacks[0]]
-            yield Anomaly("lost-element", (
-                f"{op.node} was read from offset {start} to {until}, but {len(lacks):,} messages were missing: the "
-                f"first is {message!r} at {lacks[0]}.",
-                f"{first.node} {'acknowledged' if first.f == 'send' else 'showed'} it "
-                f"at {(first.return_ns or 0) / 1e9:.3f} s.",
-            ), (first, op))  # fmt: skip
+            yield Anomaly(
+                "lost-element",
+                (
+                    f"{op.node} was read from offset {start} to {until}, but {len(lacks):,} messages were missing: the "
+                    f"first is {message!r} at {lacks[0]}.",
+                    f"{first.node} {'acknowledged' if first.f == 'send' else 'showed'} it "
+                    f"at {(first.return_ns or 0) / 1e9:.3f} s.",
+                ),
+                (first, op),
+            )
     furthest = in_order[-1] if in_order else -1
     for op in log:
         if op.f == "assign" and op.outcome == "ok" and isinstance(op.result, int) and op.result > furthest + 1:

@@ -17,7 +17,7 @@ from capsize.history.verdict import Anomaly, Verdict
 NAME = "revisions"
 
 
-def judge_revisions(history: History) -> Verdict:
+def check_revisions(history: History) -> Verdict:
     """Compare each answer with those that had arrived when its request was sent; for `System.revisions`."""
     answers = [op for op in history if op.outcome == "ok" and op.key is not None and _revision(op)]
     arrived = sorted(answers, key=lambda op: op.return_ns or 0)

@@ -66,10 +66,15 @@ class _Log:
         """Add the revisions of a watch; yield its contradictions, in itself and with earlier operations."""
         start, ended = _start(watch), watch.meta.get("ended")
         if isinstance(ended, int):
-            yield Anomaly("watch-ended", (
-                f"Client {_client(watch)} had all changes before revision {start}, and watched until {_until(watch)}.",
-                f"But {watch.node} ended the watch, because changes before revision {ended} are compacted.",
-            ), (watch,))  # fmt: skip
+            yield Anomaly(
+                "watch-ended",
+                (
+                    f"Client {_client(watch)} had all changes before revision {start}, and watched "
+                    f"until {_until(watch)}.",
+                    f"But {watch.node} ended the watch, because changes before revision {ended} are compacted.",
+                ),
+                (watch,),
+            )
         newest, before = start - 1, set[int]()
         for revision, changes in _changes(watch):
             if revision in before:
@@ -77,9 +82,11 @@ class _Log:
                 yield Anomaly("duplicate-event", (f"Client {_client(watch)} {reason}",), (watch,))
                 continue
             if revision <= newest:
-                reason = f"got revision {revision} after revision {newest}" if newest >= start else (
-                    f"watched from revision {start}, but got revision {revision}"
-                )  # fmt: skip
+                reason = (
+                    f"got revision {revision} after revision {newest}"
+                    if newest >= start
+                    else (f"watched from revision {start}, but got revision {revision}")
+                )
                 yield Anomaly("out-of-order", (f"Client {_client(watch)} {reason} at {_until(watch)}.",), (watch,))
             before.add(revision)
             newest = max(newest, revision)
@@ -97,11 +104,15 @@ class _Log:
                 return
             writer = writer if value is None else self.writers[value]
         if writer is not None and changes != changes_of(writer):
-            yield Anomaly("fractured-read", (
-                f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_words(changes)}.",
-                f"The whole write of {_client(writer)}, called at {at(writer.call_ns)}, was: "
-                f"{_words(changes_of(writer))}.",
-            ), (writer, watch))  # fmt: skip
+            yield Anomaly(
+                "fractured-read",
+                (
+                    f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_words(changes)}.",
+                    f"The whole write of {_client(writer)}, called at {at(writer.call_ns)}, was: "
+                    f"{_words(changes_of(writer))}.",
+                ),
+                (writer, watch),
+            )
             return
         yield from self._placed(revision, changes, writer, watch)
 
@@ -122,37 +133,52 @@ class _Log:
         """Add the changes of a revision as `source` showed them; yield contradictions with earlier operations."""
         other, first = self.known.setdefault(revision, (changes, source))
         if other != changes:
-            yield Anomaly("diverged-reads", (
-                f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: {_words(other)}.",
-                f"{_client(source)} learned at {_until(source)} that it is: {_words(changes)}.",
-            ), self._witness({**other, **changes}, first, source))  # fmt: skip
+            yield Anomaly(
+                "diverged-reads",
+                (
+                    f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: {_words(other)}.",
+                    f"{_client(source)} learned at {_until(source)} that it is: {_words(changes)}.",
+                ),
+                self._witness({**other, **changes}, first, source),
+            )
         elif writer is not None:
             _, place, first = self.places.setdefault(writer.identity, (writer, revision, source))
             if place != revision:
-                yield Anomaly("duplicate-event", (
-                    f"Client {_client(writer)} wrote once, at {at(writer.call_ns)}: {_words(changes)}.",
-                    f"That is revision {place} for {_client(first)}, but revision {revision} for {_client(source)}.",
-                ), self._witness(changes, first, source))  # fmt: skip
+                yield Anomaly(
+                    "duplicate-event",
+                    (
+                        f"Client {_client(writer)} wrote once, at {at(writer.call_ns)}: {_words(changes)}.",
+                        f"That is revision {place} for {_client(first)}, but "
+                        f"revision {revision} for {_client(source)}.",
+                    ),
+                    self._witness(changes, first, source),
+                )
 
     def lost(self, watch: Operation, revisions: Sequence[int]) -> Iterator[Anomaly]:
         """Yield an anomaly if a watch missed known revisions before the one from which its client continues."""
         start, shown = _start(watch), {revision for revision, _ in _changes(watch)}
         end: Any = watch.meta.get("next", max(shown, default=0) + 1)
         missing = [
-            revision for revision in revisions[bisect_left(revisions, start) : bisect_left(revisions, end)]
+            revision
+            for revision in revisions[bisect_left(revisions, start) : bisect_left(revisions, end)]
             if revision not in shown
-        ]  # fmt: skip
+        ]
         if missing:
             changes, first = self.known[missing[0]]
             verb = "got it" if first.f in WATCHES else "wrote it, acknowledged"
             which = "revision" if len(missing) == 1 else f"{len(missing):,} revisions, the first of them"
             others = self.watchers[missing[0]] - (first.f in WATCHES)
-            yield Anomaly("lost-event", (
-                f"Client {_client(watch)} watched revisions {start} to {end - 1} until {_until(watch)}, but did not "
-                f"get {which} {missing[0]}: {_words(changes)}.",
-                f"{_client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
-                f"watch{'es' if others > 1 else ''} got it.",
-            ), self._witness(changes, first, watch))  # fmt: skip
+            yield Anomaly(
+                "lost-event",
+                (
+                    f"Client {_client(watch)} watched "
+                    f"revisions {start} to {end - 1} until {_until(watch)}, but did not "
+                    f"get {which} {missing[0]}: {_words(changes)}.",
+                    f"{_client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
+                    f"watch{'es' if others > 1 else ''} got it.",
+                ),
+                self._witness(changes, first, watch),
+            )
 
     def misread(self, reads: Sequence[Operation]) -> Iterator[Anomaly]:
         """Yield reads with another value than their key had at the requested revision."""
@@ -179,17 +205,19 @@ class _Log:
                 continue
             changes, first = self.known[before[-1]]
             if changes[key] != value:
-                yield Anomaly("stale-read", (
-                    shown, f"Revision {before[-1]} had changed that, as {_client(first)} learned at {_until(first)}: "
-                    f"{_words(changes)}.",
-                ), self._witness({**changes, **({} if value is None else {key: value})}, first, read))  # fmt: skip
+                yield Anomaly(
+                    "stale-read",
+                    (
+                        shown,
+                        f"Revision {before[-1]} had changed that, as {_client(first)} learned at {_until(first)}: "
+                        f"{_words(changes)}.",
+                    ),
+                    self._witness({**changes, **({} if value is None else {key: value})}, first, read),
+                )
 
     def _witness(self, changes: Changes, *operations: Operation) -> tuple[Operation, ...]:
         """Return `operations` and the writes of `changes`, each once."""
-        asked = [
-            self.deleters[key][0] if value is None else self.writers[value]
-            for key, value in changes.items()
-        ]  # fmt: skip
+        asked = [self.deleters[key][0] if value is None else self.writers[value] for key, value in changes.items()]
         return tuple({op.identity: op for op in (*asked, *operations)}.values())
 
     def went_back(self) -> Iterator[Anomaly]:
@@ -202,10 +230,14 @@ class _Log:
                     _, newest, highest = learned[at_most]
                 at_most += 1
             if highest is not None and revision <= newest:
-                yield Anomaly("revision-went-back", (
-                    f"Client {_client(highest)} learned of revision {newest} at {_until(highest)}.",
-                    f"{_client(writer)} wrote later, from {at(writer.call_ns)} on, but got revision {revision}.",
-                ), self._witness({}, highest, writer, source))  # fmt: skip
+                yield Anomaly(
+                    "revision-went-back",
+                    (
+                        f"Client {_client(highest)} learned of revision {newest} at {_until(highest)}.",
+                        f"{_client(writer)} wrote later, from {at(writer.call_ns)} on, but got revision {revision}.",
+                    ),
+                    self._witness({}, highest, writer, source),
+                )
 
 
 def changes_of(op: Operation) -> Changes:

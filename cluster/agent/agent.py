@@ -40,9 +40,14 @@ class Agent:
     """One node: its process, disk, links, clock and limits. The folder `root` has all its files."""
 
     PARTS: ClassVar[dict[str, type]] = {
-        "process": Process, "disk": Disk, "firewall": Firewall, "probes": LinkProbes, "clock": Clock,
-        "limits": ControlGroup, "files": Files,
-    }  # fmt: skip
+        "process": Process,
+        "disk": Disk,
+        "firewall": Firewall,
+        "probes": LinkProbes,
+        "clock": Clock,
+        "limits": ControlGroup,
+        "files": Files,
+    }
     """The attributes whose requests are offered, too."""
 
     def __init__(self, config: dict[str, Any]) -> None:

@@ -87,9 +87,11 @@ class Clock:
         if why:
             raise RequestError(f"cannot set the clock of this program: {why}")
         environment = {
-            "LD_PRELOAD": self.library, "FAKETIME_TIMESTAMP_FILE": self.file, "FAKETIME_NO_CACHE": "1",
+            "LD_PRELOAD": self.library,
+            "FAKETIME_TIMESTAMP_FILE": self.file,
+            "FAKETIME_NO_CACHE": "1",
             "NO_FAKE_STAT": "1",
-        }  # fmt: skip
+        }
         if (
             not self.monotonic
         ):  # the second keeps waits by the monotonic clock exact, such as Python's for its interpreter lock
@@ -194,9 +196,13 @@ class Clock:
         env["FAKETIME_SHARED"] = f"/faketime_sem_{pid} /faketime_shm_{pid}"
         script = "import sys, time\nfor line in sys.stdin: print(time.time(), flush=True)"
         reader = subprocess.Popen(
-            [sys.executable, "-S", "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/",
+            [sys.executable, "-S", "-c", script],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+            cwd="/",
             env={**TOOLS_ENV, **env},
-        )  # fmt: skip
+        )
         self.reading_as = pid, reader
         self.read_once(reader)
         return reader

@@ -21,7 +21,7 @@ class AgentConnection:
     """A connection to one agent, or to the proxy, which has the same protocol.
 
     `remote` stands for the object at the other end.
-    `send` writes bytes to it. `lines` yields its answers until it ends; `last_words` then returns the reason.
+    `send` writes bytes to it. `lines` yields its answers until it ends; `crash_output` then returns the reason.
     `again` reconnects after a lost connection, and returns a new `send` and `lines`, or raises BackendError. Requests
     that were under way then fail unless they are repeatable; new requests wait for the connection.
     """
@@ -31,7 +31,7 @@ class AgentConnection:
         name: str,
         send: Send,
         lines: Iterable[bytes],
-        last_words: Callable[[], str] = lambda: "",
+        crash_output: Callable[[], str] = lambda: "",
         *,
         again: Callable[[], tuple[Send, Iterable[bytes]]] | None = None,
     ) -> None:
@@ -39,7 +39,7 @@ class AgentConnection:
         self.remote: Any = Remote(self._begin)
         self._send = send
         self._lines = lines
-        self._last_words = last_words
+        self._crash_output = crash_output
         self._again = again
         self._parked: list[bytes] | None = None
         """Requests that wait for a lost connection; None while there is a connection."""
@@ -96,7 +96,7 @@ class AgentConnection:
                 kept = {n: it for n, it in self._open.items() if again is not None and it[1]}
                 left = [future for number, (future, _, _) in self._open.items() if number not in kept]
                 self._open, self._parked = kept, [line for _, _, line in kept.values()]
-                words = self._last_words()
+                words = self._crash_output()
                 gone = f"{self.name}: the agent is gone{reason}" + (f" ({words})" if words else "")
                 if again is None:
                     self._gone = gone

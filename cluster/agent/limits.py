@@ -107,9 +107,13 @@ class ControlGroup:
                 quota = read_text(os.path.join(cpu, "cpu.cfs_quota_us"))
                 period = read_text(os.path.join(cpu, "cpu.cfs_period_us"))
                 limit = read_text(os.path.join(memory, "memory.limit_in_bytes"))
-                used, cache = read_text(os.path.join(memory, "memory.usage_in_bytes")), (
-                    "total_active_file", "total_inactive_file",
-                )  # fmt: skip
+                used, cache = (
+                    read_text(os.path.join(memory, "memory.usage_in_bytes")),
+                    (
+                        "total_active_file",
+                        "total_inactive_file",
+                    ),
+                )
             stat = dict(line.split() for line in read_text(os.path.join(memory, "memory.stat")).splitlines())
         except (OSError, ValueError) as error:
             raise RequestError(f"cannot read the limits of this node: {error}") from None

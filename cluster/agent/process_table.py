@@ -31,8 +31,11 @@ def stat_of(pid: int) -> ProcessStat | None:
         return ProcessStat(fields[0], fields[19], int(fields[3]), int(fields[1]))
     listed = subprocess.run(
         ["ps", "-o", "state=,sess=,lstart=", "-p", str(pid)],
-        capture_output=True, text=True, env=TOOLS_ENV, check=False,
-    ).stdout.split(None, 2)  # fmt: skip
+        capture_output=True,
+        text=True,
+        env=TOOLS_ENV,
+        check=False,
+    ).stdout.split(None, 2)
     return ProcessStat(listed[0][0], listed[2].strip(), pid, 0) if len(listed) == 3 else None
 
 

@@ -63,7 +63,7 @@ def offers_of(kind: Any) -> Mapping[str, Offer]:
     return offers
 
 
-def carry_out(server: Any, call: dict[str, Any]) -> bytes:
+def execute(server: Any, call: dict[str, Any]) -> bytes:
     """Call the method of `server` that a request names; return the line with its result or error."""
     try:
         if call["do"] not in offers_of(server.__class__):

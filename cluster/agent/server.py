@@ -31,7 +31,7 @@ from typing import Any, BinaryIO
 
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.host import adopt_orphans, use_private_mounts
-from capsize.cluster.agent.protocol import Offer, carry_out, from_line, offers_of, to_line
+from capsize.cluster.agent.protocol import Offer, execute, from_line, offers_of, to_line
 
 
 class Server:
@@ -123,7 +123,7 @@ class Server:
             self.answer(lane.get())
 
     def answer(self, request: dict[str, Any]) -> None:
-        self.send(carry_out(self.agent, request))
+        self.send(execute(self.agent, request))
 
     def send(self, line: bytes) -> None:
         with self.write_lock:

@@ -141,9 +141,10 @@ class Sweep:
             return [(device, label) for device, label in loops() if label in self.doomed]
         recorded = [(manifest.label, entry) for manifest in self.manifests for entry in manifest.all("loop")]
         return [
-            (str(entry["device"]), label) for label, entry in recorded
+            (str(entry["device"]), label)
+            for label, entry in recorded
             if label in self.doomed and holds(str(entry["device"]), str(entry["image"]))
-        ]  # fmt: skip
+        ]
 
     def _end_processes(self) -> None:
         """Kill the processes that have a chosen label in their environment, or are in its manifest."""

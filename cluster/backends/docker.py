@@ -202,9 +202,11 @@ class DockerBackend(Backend):
             pool = docker.types.IPAMPool(subnet=str(subnet), gateway=str(subnet[GATEWAY_HOST]))
             try:
                 self._client.networks.create(
-                    self._network, driver="bridge", labels=self._labels(),
+                    self._network,
+                    driver="bridge",
+                    labels=self._labels(),
                     ipam=docker.types.IPAMConfig(pool_configs=[pool]),
-                )  # fmt: skip
+                )
             except docker.errors.APIError as error:
                 reason = explanation(error)
                 if "overlap" not in reason.lower():
@@ -251,16 +253,22 @@ class DockerBackend(Backend):
         config = {"label": self.label, "node": name, "root": ROOT}
         argv = command("agent.server", json.dumps(config), python="python3", path=f"{ROOT}/agent")
         made = api.create_container(
-            image, ["sh", "-c", MAIN, "agent", *argv], name=container, hostname=name[:63], labels=self._labels(),
-            environment={"CAPSIZE_RUN": self.label, "CAPSIZE_OWNER": str(ProcessIdentity.this())}, stdin_open=True,
-            host_config=host, networking_config=api.create_networking_config({self._network: endpoint}),
+            image,
+            ["sh", "-c", MAIN, "agent", *argv],
+            name=container,
+            hostname=name[:63],
+            labels=self._labels(),
+            environment={"CAPSIZE_RUN": self.label, "CAPSIZE_OWNER": str(ProcessIdentity.this())},
+            stdin_open=True,
+            host_config=host,
+            networking_config=api.create_networking_config({self._network: endpoint}),
             stop_signal="SIGKILL",
-        )  # fmt: skip
+        )
         process = Attached(self._client, made["Id"])
         with self._lock:
             self._agents.append(process)
         api.start(made["Id"])
-        agent = AgentConnection(name, process.send, process.lines(), process.last_words).remote
+        agent = AgentConnection(name, process.send, process.lines(), process.crash_output).remote
         node = DockerNode(name, agent, ROOT, addresses[name], self._number, self.why_no_disks)
         node.container, node.engine = made["Id"], api
         prepared = begin(node.agent.firewall.prepare)

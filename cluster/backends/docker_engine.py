@@ -143,9 +143,14 @@ def node_image(client: DockerClient, base: str = BASE) -> str:
     try:
         with announced("building the Docker image of the nodes, this time only"):
             client.images.build(
-                fileobj=context, custom_context=True, tag=tag, rm=True, forcerm=True,
-                buildargs={"BASE": base, **proxies}, labels={IMAGE_LABEL: "node", BASE_LABEL: base},
-            )  # fmt: skip
+                fileobj=context,
+                custom_context=True,
+                tag=tag,
+                rm=True,
+                forcerm=True,
+                buildargs={"BASE": base, **proxies},
+                labels={IMAGE_LABEL: "node", BASE_LABEL: base},
+            )
     except docker.errors.BuildError as error:
         raise BackendError(f"docker: cannot build the node image: {_build_problem(error, base)}") from None
     except docker.errors.APIError as error:
@@ -205,7 +210,7 @@ class Attached:
             yield from whole
 
     def output(self) -> Iterator[bytes]:
-        """Yield its stdout as it comes, until it ends; store the last lines of its stderr for `last_words`."""
+        """Yield its stdout as it comes, until it ends; store the last lines of its stderr for `crash_output`."""
         while header := self._exactly(8):
             kind, size = struct.unpack(">BxxxL", header)
             data = self._exactly(size)
@@ -224,7 +229,7 @@ class Attached:
             size -= len(part)
         return b"".join(parts)
 
-    def last_words(self) -> str:
+    def crash_output(self) -> str:
         """Return the last line of its stderr."""
         return self._stderr[-1] if self._stderr else ""
 

@@ -45,7 +45,7 @@ class FarProcess(Protocol):
 
     def send(self, data: bytes) -> None: ...
     def output(self) -> Iterator[bytes]: ...
-    def last_words(self) -> str: ...
+    def crash_output(self) -> str: ...
     def close(self) -> None: ...
 
 
@@ -194,7 +194,7 @@ class Relay:
             raise BackendError(str(self.failure or "docker: the relay is closed"))
 
     def _fail(self, reason: str) -> None:
-        words = self._far.last_words()
+        words = self._far.crash_output()
         details = f" ({words})" if words else ""
         self._stop(BackendError(f"docker: the relay between clients and containers {reason}{details}"))
 

@@ -204,9 +204,12 @@ class LocalBackend(Backend):
         root = self._work / name
         root.mkdir()
         config = {
-            "label": self.label, "node": name, "root": str(root),
-            "ends": True, "private": self.disk != "plain",
-        }  # fmt: skip
+            "label": self.label,
+            "node": name,
+            "root": str(root),
+            "ends": True,
+            "private": self.disk != "plain",
+        }
         argv = command("agent.server", json.dumps(config))
         agent = self._spawn(name, argv, CAPSIZE_NODE=name)  # everything that it starts inherits the variable
         node = LocalNode(name, agent, str(root), HOST, lambda port: self._number(f"{name}/{port}"), self.why_no_disks)
@@ -240,7 +243,9 @@ class LocalBackend(Backend):
             self._manifest.record_process(child.pid)
         assert child.stdin is not None
         assert child.stdout is not None
-        return AgentConnection(name, _writer(child.stdin), _lines(child.stdout), lambda: _last_words(child, log)).remote
+        return AgentConnection(
+            name, _writer(child.stdin), _lines(child.stdout), lambda: _crash_output(child, log)
+        ).remote
 
     def _number(self, port: str) -> int:
         """Return the number of a node's named port, such as "n1/peer"; it never changes during a run."""
@@ -385,7 +390,7 @@ def _lines(pipe: IO[bytes]) -> Iterator[bytes]:
         yield from buffered
 
 
-def _last_words(child: subprocess.Popen[bytes], log: Path) -> str:
+def _crash_output(child: subprocess.Popen[bytes], log: Path) -> str:
     try:
         lines = log.read_text(errors="replace").strip().splitlines()[-1:]
     except OSError:

@@ -64,9 +64,12 @@ def ours_alone(folder: Path) -> bool:
     except OSError:
         return False
     return (
-        stat.S_ISDIR(status.st_mode) and status.st_uid == os.geteuid() and not status.st_mode & 0o022
-        and parent.st_uid in (0, os.geteuid()) and (not parent.st_mode & 0o022 or bool(parent.st_mode & stat.S_ISVTX))
-    )  # fmt: skip
+        stat.S_ISDIR(status.st_mode)
+        and status.st_uid == os.geteuid()
+        and not status.st_mode & 0o022
+        and parent.st_uid in (0, os.geteuid())
+        and (not parent.st_mode & 0o022 or bool(parent.st_mode & stat.S_ISVTX))
+    )
 
 
 def pid_namespace() -> str:

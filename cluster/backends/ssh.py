@@ -58,9 +58,18 @@ class SshBackend(Backend):
     name = "ssh"
 
     def __init__(
-        self, label: str, *, hosts: Sequence[Host], user: str | None = None, port: int = 22, key: Path | None = None,
-        known_hosts: Path | None = None, strict: bool = True, sudo: bool = False, disk: str = "auto",
-    ) -> None:  # fmt: skip
+        self,
+        label: str,
+        *,
+        hosts: Sequence[Host],
+        user: str | None = None,
+        port: int = 22,
+        key: Path | None = None,
+        known_hosts: Path | None = None,
+        strict: bool = True,
+        sudo: bool = False,
+        disk: str = "auto",
+    ) -> None:
         super().__init__(label, disk)
         self.hosts = tuple(hosts)
         self.way = Connector(user, port, key, known_hosts, strict, sudo)
@@ -111,9 +120,15 @@ class SshBackend(Backend):
         root = f"/var/tmp/capsize-{self.label}-{name}"
         self._record("host", host=host.host, root=root)
         config = {
-            "label": self.label, "node": name, "root": root, "ends": True, "removes": True,
-            "private": True, "deadman_s": DEADMAN_S, "waits_s": WAITS_S,
-        }  # fmt: skip
+            "label": self.label,
+            "node": name,
+            "root": root,
+            "ends": True,
+            "removes": True,
+            "private": True,
+            "deadman_s": DEADMAN_S,
+            "waits_s": WAITS_S,
+        }
         put_agent(client, where, root)
         variables = ["env", f"CAPSIZE_RUN={self.label}", f"CAPSIZE_OWNER={ProcessIdentity.this()}"]  # for `cleanup`
 

@@ -105,9 +105,14 @@ def _configuration(name: str, files: Sequence[Path]) -> str:
         both.writelines(f'Include "{path}"\n' for path in files)
         both.flush()
         done = subprocess.run(
-            ["ssh", "-G", "-T", "-F", both.name, "--", name], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-            errors="replace", timeout=RESOLVED_WITHIN_S, check=False,
-        )  # fmt: skip
+            ["ssh", "-G", "-T", "-F", both.name, "--", name],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=RESOLVED_WITHIN_S,
+            check=False,
+        )
     if done.returncode:
         raise ValueError(done.stderr.strip().partition("\n")[0].strip())
     home = os.path.join(pwd.getpwuid(os.getuid()).pw_dir, ".ssh/")  # noqa: PTH118 (keeps the slash)

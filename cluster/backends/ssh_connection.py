@@ -117,9 +117,16 @@ class Connector:
                 if settings.only_these_keys and settings.keys and key is None:
                     client.offer_only(settings.keys)
                 client.connect(
-                    settings.address, port, user, timeout=CONNECT_S, banner_timeout=CONNECT_S, auth_timeout=CONNECT_S,
-                    channel_timeout=CONNECT_S, sock=_way_to(settings, user, port, through), **keys,
-                )  # fmt: skip
+                    settings.address,
+                    port,
+                    user,
+                    timeout=CONNECT_S,
+                    banner_timeout=CONNECT_S,
+                    auth_timeout=CONNECT_S,
+                    channel_timeout=CONNECT_S,
+                    sock=_way_to(settings, user, port, through),
+                    **keys,
+                )
             except paramiko.BadHostKeyException as error:
                 client.close()
                 raise BackendError(f"{where}: its host key differs from the known one; {error}") from None

@@ -75,9 +75,23 @@ class FileRequests:
     def attr(self, inode: Inode) -> bytes:
         seconds, nanoseconds = divmod(inode.mtime_ns, 10**9)
         return fuse.ATTR.pack(
-            inode.number, inode.size, (max(inode.size, inode.reserved) + 511) >> 9, seconds, seconds, seconds,
-            nanoseconds, nanoseconds, nanoseconds, inode.mode, max(inode.links, 0), inode.uid, inode.gid, 0, 4096, 0,
-        )  # fmt: skip
+            inode.number,
+            inode.size,
+            (max(inode.size, inode.reserved) + 511) >> 9,
+            seconds,
+            seconds,
+            seconds,
+            nanoseconds,
+            nanoseconds,
+            nanoseconds,
+            inode.mode,
+            max(inode.links, 0),
+            inode.uid,
+            inode.gid,
+            0,
+            4096,
+            0,
+        )
 
     def entry(self, inode: Inode) -> bytes:
         inode.lookups += 1

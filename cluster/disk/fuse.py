@@ -79,9 +79,14 @@ def mount_as_user(place: str, source: str) -> int:
     with receiver, sender:
         done = subprocess.run(
             [fusermount(), "-o", f"fsname={source},subtype=capsize,default_permissions", "--", place],
-            env={**os.environ, "_FUSE_COMMFD": str(sender.fileno())}, pass_fds=[sender.fileno()],
-            stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=10, check=False,
-        )  # fmt: skip
+            env={**os.environ, "_FUSE_COMMFD": str(sender.fileno())},
+            pass_fds=[sender.fileno()],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=10,
+            check=False,
+        )
         if done.returncode:
             raise OSError(errno.EPERM, f"fusermount3: {done.stderr.strip()}")
         numbers = array.array("i")

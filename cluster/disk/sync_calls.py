@@ -23,7 +23,7 @@ SECCOMP = {"x86_64": 317, "aarch64": 277}
 CALLS = {
     "x86_64": ((0xC000003E, 162, 306), (0x40000003, 36, 344)),
     "aarch64": ((0xC00000B7, 81, 267), (0x40000028, 36, 373)),
-}  # fmt: skip
+}
 """Machine -> for 64-bit and 32-bit programs: (architecture, number of sync, number of syncfs)."""
 NEW_LISTENER, SET_FILTER = 1 << 3, 1
 NO_NEW_PRIVILEGES = 38
@@ -52,9 +52,14 @@ def install() -> int:
     steps: list[tuple[int, int, int, int]] = []
     for machine, sync, syncfs in CALLS[os.uname().machine]:
         steps += [
-            (LOAD, 0, 0, 4), (IF_EQUAL, 0, 5, machine), (LOAD, 0, 0, 0), (IF_EQUAL, 2, 0, sync),
-            (IF_EQUAL, 1, 0, syncfs), (RETURN, 0, 0, ALLOW), (RETURN, 0, 0, NOTIFY),
-        ]  # fmt: skip
+            (LOAD, 0, 0, 4),
+            (IF_EQUAL, 0, 5, machine),
+            (LOAD, 0, 0, 0),
+            (IF_EQUAL, 2, 0, sync),
+            (IF_EQUAL, 1, 0, syncfs),
+            (RETURN, 0, 0, ALLOW),
+            (RETURN, 0, 0, NOTIFY),
+        ]
     steps.append((RETURN, 0, 0, ALLOW))
     program = Program(len(steps), b"".join(struct.pack("=HBBI", *step) for step in steps))
     library = ctypes.CDLL(None, use_errno=True)

@@ -58,9 +58,22 @@ class Inode:
     """A file, folder or link; `names` are the entries of a folder."""
 
     __slots__ = (
-        "changes", "fd", "gid", "links", "lookups", "mode", "mtime_ns", "names", "number", "reserved", "size",
-        "target", "touched", "uid", "where",
-    )  # fmt: skip
+        "changes",
+        "fd",
+        "gid",
+        "links",
+        "lookups",
+        "mode",
+        "mtime_ns",
+        "names",
+        "number",
+        "reserved",
+        "size",
+        "target",
+        "touched",
+        "uid",
+        "where",
+    )
 
     def __init__(self, number: int, mode: int, uid: int, gid: int) -> None:
         self.number, self.mode, self.uid, self.gid = number, mode, uid, gid

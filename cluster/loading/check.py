@@ -132,13 +132,14 @@ ATTRIBUTES: Mapping[str, tuple[str, Callable[[Any], bool]]] = {
     "name": ("a word, e.g. name = 'etcd'", lambda value: isinstance(value, str) and bool(value)),
     "lacks": ("a set of operations, e.g. {'cas'}", lambda value: _are_words(value, set, frozenset)),
     "node_count": (
-        "a number of nodes, or 0 for any number", lambda value: type(value) is int and value >= 0,
+        "a number of nodes, or 0 for any number",
+        lambda value: type(value) is int and value >= 0,
     ),
     "workloads": ("a tuple of workloads, e.g. ('register',)", lambda value: _are_words(value, tuple, list)),
     "unfair": ("a dict: what a fault does or needs -> why it is unfair", _is_texts_by_name),
     "left_out": ("a dict: optional hook -> why the adapter does not have it", _is_texts_by_name),
     "options": ("a dict: option name -> one line of description", _is_texts_by_name),
-}  # fmt: skip
+}
 """Attribute -> what it must be, in words and as a test."""
 
 

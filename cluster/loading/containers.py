@@ -122,11 +122,18 @@ class ContainedSystem(DescribedSystem):
             mounts[place] = {"copy": f"{node.install_dir}/given/{number}"}
         command = self.started(node, Command(container.argv, env=container.env))
         given = {
-            "root": files_of(container.image), "argv": command.argv, "cwd": container.cwd,
+            "root": files_of(container.image),
+            "argv": command.argv,
+            "cwd": container.cwd,
             "env": {"PATH": PATH, "HOSTNAME": container.hostname, **command.env},
-            "user": container.user, "groups": container.groups, "hostname": container.hostname,
-            "mounts": mounts, "limits": container.limits, "read_only": container.read_only, "etc": etc,
-        }  # fmt: skip
+            "user": container.user,
+            "groups": container.groups,
+            "hostname": container.hostname,
+            "mounts": mounts,
+            "limits": container.limits,
+            "read_only": container.read_only,
+            "etc": etc,
+        }
         argv = ("unshare", "--mount", "--uts", node.python, f"{node.install_dir}/enter.py", json.dumps(given))
         return Command(argv)
 
@@ -189,17 +196,25 @@ def _configuration(client: Any, name: str) -> Container:
         )
     ulimits = host.get("Ulimits") or ()
     return Container(
-        name=name, image=facts["Image"], hostname=config["Hostname"], names=tuple(sorted(known)),
-        cwd=config["WorkingDir"] or "/", argv=(*(config["Entrypoint"] or ()), *(config["Cmd"] or ())),
+        name=name,
+        image=facts["Image"],
+        hostname=config["Hostname"],
+        names=tuple(sorted(known)),
+        cwd=config["WorkingDir"] or "/",
+        argv=(*(config["Entrypoint"] or ()), *(config["Cmd"] or ())),
         env=dict(pair.split("=", 1) for pair in config["Env"] or () if "=" in pair),
         volumes=tuple(sorted((volumes | set(config["Volumes"] or ())) - shared - given)),
-        shared=tuple(sorted(shared)), given=tuple(sorted(given)), tmpfs=tmpfs,
-        user=config.get("User") or "", groups=tuple(host.get("GroupAdd") or ()),
-        hosts=tuple(host.get("ExtraHosts") or ()), resolver=_resolver(host),
+        shared=tuple(sorted(shared)),
+        given=tuple(sorted(given)),
+        tmpfs=tmpfs,
+        user=config.get("User") or "",
+        groups=tuple(host.get("GroupAdd") or ()),
+        hosts=tuple(host.get("ExtraHosts") or ()),
+        resolver=_resolver(host),
         limits=tuple((limit["Name"], limit["Soft"], limit["Hard"]) for limit in ulimits),
         read_only=bool(host.get("ReadonlyRootfs")),
         options=_options(host),
-    )  # fmt: skip
+    )
 
 
 def _options(host: Any) -> dict[str, Any]:

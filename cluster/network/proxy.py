@@ -26,7 +26,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.agent.protocol import carry_out, from_line, request
+from capsize.cluster.agent.protocol import execute, from_line, request
 from capsize.cluster.network.callers import CONTROLLER, Callers
 from capsize.cluster.network.flow import Flow, Side
 from capsize.cluster.network.shortcut import ForwardingSelector
@@ -256,7 +256,7 @@ async def serve(host: str) -> None:
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
     proxy = Proxy(host)
     while line := await requests.readline():
-        sys.stdout.buffer.write(carry_out(proxy, from_line(line)))
+        sys.stdout.buffer.write(execute(proxy, from_line(line)))
         sys.stdout.buffer.flush()
 
 

@@ -59,8 +59,11 @@ def apply(contents: Changes, body: dict[str, Any], *, may_create: bool = True) -
     kind, key = body.get("type"), key_of(body)
     if kind not in ("read", "write", "cas"):
         return failure(NOT_SUPPORTED, f"expected read, write or cas, not {kind!r}"), {}
-    missing = [word for word in {"read": ["key"], "write": ["key", "value"], "cas": ["key", "from", "to"]}[kind]
-             if word not in body]  # fmt: skip
+    missing = [
+        word
+        for word in {"read": ["key"], "write": ["key", "value"], "cas": ["key", "from", "to"]}[kind]
+        if word not in body
+    ]
     if missing:
         return failure(MALFORMED, f"{kind} needs {' and '.join(missing)}"), {}
     if kind == "write":

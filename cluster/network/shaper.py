@@ -23,7 +23,7 @@ import sys
 import time
 from typing import Any
 
-from capsize.cluster.agent.protocol import carry_out, from_line, request, to_line
+from capsize.cluster.agent.protocol import execute, from_line, request, to_line
 
 QUEUE = 7199
 """The number of our packet queue."""
@@ -49,9 +49,17 @@ class LossyLink:
     """
 
     def __init__(
-        self, *, delay_ms: float = 0.0, jitter_ms: float = 0.0, loss: float = 0.0, reorder: float = 0.0,
-        corrupt: float = 0.0, duplicate: float = 0.0, rate_kbit: float | None = None, seed: int = 0,
-    ) -> None:  # fmt: skip
+        self,
+        *,
+        delay_ms: float = 0.0,
+        jitter_ms: float = 0.0,
+        loss: float = 0.0,
+        reorder: float = 0.0,
+        corrupt: float = 0.0,
+        duplicate: float = 0.0,
+        rate_kbit: float | None = None,
+        seed: int = 0,
+    ) -> None:
         self.delay_s = delay_ms / 1000
         self.jitter_s = jitter_ms / 1000
         self.loss = loss
@@ -224,7 +232,7 @@ class Shaper:
                     return
                 *lines, requests = (requests + data).split(b"\n")
                 for line in lines:
-                    os.write(1, carry_out(self, from_line(line)))
+                    os.write(1, execute(self, from_line(line)))
 
 
 def main() -> None:

@@ -17,8 +17,14 @@ CONNECTION_OPEN, CONNECTION_OPEN_OK, CONNECTION_CLOSE = (10, 40), (10, 41), (10,
 CHANNEL_OPEN, CHANNEL_OPEN_OK, CHANNEL_CLOSE = (20, 10), (20, 11), (20, 40)
 QUEUE_DECLARE, QUEUE_DECLARE_OK = (50, 10), (50, 11)
 PUBLISH, RETURN, GET, GET_OK, GET_EMPTY, ACK, NACK = (
-    (60, 40), (60, 50), (60, 70), (60, 71), (60, 72), (60, 80), (60, 120),
-)  # fmt: skip
+    (60, 40),
+    (60, 50),
+    (60, 70),
+    (60, 71),
+    (60, 72),
+    (60, 80),
+    (60, 120),
+)
 CONFIRM_SELECT, CONFIRM_SELECT_OK = (85, 10), (85, 11)
 METHOD, HEADER, BODY = 1, 2, 3
 GUEST = b"\0guest\0guest"

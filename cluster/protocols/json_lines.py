@@ -193,9 +193,14 @@ class ProgramClient(LineClient):
         environment = {**os.environ, **self.env, "CAPSIZE_TIMEOUT_S": f"{self.timeout_s:g}", "PYTHONUNBUFFERED": "1"}
         try:
             self._process = subprocess.Popen(
-                self.argv, cwd=self.cwd, env=environment, bufsize=0,
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr,
-            )  # fmt: skip
+                self.argv,
+                cwd=self.cwd,
+                env=environment,
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=self._stderr,
+            )
         except OSError as error:
             self._stderr.close()
             raise AdapterError(f"the client program {self.argv[0]} could not be started: {error.strerror}") from error
@@ -215,7 +220,7 @@ class ProgramClient(LineClient):
     def _send(self, line: bytes) -> None:
         process = self._process
         if process is None or process.poll() is not None:
-            raise DefiniteError(f"the client program has ended{self._last_words()}")
+            raise DefiniteError(f"the client program has ended{self._crash_output()}")
         assert process.stdin is not None
         self._deadline = time.monotonic() + self.timeout_s
         process.stdin.write(line)
@@ -230,14 +235,14 @@ class ProgramClient(LineClient):
                 raise TimeoutError(f"the client program did not answer within {self.timeout_s:g} s")
             part = os.read(out, 65536)
             if not part:
-                raise ConnectionResetError(f"the client program ended{self._last_words()}")
+                raise ConnectionResetError(f"the client program ended{self._crash_output()}")
             self._buffer += part
             if len(self._buffer) > LINE_MAX:
                 raise NotKnown("an answer of more than 16 MB")
         line, _, self._buffer = self._buffer.partition(b"\n")
         return line
 
-    def _last_words(self) -> str:
+    def _crash_output(self) -> str:
         """Return the exit code and the last line of stderr."""
         if self._process is None or self._stderr is None:
             return ""

@@ -96,7 +96,7 @@ class TransactionStore(Protocol):
         ...
 
 
-def carry_out(store: TransactionStore, op: Invocation) -> Reply:
+def execute(store: TransactionStore, op: Invocation) -> Reply:
     """Carry out a transaction: read all its keys, then write if none of them has changed."""
     assert isinstance(op.value, tuple)
     operations: list[Any] = list(op.value)

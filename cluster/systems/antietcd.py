@@ -80,15 +80,23 @@ class Antietcd(System):
         argv = [
             f"{node.install_dir}/node",
             f"{node.install_dir}/node_modules/antietcd/antietcd-app.js",
-            "--ip", host,
-            "--port", str(port),
-            "--node_id", node.name,
-            "--cluster_key", "capsize",
-            "--cluster", ",".join(f"{name}=http://{host}:{port}" for name, (host, port) in peers),
-            "--data", f"{node.data_dir}/antietcd.gz",
-            "--stale_read", str(int(self.stale)),
-            "--logs", "cluster",
-        ]  # fmt: skip
+            "--ip",
+            host,
+            "--port",
+            str(port),
+            "--node_id",
+            node.name,
+            "--cluster_key",
+            "capsize",
+            "--cluster",
+            ",".join(f"{name}=http://{host}:{port}" for name, (host, port) in peers),
+            "--data",
+            f"{node.data_dir}/antietcd.gz",
+            "--stale_read",
+            str(int(self.stale)),
+            "--logs",
+            "cluster",
+        ]
         return Command(tuple(argv))
 
     def client(self, node: Node, process: int) -> Client:

@@ -23,7 +23,7 @@ from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
 from capsize.cluster.system import Library, NodeStatus, System, choice
-from capsize.config import CALM_FAULTS
+from capsize.config import INFREQUENT_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
@@ -54,7 +54,7 @@ class Dqlite(System):
     """dqlite, from Debian."""
 
     name = "dqlite"
-    default_faults = CALM_FAULTS
+    default_faults = INFREQUENT_FAULTS
     options = {  # noqa: RUF012
         "version": "the required version of Debian's package, e.g. 1.11; default: any",
         "reads": "linearizable: each read follows a write by the same client, or leader: its local data, maybe stale",

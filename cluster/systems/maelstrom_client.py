@@ -38,9 +38,13 @@ READY_ARGUMENTS: Mapping[str, Value] = {"txn": (("r", 0, None),), "echo": "ready
 SPARE_KEY = 1_000_000_000
 """A map is ready when it accepts a write of this key, which no workload uses. `read` proves less: sets have it, too."""
 RESULTS: Mapping[str, tuple[type, ...]] = {
-    "broadcast": (tuple,), "g-set": (tuple,), "g-counter": (int, float), "pn-counter": (int, float),
-    "txn-append": (tuple,), "txn-register": (tuple,),
-}  # fmt: skip
+    "broadcast": (tuple,),
+    "g-set": (tuple,),
+    "g-counter": (int, float),
+    "pn-counter": (int, float),
+    "txn-append": (tuple,),
+    "txn-register": (tuple,),
+}
 """The type of the first answer in each workload; None is accepted, too: some programs send it for an empty list."""
 MAELSTROMS_NAMES = {"": "lin-kv", "txn-append": "txn-list-append", "txn-register": "txn-rw-register"}
 GUESS_S = 1.0

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
-from capsize.cluster.protocols.revisions import Versioned, carry_out, change
+from capsize.cluster.protocols.revisions import Versioned, change, execute
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -54,7 +54,7 @@ class OvsdbClient(Client):
             case "cas" | "append" | "incr":
                 return change(self, op)
             case "txn":
-                return carry_out(self, op)
+                return execute(self, op)
             case _:
                 raise DefiniteError(f"the ovsdb client does not support the operation {op.f!r}")
 

@@ -61,7 +61,7 @@ def replicated_map(config: dict[str, Any]) -> Any:
 
         @replicated  # type: ignore
         def change(self, f: str, key: str, value: Any) -> Any:
-            return carry_out(self.data, f, key, value)
+            return execute(self.data, f, key, value)
 
         def status(self) -> dict[str, Any]:
             status = self.getStatus()
@@ -134,7 +134,7 @@ class Snapshots:
             os.kill(os.getpid(), number)
 
 
-def carry_out(data: dict[str, Any], f: str, key: str, value: Any) -> Any:
+def execute(data: dict[str, Any], f: str, key: str, value: Any) -> Any:
     """Apply one operation to the replicated state; it must be deterministic."""
     if f in ("read", "get"):
         value = data.get(key)
@@ -214,7 +214,7 @@ class Server(socketserver.ThreadingTCPServer):
             return {"type": "fail", "error": f"this server does not support the operation {f!r}"}
         reads = f in ("read", "get") or (f == "txn" and all(part[0] == "r" for part in request["value"]))
         if self.config["local_reads"] and reads:
-            return self.ok(carry_out(self.map.data.copy(), f, key, request["value"]))
+            return self.ok(execute(self.map.data.copy(), f, key, request["value"]))
         done = threading.Event()
         outcome: list[tuple[Any, int]] = []
 

@@ -21,7 +21,7 @@ from capsize.cluster.fetch.versions import ANOTHER_DEBIAN, require_release, vers
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.amqp import AmqpConnection
 from capsize.cluster.system import NodeStatus, System, choice, number
-from capsize.config import CALM_FAULTS
+from capsize.config import INFREQUENT_FAULTS
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
@@ -80,7 +80,7 @@ class RabbitMQ(System):
     """RabbitMQ, from Debian, with Erlang and all dependencies."""
 
     name = "rabbitmq"
-    default_faults = CALM_FAULTS
+    default_faults = INFREQUENT_FAULTS
     durable = True
     start_timeout_s = 180.0
     lacks = frozenset({"read", "get", "write", "cas"})

@@ -26,7 +26,7 @@ TRACE = "trace.jsonl"
 CATCH_UP_S = 3.0
 FIRST_ELECTION_MS = 250
 """Servers on one busy machine need up to 200 ms to reach each other."""
-BOOTS_PER_LIFE = 10_000
+BOOTS_PER_INCARNATION = 10_000
 """More than the boots of a node between two wipes. A wiped node counts on from here, so it reuses no message id."""
 
 ACTIONS = {"crash": "kill", "pause": "stop", "error": "error", "off": ""}
@@ -55,7 +55,7 @@ SETTINGS_PER_NODE = (
     "lease_reads", "pre_vote", "protect_leader", "check_quorum", "parallel_append",
 )  # fmt: skip
 """The options that `own_settings` may change for one node."""
-ROUGH_WEATHER = {"loss": 0.03, "doubled": 0.2, "late": 0.2, "late_ms": [20, 400]}
+ROUGH_NETWORK = {"loss": 0.03, "doubled": 0.2, "late": 0.2, "late_ms": [20, 400]}
 READS = frozenset({"get", "read"})
 
 
@@ -85,9 +85,11 @@ class ReferenceRaft(System):
         "retries": "how many other nodes get a write without an answer again, with the same number; default 0",
     }
     drawn = {  # noqa: RUF012
-        "snapshot_every": ("10000", "100", "10"), "append_max": ("128", "2"), "pre_vote": ("on", "off"),
+        "snapshot_every": ("10000", "100", "10"),
+        "append_max": ("128", "2"),
+        "pre_vote": ("on", "off"),
         "parallel_append": ("off", "on"),
-    }  # fmt: skip
+    }
 
     states = {  # noqa: RUF012
         "no follower installed a snapshot": RareState('"snapshot_installed"', {"snapshot_every": "20"}, ("kill",)),
@@ -125,7 +127,7 @@ class ReferenceRaft(System):
         every = [self.settings, *self.own_settings.values()]
         self.survives_partial_partitions = all(node["pre_vote"] and node["check_quorum"] for node in every)
         self.survives_stalled_disks = all(0 < node["disk_stall_ms"] <= 1000 * self.election_s for node in every)
-        self.weather = ROUGH_WEATHER if choice(options, "weather", ("calm", "rough")) == "rough" else None
+        self.weather = ROUGH_NETWORK if choice(options, "weather", ("calm", "rough")) == "rough" else None
         self.retries = number(options, "retries", 0, least=0, most=10)
         if not 0 < self.settings["heartbeat_ms"] < int(low):
             raise UsageError(f"--opt heartbeat_ms: must be less than the election timeout, {low} ms")
@@ -169,7 +171,7 @@ class ReferenceRaft(System):
         """Return the extra configuration of a node that rejoins empty; its removal is not after index `removed_by`."""
         return {
             "members": [name for name in members if name != node.name],
-            "boots_before": BOOTS_PER_LIFE * self._rebirths[node.name],
+            "boots_before": BOOTS_PER_INCARNATION * self._rebirths[node.name],
             "votes_from": removed_by,
         }
 

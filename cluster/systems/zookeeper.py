@@ -20,7 +20,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.system import NodeStatus, System, choice, number
 from capsize.cluster.systems.zookeeper_client import SetClient, ZooKeeperClient
-from capsize.config import CALM_FAULTS
+from capsize.config import INFREQUENT_FAULTS
 
 MORE_JARS = (
     "io.dropwizard.metrics:metrics-core:4.1.12.1",
@@ -36,7 +36,7 @@ class ZooKeeper(System):
     """ZooKeeper of Maven, on a Java runtime that is uploaded with it."""
 
     name = "zookeeper"
-    default_faults = CALM_FAULTS
+    default_faults = INFREQUENT_FAULTS
     durable = True
     has = frozenset({"create"})
     isolation = "strict-serializable"
@@ -96,13 +96,20 @@ class ZooKeeper(System):
     def command(self, node: Node) -> Command:
         here, me = node.install_dir, self.nodes.index(node) + 1
         java = [
-            f"{here}/java/bin/java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-            "-Dzookeeper.preAllocSize=1024", "-Dzookeeper.fastleader.maxNotificationInterval=1000",
+            f"{here}/java/bin/java",
+            "-Xmx128m",
+            "-XX:+UseSerialGC",
+            "-XX:TieredStopAtLevel=1",
+            "-Dzookeeper.preAllocSize=1024",
+            "-Dzookeeper.fastleader.maxNotificationInterval=1000",
             *(f"-Dzookeeper.{word}" for word in self.properties),
             "-Dorg.slf4j.simpleLogger.showDateTime=true",
-            "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS", "-cp", f"{here}/jars/*",
-            "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{here}/zoo.cfg",
-        ]  # fmt: skip
+            "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
+            "-cp",
+            f"{here}/jars/*",
+            "org.apache.zookeeper.server.quorum.QuorumPeerMain",
+            f"{here}/zoo.cfg",
+        ]
         return Command(("sh", "-c", f'echo {me} >"$0" && exec "$@"', f"{node.data_dir}/myid", *java))
 
     def client(self, node: Node, process: int) -> Client:

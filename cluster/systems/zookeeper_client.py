@@ -14,7 +14,7 @@ from urllib.parse import quote, unquote
 
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
-from capsize.cluster.protocols.revisions import Versioned, carry_out, change, create
+from capsize.cluster.protocols.revisions import Versioned, change, create, execute
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -96,7 +96,7 @@ class ZooKeeperClient(Client):
             case "cas" | "append" | "incr":
                 return change(self, op)
             case "txn":
-                return carry_out(self, op)
+                return execute(self, op)
             case _:
                 raise DefiniteError(f"the ZooKeeper client does not support the operation {op.f!r}")
 

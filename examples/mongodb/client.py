@@ -76,7 +76,7 @@ def reconfigure(name, *, member):
         primary.admin.command("replSetReconfig", config, maxTimeMS=TIMEOUT_MS // 2)
 
 
-def carry_out(f, key, value, w, reads):
+def execute(f, key, value, w, reads):
     match f:
         case "open":
             mongo.admin.command("ping")
@@ -107,7 +107,7 @@ if sys.argv[2] == "initiate":
 for line in sys.stdin:
     request = json.loads(line)
     try:
-        answer = {"type": "ok", "result": carry_out(request["f"], request["key"], request["value"], *sys.argv[2:])}
+        answer = {"type": "ok", "result": execute(request["f"], request["key"], request["value"], *sys.argv[2:])}
     except (RefusedError, ServerSelectionTimeoutError) as error:
         answer = {"type": "fail", "error": str(error)[:80]}
     except NotPrimaryError as error:  # also raised for a write that was made, but not replicated

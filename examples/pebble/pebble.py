@@ -172,12 +172,12 @@ class Pebble:
         while self.applied < self.commit:
             self.applied += 1
             command = self.log[self.applied][1]
-            result = "" if command is None else self.carry_out(command)
+            result = "" if command is None else self.execute(command)
             future = self.waiting.pop(self.applied, None)
             if future is not None and not future.done():
                 future.set_result(result)
 
-    def carry_out(self, command):
+    def execute(self, command):
         word, key, *values = command
         if word == "CAS" and self.map.get(key, "null") != values[0]:
             return "false"

@@ -217,8 +217,10 @@ def _read(
         right = good(name, seen)
         wrong.difference_update([name] if right else [])
         return right, {
-            "offset_s": round(seen.offset_s, 3), "rate": round(seen.rate, 2), "steps": seen.steps,
+            "offset_s": round(seen.offset_s, 3),
+            "rate": round(seen.rate, 2),
+            "steps": seen.steps,
             "preloaded": seen.preloaded,
-        }  # fmt: skip
+        }
 
     return wrong, dict(look_at_each(names, active, read, wait_s, every_s=0.1).seen)

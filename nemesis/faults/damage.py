@@ -123,8 +123,12 @@ class DamageFile(StateFault):
             done = active.notes(DamageNotes).last.get(name)
             if done is not None:
                 runs = seen.seen[name].get("alive")
-                damaged[name] = {"file": done.file, "offset": done.offset, "bytes": done.bytes,
-                              "node": "started" if runs else "refused to start"}  # fmt: skip
+                damaged[name] = {
+                    "file": done.file,
+                    "offset": done.offset,
+                    "bytes": done.bytes,
+                    "node": "started" if runs else "refused to start",
+                }
         return Probe(len(damaged) == len(plan.targets), damaged)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:

@@ -315,8 +315,13 @@ class TotalPowerLoss(ReorderedPowerLoss):
     phase = 0.27
 
 
-preset("power-loss-after-append", "Cut the leader's power right after it appends an entry, before it syncs",
-       PowerLoss("leader"), trigger=Failpoint(place="after_append"), phase=0.56)  # fmt: skip
+preset(
+    "power-loss-after-append",
+    "Cut the leader's power right after it appends an entry, before it syncs",
+    PowerLoss("leader"),
+    trigger=Failpoint(place="after_append"),
+    phase=0.56,
+)
 
 
 def _crawls(met: DiskProbe) -> bool:

@@ -331,9 +331,10 @@ class TakeSnapshot(Moment):
         statuses = active.admin.statuses()
         answered = {name: statuses[name] for name in plan.targets if name in statuses}
         able = tuple(
-            name for name, status in answered.items()
+            name
+            for name, status in answered.items()
             if status.base_index is None or status.applied_index != status.base_index
-        )  # fmt: skip
+        )
         if not able:
             return Skip(f"{', '.join(plan.targets)} does not respond, or has nothing new to snapshot", passing=True)
         active.notes(MembershipNotes).bases.update({name: statuses[name].base_index for name in able})

@@ -15,9 +15,12 @@ OFTEN = 0.05
 """Only types with at least this share of all messages are hit: rarer ones may not occur again."""
 PROBE_WAIT_S = 3.0
 WAYS: tuple[dict[str, Any], ...] = (
-    {"loss": 0.5}, {"loss": 1.0}, {"delay_ms": 300.0, "jitter_ms": 250.0}, {"duplicate": 0.5},
+    {"loss": 0.5},
+    {"loss": 1.0},
+    {"delay_ms": 300.0, "jitter_ms": 250.0},
+    {"duplicate": 0.5},
     {"delay_ms": 200.0, "reorder": 0.5},
-)  # fmt: skip
+)
 
 
 @dataclass(frozen=True)

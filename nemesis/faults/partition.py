@@ -111,13 +111,22 @@ class Partition(Fault):
 
 preset("isolate-leader", "Cut the leader off from all other nodes", Partition("leader", "isolate"), phase=0.44)
 preset("halves", "Split the cluster in two halves", Partition("all", "halves"), phase=0.54)
-preset("one-way", "Cut one direction only: the leader cannot send, or a node cannot receive",
-       Partition("leader", "mute"), Partition("one", "deaf"), phase=0.5)  # fmt: skip
+preset(
+    "one-way",
+    "Cut one direction only: the leader cannot send, or a node cannot receive",
+    Partition("leader", "mute"),
+    Partition("one", "deaf"),
+    phase=0.5,
+)
 preset("ring", "Let each node reach a different majority", Partition("all", "ring"), phase=0.6)
 preset("bridge", "Split the cluster in two halves that only one node can reach", Partition("all", "bridge"), phase=0.58)
 preset("minority", "Cut a random minority off from the other nodes", Partition("all", "minority"), phase=0.38)
-preset("random-cuts", "Cut each direction of each link with a probability of one half",
-       Partition("all", "random"), phase=0.64)  # fmt: skip
+preset(
+    "random-cuts",
+    "Cut each direction of each link with a probability of one half",
+    Partition("all", "random"),
+    phase=0.64,
+)
 
 
 def split(sides: Iterable[Sequence[str]]) -> dict[str, frozenset[str]]:

@@ -98,10 +98,20 @@ class Kill(StateFault):
 preset("kill-leader", "Kill the leader with SIGKILL, then restart it", Kill("leader"), phase=0.0)
 preset("kill-all", "Kill all nodes at once, then restart them", Kill("all"), phase=0.12)
 preset("lose-quorum", "Kill just enough nodes to lose the quorum, then restart them", Kill("lose-quorum"), phase=0.32)
-preset("crash-after-append", "Crash the leader right after it appends an entry, before any follower can respond",
-       Kill("leader"), trigger=Failpoint(place="after_append"), phase=0.05)  # fmt: skip
-preset("crash-before-reply", "Crash the leader after it commits a write, before it replies to the client",
-       Kill("leader"), trigger=Failpoint(place="before_reply"), phase=0.36)  # fmt: skip
+preset(
+    "crash-after-append",
+    "Crash the leader right after it appends an entry, before any follower can respond",
+    Kill("leader"),
+    trigger=Failpoint(place="after_append"),
+    phase=0.05,
+)
+preset(
+    "crash-before-reply",
+    "Crash the leader after it commits a write, before it replies to the client",
+    Kill("leader"),
+    trigger=Failpoint(place="before_reply"),
+    phase=0.36,
+)
 
 
 class CrashInWrite(Kill):

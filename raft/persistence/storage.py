@@ -4,7 +4,7 @@
     log/*.seg          see `segments`
     snapshot-<index>-<term>.snap    CRC and JSON; replaced like meta
 
-`Storage` is the interface; the simulator has its own implementation. Writes are carried out in order. When `carry_out`
+`Storage` is the interface; the simulator has its own implementation. Writes are carried out in order. When `execute`
 returns, all of them are durable. If it raises, the state of the disk is unknown, and the node must stop.
 """
 
@@ -31,7 +31,7 @@ class Storage(Protocol):
         """Return the stored state, after making the number of this boot durable. Raises Corrupt."""
         ...
 
-    def carry_out(self, writes: Sequence[Write]) -> None:
+    def execute(self, writes: Sequence[Write]) -> None:
         """Carry out these writes in order; they are durable on return. Raises OSError."""
         ...
 
@@ -117,7 +117,7 @@ class DiskStorage:
         return entries[at_base + 1 :]
 
     # -- writes --------------------------------------------------------------------------------------------------
-    def carry_out(self, writes: Sequence[Write]) -> None:
+    def execute(self, writes: Sequence[Write]) -> None:
         """Carry out a batch. The log is synced at the end, and before each change of metadata or snapshot."""
         reach = self.failpoints.reach
         for write in writes:

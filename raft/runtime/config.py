@@ -12,7 +12,7 @@ from typing import Any
 
 from ..settings import Settings
 from .failpoints import Failpoints
-from .network_conditions import Weather
+from .network_conditions import NetworkConditions
 
 Address = tuple[str, int]
 PLAIN_NAME = re.compile(r"[A-Za-z0-9._-]{1,100}")
@@ -42,7 +42,7 @@ class Config:
     seed: int | None = None
     """Seed of the election timeouts; default: random."""
     settings: Settings = field(default_factory=Settings)
-    weather: Weather | None = None
+    weather: NetworkConditions | None = None
     """For tests: how the network treats this node's messages."""
 
 
@@ -171,22 +171,22 @@ class _Reader:
             raise self.error(key, "names of letters, digits, '.', '_' and '-'", odd)
         return {name: self.address(f"{key}.{name}", address) for name, address in value.items()}
 
-    def weather(self) -> Weather | None:
+    def weather(self) -> NetworkConditions | None:
         value: Any = self.raw.get("weather")
         if value is None:
             return None
-        known = [item.name for item in dataclasses.fields(Weather)]
+        known = [item.name for item in dataclasses.fields(NetworkConditions)]
         if not isinstance(value, dict) or not set(value) <= set(known):
             raise self.error("weather", f"an object with {', '.join(known)}", value)
         for name in known[:3]:
             share = value.get(name, 0)
             if not isinstance(share, int | float) or isinstance(share, bool) or not 0 <= share <= 1:
                 raise self.error(f"weather.{name}", "a share from 0 to 1", share)
-        late = value.get("late_ms", list(Weather().late_ms))
+        late = value.get("late_ms", list(NetworkConditions().late_ms))
         if not isinstance(late, list) or len(late) != 2 or not all(type(part) is int for part in late):
             raise self.error("weather.late_ms", "[low, high] in milliseconds", late)
         loss, doubled, overtaken = (float(value.get(name, 0)) for name in known[:3])
-        return Weather(loss, doubled, overtaken, (late[0], late[1]))
+        return NetworkConditions(loss, doubled, overtaken, (late[0], late[1]))
 
     def setting(self, name: str) -> Any:
         """Return a setting, which must have the type of its default."""

@@ -46,16 +46,16 @@ class DiskThread:
                     break
                 more = self._queue.get()
             if batch:
-                self._carry_out(batch)
+                self._execute(batch)
             if more is None:
                 return
 
-    def _carry_out(self, batch: list[Write]) -> None:
+    def _execute(self, batch: list[Write]) -> None:
         """Carry out a batch and report the result. The core decides what an error means."""
         try:
             if self._error is not None:
                 raise self._error
-            self._storage.carry_out(batch)
+            self._storage.execute(batch)
         except Exception as error:  # if the thread died silently, the node would wait for ever
             if not isinstance(error, OSError):
                 log.exception("the storage broke")

@@ -20,7 +20,7 @@ class Sender(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Weather:
+class NetworkConditions:
     """Shares of messages, from 0 to 1. `late_ms`: the range of delays for late messages and duplicates."""
 
     loss: float = 0.0
@@ -32,7 +32,7 @@ class Weather:
 class RoughLinks:
     """Sends through unreliable links. `send` returns True for a lost message, too, as on a real network."""
 
-    def __init__(self, links: Sender, weather: Weather, rng: random.Random) -> None:
+    def __init__(self, links: Sender, weather: NetworkConditions, rng: random.Random) -> None:
         self._links = links
         self._weather = weather
         self._rng = rng

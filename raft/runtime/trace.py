@@ -38,9 +38,15 @@ class State(NamedTuple):
 def seen_of(server: Server) -> tuple[Any, ...]:
     """Return a tuple that is cheap to compare: if it has not changed, neither has the `State`."""
     return (
-        server.term, server.vote, server.role, server.commit_index, server.applied_index, server.durable_index,
-        server.log.version, server.configurations.current,
-    )  # fmt: skip
+        server.term,
+        server.vote,
+        server.role,
+        server.commit_index,
+        server.applied_index,
+        server.durable_index,
+        server.log.version,
+        server.configurations.current,
+    )
 
 
 def state_of(server: Server) -> State:
@@ -48,9 +54,17 @@ def state_of(server: Server) -> State:
     log, members = server.log, server.configuration
     durable = server.durable_index
     return State(
-        server.term, server.vote, server.role, server.commit_index, server.applied_index, log.last, log.base,
-        (durable, log.term_at(durable)), members.voters, members.learners,
-    )  # fmt: skip
+        server.term,
+        server.vote,
+        server.role,
+        server.commit_index,
+        server.applied_index,
+        log.last,
+        log.base,
+        (durable, log.term_at(durable)),
+        members.voters,
+        members.learners,
+    )
 
 
 def state_changes(before: State | None, state: State) -> dict[str, Any]:

@@ -143,9 +143,15 @@ class LineTracer(Tracer):
             self.all_applied()
         server = self.server
         seen = (
-            server.term, server.vote, server.role, server.commit_index, server.applied_index, server.durable_index,
-            server.log.version, server.configurations.current,
-        )  # fmt: skip
+            server.term,
+            server.vote,
+            server.role,
+            server.commit_index,
+            server.applied_index,
+            server.durable_index,
+            server.log.version,
+            server.configurations.current,
+        )
         self.events.append(text if seen == self._seen else text + self._changes(seen))
 
     def _changes(self, seen: tuple[Any, ...]) -> str:

@@ -127,9 +127,7 @@ def _pair(both: Any) -> tuple[int, int]:
 
 def _decode_append_reply(f: dict[str, Any]) -> AppendReply:
     term, index = (None, 0) if f["ok"] else f["conflict"]
-    return AppendReply(
-        f["id"], f["from"], f["to"], f["term"], f["ok"], f["idx"], f["payload"], term, index, f["round"]
-    )  # fmt: skip
+    return AppendReply(f["id"], f["from"], f["to"], f["term"], f["ok"], f["idx"], f["payload"], term, index, f["round"])
 
 
 _DECODE: dict[str, Callable[[dict[str, Any]], Message]] = {

@@ -45,7 +45,7 @@ class Table:
     """Breaks "lost-write" when a kill and a split come together, "stale-read" too when a pause does."""
 
     def __init__(self, *, flaky: bool = False, stop_after: int = 1 << 30) -> None:
-        self.carried_out: Counter[str] = Counter()
+        self.executed: Counter[str] = Counter()
         self.flaky = flaky
         self.stop_after = stop_after
         self.root: Path | None = None
@@ -66,11 +66,11 @@ class Table:
         steps = [Step(float(n), 1.0, kind, n, FAULTS[kind].draw(rng, n)) for n, kind in enumerate(kinds)]
         return Trial(seed, {}, Schedule(tuple(steps), seed))
 
-    def carry_out(self, trial: Trial) -> TrialResult:
-        number = sum(self.carried_out.values())
+    def execute(self, trial: Trial) -> TrialResult:
+        number = sum(self.executed.values())
         if number >= self.stop_after:
             raise KeyboardInterrupt
-        self.carried_out[trial.name] += 1
+        self.executed[trial.name] += 1
         kinds = {step.kind for step in trial.schedule.steps}
         broken = {"kill", "halves"} <= kinds and not (self.flaky and number % 3 == 0)
         alarms = ("lost-write", "stale-read") if broken and "pause-process" in kinds else ("lost-write",) * broken
@@ -104,8 +104,8 @@ def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tm
 
 def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Path) -> None:
     class Broken(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
-            return replace(super().carry_out(trial), valid=False, alarms=("lost-write",))
+        def execute(self, trial: Trial) -> TrialResult:
+            return replace(super().execute(trial), valid=False, alarms=("lost-write",))
 
     lines: list[str] = []
     hunt(tmp_path / "hunt", Broken(), say=lines.append).go_on(Limits(60, runs=1))
@@ -127,8 +127,8 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
         def draw(self, seed: int) -> Trial:
             return replace(super().draw(seed), options={"options": {"cloth": "red", "legs": "3"}, "nodes": 3})
 
-        def carry_out(self, trial: Trial) -> TrialResult:
-            result = super().carry_out(trial)
+        def execute(self, trial: Trial) -> TrialResult:
+            result = super().execute(trial)
             return result if "legs" in trial.options["options"] else replace(result, valid=True, alarms=())
 
     made = hunt(tmp_path / "hunt", Laid())
@@ -140,7 +140,7 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
 
 def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_path: Path) -> None:
     class Mute(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             return TrialResult(trial, "unknown", missing="none of 9 incr operations succeeded: there is no incr")
 
     made = hunt(tmp_path / "mute", Mute())
@@ -156,8 +156,8 @@ def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_
 class Rule(Table):
     """Breaks a rule of Raft, which its trials call by its number."""
 
-    def carry_out(self, trial: Trial) -> TrialResult:
-        result = super().carry_out(trial)
+    def execute(self, trial: Trial) -> TrialResult:
+        result = super().execute(trial)
         return replace(result, alarms=("I16", *result.alarms)) if result.alarms else result
 
 
@@ -174,8 +174,8 @@ def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: 
 
 def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_path: Path) -> None:
     class Polled(Rule):
-        def carry_out(self, trial: Trial) -> TrialResult:
-            result = super().carry_out(trial)
+        def execute(self, trial: Trial) -> TrialResult:
+            result = super().execute(trial)
             name = "I1" if trial.seed % 2 else "two-leaders-in-a-term"
             return replace(result, alarms=(name,) if result.alarms else ())
 
@@ -201,8 +201,8 @@ def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repea
 
 def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path) -> None:
     class Refusing(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
-            result = super().carry_out(trial)
+        def execute(self, trial: Trial) -> TrialResult:
+            result = super().execute(trial)
             if not result.alarms:
                 return result
             anomalies = tuple(
@@ -278,7 +278,7 @@ def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) ->
     while not made.findings:
         made.go_on(Limits(60, runs=made.runs + 1))
     (finding,) = made.findings
-    repeated = sum(testbed.carried_out.values()) - made.runs
+    repeated = sum(testbed.executed.values()) - made.runs
     assert finding.confirmed.tries == repeated == 1, "a hunt that ends repeats a new finding once"
     assert f"of {repeated} try" in finding.status
     assert "It has not been repeated yet" not in (finding.folder / "issue.md").read_text()
@@ -289,8 +289,8 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
     class Slow(Table):
         accused = 0
 
-        def carry_out(self, trial: Trial) -> TrialResult:
-            result = super().carry_out(trial)
+        def execute(self, trial: Trial) -> TrialResult:
+            result = super().execute(trial)
             if not result.alarms or (self.accused and not comes_back):
                 return replace(result, valid=True, alarms=())
             self.accused += 1
@@ -309,7 +309,7 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
     class Mistaken(Table):
         tried = 0
 
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             self.tried += 1
             raise UsageError("--workload: n0 does not speak lin-kv")
 
@@ -331,7 +331,7 @@ def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Pat
     again = hunt(tmp_path / "killed", second)
     assert again.went_on
     again.go_on(Limits(60, runs=70))
-    assert first.carried_out + second.carried_out == table.carried_out
+    assert first.executed + second.executed == table.executed
     assert again.runs == whole.runs == 70
     assert list(again.search.lines()) == list(whole.search.lines())
     assert [finding.best for finding in again.findings] == [finding.best for finding in whole.findings]
@@ -367,13 +367,13 @@ def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.Mo
 
 def test_trials_that_cannot_be_carried_out_end_the_hunt_only_in_a_row(tmp_path: Path) -> None:
     class Broken(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             if trial.seed % 3 == 0:
                 raise BackendError("the engine is gone")
-            return super().carry_out(trial)
+            return super().execute(trial)
 
     class Gone(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             raise BackendError("the engine is gone")
 
     made = hunt(tmp_path / "broken", Broken())
@@ -387,11 +387,11 @@ def test_a_hunt_outlasts_an_engine_that_is_away_for_minutes(tmp_path: Path, paus
     class Restarting(Table):
         away = 0
 
-        def carry_out(self, trial: Trial) -> TrialResult:
-            if self.carried_out.total() == 2 and self.away < 4:
+        def execute(self, trial: Trial) -> TrialResult:
+            if self.executed.total() == 2 and self.away < 4:
                 self.away += 1
                 raise BackendError("the engine is gone")
-            return super().carry_out(trial)
+            return super().execute(trial)
 
     made = hunt(tmp_path, Restarting())
     assert made.go_on(Limits(900, runs=4)) == "all runs done"
@@ -402,7 +402,7 @@ def test_a_hunt_outlasts_an_engine_that_is_away_for_minutes(tmp_path: Path, paus
 
 def test_a_hunt_that_never_ran_a_trial_does_not_wait(tmp_path: Path, pauses: list[float]) -> None:
     class Gone(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             raise BackendError("the engine is gone")
 
     with pytest.raises(BackendError, match="in a row"):
@@ -433,10 +433,10 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
     class Dying(Table):
         found = False
 
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             if self.found:
                 raise BackendError("the engine is gone")
-            result = super().carry_out(trial)
+            result = super().execute(trial)
             self.found = bool(result.alarms)
             return result
 
@@ -450,11 +450,11 @@ def test_a_hunt_that_cannot_go_on_still_prints_what_it_found(
 
 def test_a_signal_ends_it_and_the_trial_is_done_again(tmp_path: Path) -> None:
     class Ended(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
-            if len(self.carried_out) == 3:
+        def execute(self, trial: Trial) -> TrialResult:
+            if len(self.executed) == 3:
                 signal.raise_signal(signal.SIGINT)
                 raise EndedEarly("interrupted")
-            return super().carry_out(trial)
+            return super().execute(trial)
 
     made = hunt(tmp_path, Ended())
     assert made.go_on(Limits(60, runs=9)) == "SIGINT"
@@ -466,18 +466,18 @@ def test_a_signal_ends_it_and_the_trial_is_done_again(tmp_path: Path) -> None:
 
 def test_a_signal_that_a_run_takes_before_its_load_begins_ends_the_hunt_too(tmp_path: Path) -> None:
     class Signalled(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             with interruptible() as interruption:
-                if self.carried_out.total() == 3:
+                if self.executed.total() == 3:
                     try:
                         signal.raise_signal(signal.SIGTERM)
                     except Interrupted:
                         raise EndedEarly(f"interrupted by {interruption.by}") from None
-                return super().carry_out(trial)
+                return super().execute(trial)
 
     testbed = Signalled()
     assert hunt(tmp_path / "hunt", testbed).go_on(Limits(60, runs=9)) == "SIGTERM"
-    assert testbed.carried_out.total() == 3
+    assert testbed.executed.total() == 3
 
 
 def test_the_same_question_goes_on_and_another_one_begins_anew(tmp_path: Path) -> None:
@@ -507,7 +507,7 @@ def test_a_hunt_that_was_killed_during_its_first_run_is_continued(tmp_path: Path
     during_the_run: dict[str, Any] = {}
 
     class Killed(Table):
-        def carry_out(self, trial: Trial) -> TrialResult:
+        def execute(self, trial: Trial) -> TrialResult:
             during_the_run.update(store.read_json(folder / HUNT))
             raise KeyboardInterrupt
 

@@ -15,8 +15,8 @@ import pytest
 
 from capsize.campaign.batches import Groups
 from capsize.campaign.hunt.loop import Hunt, Limits
-from capsize.campaign.hunt.never_succeeded import RUNS, Fruitless
-from capsize.campaign.testbeds.fingerprint import GONE, stamp_of, why_gone
+from capsize.campaign.hunt.never_succeeded import RUNS, NeverSucceeded
+from capsize.campaign.testbeds.fingerprint import GONE, fingerprint_of, why_gone
 from capsize.campaign.testbeds.simulated import close, simulated_core
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess
@@ -50,7 +50,7 @@ def core(tmp_path: Path) -> Iterator[Core]:
 
 
 def test_a_kind_of_request_is_accused_after_several_runs_and_only_if_no_run_had_a_success() -> None:
-    vain, counted = replace(RESULT, fruitless=("cas", "members")), Fruitless({})
+    vain, counted = replace(RESULT, fruitless=("cas", "members")), NeverSucceeded({})
     counted.add(replace(RESULT, succeeded=("cas",)))
     for _ in range(RUNS):
         assert counted.accused(vain) is None
@@ -109,12 +109,12 @@ def test_a_finding_that_a_corrected_driver_does_not_show_is_gone(
 def test_the_driver_is_blamed_only_if_it_changed_or_capsize_did_not(tmp_path: Path) -> None:
     module = tmp_path / "driver.wasm"
     module.write_bytes(b"one")
-    then = stamp_of(str(module))
+    then = fingerprint_of(str(module))
     older = {**then, "capsize": "earlier"}
     assert why_gone("stale-read", RESULT, older, then) == "gone since capsize or the driver changed"
     assert why_gone("stale-read", replace(RESULT, alarms=("stale-read",)), then, then) == ""
     module.write_bytes(b"two")
-    assert why_gone("stale-read", RESULT, older, stamp_of(str(module))) == GONE
+    assert why_gone("stale-read", RESULT, older, fingerprint_of(str(module))) == GONE
 
 
 @pytest.mark.slow

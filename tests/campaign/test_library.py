@@ -35,7 +35,7 @@ class Stale:
     def draw(self, seed: int) -> Trial:
         return Trial(seed, {"workload": "kv"}, Schedule((), seed))
 
-    def carry_out(self, trial: Trial) -> TrialResult:
+    def execute(self, trial: Trial) -> TrialResult:
         return TrialResult(trial, False, ("lost-write",), evidence=f"run-{trial.name}")
 
     def command(self, trial: Trial, folder: Path) -> str:

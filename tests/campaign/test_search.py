@@ -33,7 +33,7 @@ class Table:
         )
         return Trial(seed, {"nodes": rng.randint(1, 7)}, Schedule(steps, seed))
 
-    def carry_out(self, trial: Trial) -> TrialResult:
+    def execute(self, trial: Trial) -> TrialResult:
         situations = f"size: {trial.options['nodes']} nodes", f"faults: {len(trial.schedule.steps)}"
         return TrialResult(trial, True, (), situations, 0.5)
 
@@ -75,7 +75,7 @@ def test_the_order_in_which_results_come_changes_nothing() -> None:
         trials = first.generation(number)
         assert len({trial.name for trial in trials}) == GENERATION
         assert trials == second.generation(number)
-        results = [table.carry_out(trial) for trial in trials]
+        results = [table.execute(trial) for trial in trials]
         first.learn(results)
         rng.shuffle(results)
         second.learn(results)
@@ -86,11 +86,11 @@ def test_an_interrupted_hunt_goes_on_as_if_nothing_had_happened() -> None:
     table = Table()
     whole, interrupted = Search(7, table), Search(7, table)
     for search in (whole, interrupted):
-        search.learn([table.carry_out(trial) for trial in search.generation(0)])
+        search.learn([table.execute(trial) for trial in search.generation(0)])
     resumed = Search(7, table)
     resumed.restore(list(interrupted.lines()))
     assert resumed.learned == 1
     assert resumed.generation(1) == whole.generation(1)
     for search in (whole, resumed):
-        search.learn([table.carry_out(trial) for trial in search.generation(1)])
+        search.learn([table.execute(trial) for trial in search.generation(1)])
     assert list(resumed.lines()) == list(whole.lines())

@@ -38,7 +38,7 @@ class Leaves:
     marks: Path
     harm: str = ""
 
-    def carry_out(self, name: str) -> str:
+    def execute(self, name: str) -> str:
         if self.harm:
             try:
                 (self.marks / self.harm).mkdir()
@@ -70,7 +70,7 @@ def said() -> list[str]:
 class Group:
     """Says to which process group its worker belongs."""
 
-    def carry_out(self, given: object) -> int:
+    def execute(self, given: object) -> int:
         return os.getpgrp()
 
 
@@ -148,7 +148,7 @@ def test_what_is_under_way_comes_in_order_and_nothing_more_is_begun(tmp_path: Pa
 class Profiled:
     """Tells whether Dask still looks at what its worker does."""
 
-    def carry_out(self, given: None) -> bool:
+    def execute(self, given: None) -> bool:
         from distributed import get_worker
 
         time.sleep(0.5)
@@ -166,7 +166,7 @@ def test_no_profiler_halts_a_worker(two: DaskWorkers) -> None:
 class Waits:
     """Returns by which signal it was ended."""
 
-    def carry_out(self, given: object) -> str:
+    def execute(self, given: object) -> str:
         with interruptible() as interruption:
             interruption.wait(30)
             return interruption.by

@@ -19,7 +19,7 @@ from capsize.analysis.analyze import judge
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.digests import ReplicaDigests
-from capsize.checker.cluster.dumped import judge_logs
+from capsize.checker.cluster.dumped import check_dumped_logs
 from capsize.checker.cluster.polled import PolledState
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
@@ -30,7 +30,7 @@ from capsize.checker.online import PrefixChecker
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Validity, Verdict, gravest
 from capsize.workloads import WORKLOADS
@@ -153,9 +153,9 @@ def _said_by(checker: Checker, lines: Sequence[Line]) -> Validity:
 def dumped(dice: random.Random) -> list[str]:
     """Compare the judge of the logs of stopped nodes."""
     logs = random_logs(dice)
-    verdict = _safe(judge_logs(logs))
+    verdict = _safe(check_dumped_logs(logs))
     agreed(verdict, logs_are_right(logs), "dumped", [logs])
-    agreed(_safe(judge_logs(with_other_nodes(logs))), verdict, "dumped, told with other nodes,", [logs])
+    agreed(_safe(check_dumped_logs(with_other_nodes(logs))), verdict, "dumped, told with other nodes,", [logs])
     return [ANSWERS[verdict]]
 
 
@@ -214,7 +214,7 @@ def run(workload: str, dice: random.Random) -> list[str]:
         Path(folder, "run.json").write_text(json.dumps(about), encoding="utf-8")
         verdicts = {"judge": judge(Path(folder), budget=BUDGET)}
         for place in (Path(folder), path):
-            judged = judge_path(place, budget=BUDGET)
+            judged = analyze_path(place, budget=BUDGET)
             if judged.verdict is not None:
                 verdicts[f"check {place.name}"] = judged.verdict
             elif not cut or place != path:  # a file that is named must be whole

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsize.checker.budget import Budget
-from capsize.checker.cluster.crashed import judge_crashes
+from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.health import Health
-from capsize.checker.cluster.readmission import judge_readmission
+from capsize.checker.cluster.readmission import check_readmission
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.faults.membership import RemoveMember
@@ -28,7 +28,7 @@ def judged(words: Sequence[str]) -> Verdict:
         [event for number, word in enumerate(words) for event in _events(number, word, words)]
     )
     health = Health(list(dict.fromkeys(kinds)), NODES).check(history, Budget())
-    return merge("run", [health, judge_crashes(history), judge_readmission(history)])
+    return merge("run", [health, check_crashes(history), check_readmission(history)])
 
 
 def _events(number: int, word: str, words: Sequence[str]) -> list[dict[str, Any]]:

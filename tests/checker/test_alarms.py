@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.cluster.alarms import judge_alarms
+from capsize.checker.cluster.alarms import check_alarms
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -14,7 +14,7 @@ BAD, FINE = "[ERR] Error applying entries: last sequence mismatch\n", "[INF] Ser
 
 def judged(logs: dict[str, list[str]], *faults: dict[str, Any]) -> Verdict:
     events = [{"time_ns": 1, "process": "nemesis", "type": "info", **fault} for fault in faults]
-    return judge_alarms(logs, ALARMS, History.from_events(events))
+    return check_alarms(logs, ALARMS, History.from_events(events))
 
 
 def test_a_node_that_reports_wrong_data_is_an_anomaly() -> None:

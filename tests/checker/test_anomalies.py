@@ -15,7 +15,7 @@ from capsize.checker.explain.anomalies import counter_patterns, register_pattern
 from capsize.checker.explain.anomalies.case import Case, as_they_are
 from capsize.checker.explain.anomalies.phrases import short
 from capsize.checker.explain.context import Context
-from capsize.checker.explain.minimize.ddmin import Allowance, Item
+from capsize.checker.explain.minimize.ddmin import Item, SearchBudget
 from capsize.checker.explain.minimize.generic import matched, narrowed
 from capsize.checker.explain.minimize.registers import shrunk
 from capsize.checker.explain.proof import PATTERNS
@@ -381,8 +381,8 @@ def test_no_pattern_and_no_reduction_finds_anything_in_a_legal_history(name: str
         for one in found:
             assert one is None or not impossible([item.judged for item in one.items], one.judge), one
         until = dice.choice([None, *[op.ret for op in drawn if op.ret is not None]])
-        assert shrunk(tuple(drawn), model, until, Allowance(50_000)) is None
-        assert narrowed(tuple(drawn), model, until, Allowance(50_000)) is None
+        assert shrunk(tuple(drawn), model, until, SearchBudget(50_000)) is None
+        assert narrowed(tuple(drawn), model, until, SearchBudget(50_000)) is None
         if all(op.f in ("read", "get", "write", "put", "cas", "delete") for op in drawn):
             told = register_patterns.argue(replace(case, proof=as_they_are(case.happened)), model)
             assert told is None or name not in ("register", "cas-register", "kv"), told

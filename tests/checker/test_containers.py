@@ -17,7 +17,7 @@ from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models import MODELS, as_delivered
 from capsize.checker.online import PrefixChecker
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, Outcome, Value
@@ -83,7 +83,7 @@ def test_a_run_its_folder_its_file_and_the_early_stop_say_the_same(word: str, tm
         write_jsonl(history, file)
         right = possible(word, history)
         seen[right] += 1
-        by_run, by_file = (judge_path(path).verdict for path in (tmp_path, file))
+        by_run, by_file = (analyze_path(path).verdict for path in (tmp_path, file))
         checker = PrefixChecker(WORKLOADS[word](7, 4).judges()[0], every=1)
         for line in file.read_text().splitlines()[1:]:
             checker.event(json.loads(line))

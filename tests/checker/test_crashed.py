@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.cluster.crashed import judge_crashes
+from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.health import Health
 from capsize.diagnosis.root_cause import tell
 from capsize.history.columns import History
@@ -24,8 +24,8 @@ def line(f: str, at_s: float, value: dict[str, Any]) -> dict[str, Any]:
     return {"time_ns": int(at_s * S), "process": "nemesis", "type": "info", "f": f, "value": value}
 
 
-def ended(node: str, at_s: float, code: int | None = 1, last_words: str = BUG) -> dict[str, Any]:
-    return line("crash", at_s, {"node": node, "pid": 7, "code": code, "last_words": last_words})
+def ended(node: str, at_s: float, code: int | None = 1, crash_output: str = BUG) -> dict[str, Any]:
+    return line("crash", at_s, {"node": node, "pid": 7, "code": code, "last_words": crash_output})
 
 
 def fault(word: str, node: str, from_s: float, to_s: float, **more: Any) -> list[dict[str, Any]]:
@@ -35,13 +35,13 @@ def fault(word: str, node: str, from_s: float, to_s: float, **more: Any) -> list
 
 
 def judged(*lines: dict[str, Any]) -> Verdict:
-    return judge_crashes(History.from_events(lines))
+    return check_crashes(History.from_events(lines))
 
 
 def test_a_server_that_dies_while_it_is_cut_off_is_an_anomaly_with_its_last_words() -> None:
     """antietcd 1.3.1 under isolate-leader: two of three servers ended with this exception."""
     begin, end = fault("isolate-leader", "n2", 1, 5)
-    verdict = judged(begin, ended("n1", 2), ended("n3", 3, last_words="BUG: revision 977 not locked"), end)
+    verdict = judged(begin, ended("n1", 2), ended("n3", 3, crash_output="BUG: revision 977 not locked"), end)
     assert verdict.valid is False
     (crash,) = verdict.anomalies
     assert crash.name == "crashed"
@@ -61,7 +61,7 @@ def test_a_power_loss_before_a_crash_is_named_also_when_it_is_over() -> None:
 
 
 def test_two_causes_are_two_anomalies() -> None:
-    assert len(judged(ended("n1", 2), ended("n2", 3, last_words="panic: log is empty")).anomalies) == 2
+    assert len(judged(ended("n1", 2), ended("n2", 3, crash_output="panic: log is empty")).anomalies) == 2
 
 
 def test_without_a_crash_there_is_nothing_to_say() -> None:
@@ -69,7 +69,7 @@ def test_without_a_crash_there_is_nothing_to_say() -> None:
 
 
 @pytest.mark.parametrize(
-    ("code", "last_words", "axis", "word"),
+    ("code", "crash_output", "axis", "word"),
     [
         (-9, BUG, Axis.HARNESS, "by signal 9, which came from outside"),
         (137, BUG, Axis.HARNESS, "by signal 9"),
@@ -79,9 +79,9 @@ def test_without_a_crash_there_is_nothing_to_say() -> None:
     ],
 )
 def test_an_end_that_may_have_come_from_outside_is_unknown(
-    code: int | None, last_words: str, axis: Axis, word: str
+    code: int | None, crash_output: str, axis: Axis, word: str
 ) -> None:
-    verdict = judged(ended("n1", 2, code, last_words))
+    verdict = judged(ended("n1", 2, code, crash_output))
     assert verdict.valid == "unknown"
     assert word in verdict.axes[axis].because[0]
 
@@ -118,7 +118,7 @@ def crash_at_restart(code: int) -> History:
 
 
 def test_a_crash_after_a_power_loss_names_the_files_that_were_cut() -> None:
-    (anomaly,) = judge_crashes(crash_at_restart(1)).anomalies
+    (anomaly,) = check_crashes(crash_at_restart(1)).anomalies
     files = "data/node-id (from 36 to 0 bytes) and data/raft.db (from 900 to 800 bytes)"
     assert f"The last power loss of n1 cut {files}." in anomaly.because
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsize.checker.cluster.dumped import Entry, judge_logs
+from capsize.checker.cluster.dumped import Entry, check_dumped_logs
 from capsize.history.verdict import Verdict
 
 
@@ -14,7 +14,7 @@ def judged(*logs: str) -> Verdict:
     for number, log in enumerate(logs, start=1):
         words = enumerate(log.split(), start=1)
         held[f"n{number}"] = [{"index": index, "term": int(word[0]), "digest": word[1:]} for index, word in words]
-    return judge_logs(held)
+    return check_dumped_logs(held)
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_logs_that_differ_below_an_entry_they_share_do_not_match(logs: tuple[str
 
 def test_a_digest_of_true_is_not_the_digest_1() -> None:
     logs = {"n1": [{"index": 1, "term": 2, "digest": True}], "n2": [{"index": 1, "term": 2, "digest": 1}]}
-    assert judge_logs(logs).valid is False
+    assert check_dumped_logs(logs).valid is False
 
 
 def test_without_logs_there_is_nothing_to_say() -> None:

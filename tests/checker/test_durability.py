@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsize.checker.cluster.durability import Synced, judge_durability
+from capsize.checker.cluster.durability import Synced, check_durability
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -32,7 +32,7 @@ def judged(
         f"n{number}": Synced.of([(done * MS, written * MS) for done, written in disk])
         for number, disk in enumerate(disks, 1)
     }
-    return judge_durability(History.from_events(events), synced, promised=promised)
+    return check_durability(History.from_events(events), synced, promised=promised)
 
 
 def test_a_write_that_one_of_three_had_synced_was_acknowledged_too_early() -> None:

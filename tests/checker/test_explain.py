@@ -11,7 +11,7 @@ import pytest
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explain, explained
 from capsize.checker.explain.context import Context
-from capsize.checker.explain.minimize.ddmin import Allowance
+from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.explain.minimize.registers import shrunk
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
@@ -182,7 +182,7 @@ def test_a_possible_history_is_never_explained() -> None:
     near_miss = [op(1, "write", 17, 10, 12), op(2, "write", 18, 20, 32), op(3, "read", None, 30, 31, 17)]
     told = retold(*near_miss)
     assert told.because == ("engine",)
-    assert shrunk(list(History.of(near_miss)), CAS, None, Allowance(10_000)) is None
+    assert shrunk(list(History.of(near_miss)), CAS, None, SearchBudget(10_000)) is None
 
 
 def test_the_proof_may_not_leave_out_a_writer_of_what_it_reads() -> None:
@@ -193,7 +193,7 @@ def test_the_proof_may_not_leave_out_a_writer_of_what_it_reads() -> None:
         op(3, "read", None, 7, 8, 17),
     ]
     assert impossible([item for item in everything if item.process != 4], CAS)
-    assert shrunk(list(History.of(everything)), CAS, None, Allowance(10_000)) is None
+    assert shrunk(list(History.of(everything)), CAS, None, SearchBudget(10_000)) is None
 
 
 def test_other_models_are_argued_plainly_from_a_witness_the_oracle_shrank() -> None:
@@ -317,7 +317,7 @@ def test_whatever_is_explained_is_impossible_and_so_is_the_history(seed: int) ->
         operations.append(op(process if outcome != "info" else 50 + number, f, value, call, ret, result, outcome))
     history = History.of(operations)
     truly = decide_wgl(history, CAS, Budget())
-    assert (shrunk(tuple(history), CAS, None, Allowance(50_000)) is not None) is isinstance(truly, Illegal)
+    assert (shrunk(tuple(history), CAS, None, SearchBudget(50_000)) is not None) is isinstance(truly, Illegal)
     if not isinstance(truly, Illegal):
         return
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS)

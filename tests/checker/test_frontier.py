@@ -13,7 +13,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable, frontier
 from capsize.checker.linearizability.automaton import Automaton, register_automaton, string_automaton
 from capsize.checker.linearizability.encoding import encode
-from capsize.checker.linearizability.frontier import BEAMS, Frontier, judge_frontier
+from capsize.checker.linearizability.frontier import BEAMS, Frontier, check_frontier
 from capsize.checker.linearizability.kernels import frontier as frontier_kernel
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.linearizability.wgl import decide_wgl
@@ -37,7 +37,7 @@ def judged(text: str, budget: Budget | None = None) -> Outcome:
     built = automaton(history(text))
     assert built is not None
     assert not built.impossible
-    return judge_frontier(built, budget or Budget(), compiled=False)
+    return check_frontier(built, budget or Budget(), compiled=False)
 
 
 def test_a_write_seen_twice_with_another_in_between_needs_two_writes() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 
 READ = ":f :read, :value nil"
 
@@ -32,7 +32,7 @@ def judged(tmp_path: Path, operations: tuple[str, ...], **by: Any) -> str:
     """Return the verdict with the names of the anomalies, or the error."""
     path = tmp_path / "history.edn"
     path.write_text(edn(*operations), encoding="utf-8")
-    judgement = judge_path(path, **by)
+    judgement = analyze_path(path, **by)
     if judgement.verdict is None:
         return judgement.error
     return " ".join([judgement.word, *(anomaly.name for anomaly in judgement.verdict.anomalies)])

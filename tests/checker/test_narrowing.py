@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.explain.minimize.ddmin import Allowance
+from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.explain.minimize.generic import narrowed
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Illegal, Legal
@@ -25,7 +25,7 @@ BUDGET = Budget(steps=100_000)
 
 
 def smallest(operations: Sequence[Operation], model: Model[Any], steps: int = 50_000) -> list[Operation]:
-    return [item.judged for item in narrowed(operations, model, None, Allowance(steps)) or ()]
+    return [item.judged for item in narrowed(operations, model, None, SearchBudget(steps)) or ()]
 
 
 def witness(text: str, model: Model[Any]) -> list[str]:

@@ -101,7 +101,7 @@ def test_every_workload_can_be_watched_key_by_key(name: str) -> None:
 
 
 def test_what_is_remembered_has_a_bound_and_a_key_that_comes_back_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.checker.online.KEPT_MOST", 100)
+    monkeypatch.setattr("capsize.checker.online.MAX_KEPT", 100)
     checker = PrefixChecker(Register(), every=8)
     for number in range(400):
         key, at = number // 10, 20 * number

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.liveness.progress import judge_progress
+from capsize.checker.liveness.progress import check_progress
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 
@@ -64,7 +64,7 @@ def judged(*parts: Events, nodes: Sequence[str] = NODES, **terms: Any) -> Verdic
     events = line("liveness", 0, **({"election_s": 2.0, "declared": True, "recovery_s": 30.0} | terms))
     events += line("phase", 30, phase="recover") + line("phase", 70, phase="done")
     events += [event for part in parts for event in part]
-    return judge_progress(History.from_events(sorted(events, key=lambda event: event["time_ns"])), nodes, ["read"])
+    return check_progress(History.from_events(sorted(events, key=lambda event: event["time_ns"])), nodes, ["read"])
 
 
 def stalled(nodes: Sequence[str] = ("n2", "n3"), **measured: Any) -> Events:
@@ -93,7 +93,7 @@ def test_a_majority_that_serves_after_an_election_is_valid() -> None:
 
 def test_a_run_of_an_earlier_release_is_not_judged() -> None:
     history = History.from_events(sorted(CUT + stalled(), key=lambda event: event["time_ns"]))
-    assert judge_progress(history, NODES, ["read"]).axes == {}
+    assert check_progress(history, NODES, ["read"]).axes == {}
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from capsize.checker.cluster.unsynced_files import Unsynced, judge_promises
+from capsize.checker.cluster.unsynced_files import Unsynced, check_synced_files
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -16,7 +16,7 @@ VOTES = {"data/*/tav.idx": "its term and vote"}
 
 def judged(*changes: Unsynced, faults: tuple[dict[str, Any], ...] = ()) -> Verdict:
     events = [{"process": "nemesis", "type": "info", **fault} for fault in faults]
-    return judge_promises(History.from_events(events), changes, VOTES)
+    return check_synced_files(History.from_events(events), changes, VOTES)
 
 
 def change(node: str = "n2", file: str = "data/nats/group/tav.idx") -> Unsynced:

@@ -6,7 +6,7 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
-from capsize.checker.cluster.readmission import judge_readmission
+from capsize.checker.cluster.readmission import check_readmission
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 
@@ -21,7 +21,7 @@ def history(*lines: tuple[str, dict[str, Any]]) -> History:
 
 
 def judged(*lines: tuple[str, dict[str, Any]]) -> Verdict:
-    return judge_readmission(history(*lines))
+    return check_readmission(history(*lines))
 
 
 def test_a_run_in_which_every_member_came_back_has_no_finding() -> None:

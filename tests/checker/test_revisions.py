@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.workloads.revisions import judge_revisions
+from capsize.checker.workloads.revisions import check_revisions
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -19,7 +19,7 @@ def judged(*operations: tuple[int, int, str, int]) -> Verdict:
             {**about, "type": "invoke", "time_ns": began},
             {**about, "type": "ok", "time_ns": ended, "result": None, "meta": meta},
         ]
-    return judge_revisions(History.from_events(sorted(events, key=lambda event: event["time_ns"])))
+    return check_revisions(History.from_events(sorted(events, key=lambda event: event["time_ns"])))
 
 
 def test_an_answer_from_before_an_acknowledged_write_is_too_old() -> None:

@@ -13,7 +13,7 @@ from capsize.checker.linearizability.encoding import encode, slotted
 from capsize.checker.linearizability.kernels import unique
 from capsize.checker.linearizability.kernels.unique import ILLEGAL, NOT_UNIQUE, UNPLACED, VALID
 from capsize.checker.linearizability.outcome import Legal
-from capsize.checker.linearizability.unique import UniqueAnswer, judge_unique
+from capsize.checker.linearizability.unique import UniqueAnswer, check_unique
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
@@ -25,7 +25,7 @@ from .scripts import history
 def judged(text: str, *, compiled: bool = False) -> UniqueAnswer:
     encoded = encode(history(text), None)
     assert encoded is not None
-    return judge_unique(slotted(encoded[0]), compiled=compiled)
+    return check_unique(slotted(encoded[0]), compiled=compiled)
 
 
 def rule(text: str) -> str:
@@ -149,7 +149,7 @@ def disagreements(count: int, *, compiled: bool = False) -> int:
         encoded = encode(drawn, None)
         if encoded is None or not len(encoded[0]):
             continue
-        status = judge_unique(slotted(encoded[0]), compiled=compiled).status[0]
+        status = check_unique(slotted(encoded[0]), compiled=compiled).status[0]
         legal = isinstance(decide_wgl(drawn, CasRegister(), Budget()), Legal)
         wrong += (status == VALID and not legal) or (status == ILLEGAL and legal)
     return wrong

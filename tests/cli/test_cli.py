@@ -16,13 +16,13 @@ from capsize.campaign import RunOutcome, matrix
 from capsize.cli import invoke
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.commands.campaign import not_tested, table
-from capsize.cli.commands.run import as_text, carried_out
+from capsize.cli.commands.run import as_text, executed
 from capsize.cli.progress import Progress, line
 from capsize.cluster.fetch.announce import announced
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.store import write_json
-from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, gravest_code
+from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe_code
 from capsize.run.progress import RunProgress
 from capsize.run.runner import Finished, OnFinished
 
@@ -192,11 +192,11 @@ def test_the_lines_of_a_campaign_name_the_system_where_there_are_several() -> No
 
 
 def test_the_gravest_of_several_runs_decides() -> None:
-    assert gravest_code([0, 2, 0], 3) == 2
-    assert gravest_code([2, 1, 255], 3) == 1
-    assert gravest_code([0, 255, 2], 3) == 255
-    assert gravest_code([], 0) == 0
-    assert gravest_code([0, 0], 5) == 2
+    assert most_severe_code([0, 2, 0], 3) == 2
+    assert most_severe_code([2, 1, 255], 3) == 1
+    assert most_severe_code([0, 255, 2], 3) == 255
+    assert most_severe_code([], 0) == 0
+    assert most_severe_code([0, 0], 5) == 2
 
 
 def test_progress_is_plain_lines_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
@@ -217,11 +217,11 @@ def test_the_command_of_a_stored_campaign_names_its_seed(
 ) -> None:
     kept: list[str] = []
 
-    def carry_out(configs: list[RunConfig], store: Path, *, argv: list[str], **_: object) -> list[RunOutcome]:
+    def execute(configs: list[RunConfig], store: Path, *, argv: list[str], **_: object) -> list[RunOutcome]:
         kept[:] = [*argv, str(configs[0].seed)]
         return []
 
-    monkeypatch.setattr("capsize.cli.commands.campaign.carry_out", carry_out)
+    monkeypatch.setattr("capsize.cli.commands.campaign.execute", execute)
     words = ["campaign", "--backend", "local", "--store", str(tmp_path), *given]
     monkeypatch.setattr("sys.argv", ["capsize", *words])
     invoke(words)
@@ -274,7 +274,7 @@ def test_the_last_line_of_a_run_follows_the_removal_of_its_cluster(
 ) -> None:
     finished = judged(tmp_path, True)
 
-    def carry_out(config: RunConfig, store: Path, *, on_finished: OnFinished, **more: Any) -> Finished:
+    def execute(config: RunConfig, store: Path, *, on_finished: OnFinished, **more: Any) -> Finished:
         os.write(1, b"an adapter prints\n")
         on_finished(finished)
         out = capfd.readouterr().out
@@ -282,9 +282,9 @@ def test_the_last_line_of_a_run_follows_the_removal_of_its_cluster(
         assert "repeat" not in out
         return finished
 
-    monkeypatch.setattr("capsize.run.runner.run", carry_out)
+    monkeypatch.setattr("capsize.run.runner.run", execute)
     with Progress() as progress:
-        assert carried_out(finished.config, tmp_path, progress, as_json=False) == 0
+        assert executed(finished.config, tmp_path, progress, as_json=False) == 0
     assert capfd.readouterr().out.startswith("  repeat  capsize run")
 
 

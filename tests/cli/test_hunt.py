@@ -51,7 +51,7 @@ def test_a_planted_bug_is_found_made_small_written_up_and_repeated(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("capsize.campaign.shrink.simulated.TRIES_MOST", 10)
+    monkeypatch.setattr("capsize.campaign.shrink.simulated.MAX_TRIES", 10)
     assert invoke([*SIMULATED, "--opt", "mutant=quorum.minority", "--runs", "2", "--json"]) == 1
     hunt = capsys.readouterr()
     finding, *_ = json.loads(hunt.out)["findings"]

@@ -75,13 +75,13 @@ def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
 def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
     weak: int, code: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def carried_out(testbed: object, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
+    def executed(testbed: object, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
         for number, trial in enumerate(trials):
             sums = {"operations": 9, "faults": 0, "events": 0}
             valid: Validity = "unknown" if number < weak else True
             yield replace(result(trial.seed, valid=valid), figures=sums)
 
-    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", carried_out)
+    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", executed)
     assert invoke(["simulate", "--runs", "4", "--seed", "0"]) == code
     assert ("UNKNOWN" in capsys.readouterr().out) is (code == 2)
 
@@ -90,14 +90,14 @@ def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
 def test_after_ctrl_c_the_finished_runs_are_printed(
     valid: Validity, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def carried_out(testbed: object, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
+    def executed(testbed: object, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
         sums = {"operations": 9, "faults": 0, "events": 0}
         for trial in trials[:2]:
             found = result(trial.seed, *([] if valid else ["stale-read"]), valid=valid)
             yield replace(found, figures=sums)
         signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", carried_out)
+    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", executed)
     assert invoke(["simulate", "--runs", "9", "--seed", "0"]) == (2 if valid else 1)
     out = capsys.readouterr().out
     assert "2 simulated runs of the reference Raft, " in out
@@ -107,7 +107,7 @@ def test_after_ctrl_c_the_finished_runs_are_printed(
 class Endless:
     """A testbed of which only the first group of runs ends."""
 
-    def carry_out_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
+    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
         while trials[0].seed:
             signal.pause()
         return [result(trial.seed) for trial in trials]

@@ -117,7 +117,7 @@ def test_servers_may_finish_their_logs_unless_these_are_always_complete(backend:
         node.run(["sh", "-c", f'until [ "$(tail -n 1 {node.log_dir}/node.log)" = begun ]; do sleep 0.01; done'])
     cluster.stop()
     assert not any(node.process().alive for node in backend.nodes)
-    assert {cluster.last_words(node) for node in backend.nodes} == {"the end" if grace_s else "begun"}
+    assert {cluster.crash_output(node) for node in backend.nodes} == {"the end" if grace_s else "begun"}
 
 
 def test_a_cluster_is_ready_when_a_leader_is_known_and_a_write_was_accepted(backend: LocalBackend) -> None:

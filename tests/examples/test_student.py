@@ -73,7 +73,7 @@ def results(core: SimulatedCore, schedule: str, runs: int, **settings: str) -> I
         trial = core.draw(seed)
         if schedule:
             trial = replace(trial, schedule=load(EXAMPLE / "schedules" / f"{schedule}.json", ["n1", "n2", "n3"], ()))
-        yield core.carry_out(trial)
+        yield core.execute(trial)
 
 
 def run(check: ModuleType, *words: str) -> subprocess.CompletedProcess[str]:

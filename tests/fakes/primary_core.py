@@ -21,7 +21,7 @@ class Node:
         self.name, self.mistake = boot["name"], boot["settings"].get("mistake", "")
         self.data, self.done = dict(boot["disk"]), 0
 
-    def carry_out(self, request: list[Any]) -> list[Any]:
+    def execute(self, request: list[Any]) -> list[Any]:
         """Return the steps that answer a request, without the answer, and its result."""
         _, f, key, value = request
         old = self.data.get(key)
@@ -78,7 +78,7 @@ class Primary:
     def _request(self, node: Node, request: list[Any]) -> list[Any]:
         if node.name != 1:
             return [["send", 1, json.dumps(request), "Ask"]]
-        steps, result = node.carry_out(request)
+        steps, result = node.execute(request)
         return [*steps, ["reply", request[0], "ok", result]]
 
     def _message(self, node: Node, sender: int, data: str) -> list[Any]:
@@ -87,7 +87,7 @@ class Primary:
             return [["reply", message[0], "ok", message[1]]]
         if message[0] in node.data:  # the network doubled the request
             return []
-        steps, result = node.carry_out(message)
+        steps, result = node.execute(message)
         if steps:
             steps[0][1][message[0]] = True
         node.data[message[0]] = True

@@ -21,7 +21,7 @@ from capsize.simulator.judge import judge
 from capsize.simulator.run import Run, Settings
 from capsize.trace.events import TraceEvent, one_by_one
 
-MOST_SEEDS = 80
+MAX_SEEDS = 80
 LASTING = ("minority", "claim", "converges")
 
 
@@ -35,9 +35,9 @@ class Simulated:
     recorded: list[TraceEvent]
 
 
-def carried_out(start: Start) -> Simulated:
+def executed(start: Start) -> Simulated:
     """Carry out a run, and judge it."""
-    (run,) = SideBySide(ReferenceRaft).carry_out([start])
+    (run,) = SideBySide(ReferenceRaft).execute([start])
     recorded = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]
     return Simulated(run, judge(run), History.of(run.clients.history), recorded)
 
@@ -51,23 +51,23 @@ def simulated(bugs: Sequence[str], seed: int, *, lasting: bool = True, **chosen:
     """Return a drawn run of the mutants, perhaps with a chosen number of `nodes` or `operations`."""
     testbed = simulated_core("raft", fixed={"mutant": ",".join(bugs)}, **chosen)
     trial = testbed.draw(seed)
-    return carried_out(testbed.start(trial if lasting else healed_at_once(trial)))
+    return executed(testbed.start(trial if lasting else healed_at_once(trial)))
 
 
 def followed(bugs: Sequence[str], schedule: Schedule, nodes: int = 5) -> Simulated:
     """Return a run of some seconds with these faults."""
     last_s = max((step.at_s + step.duration_s for step in schedule.steps), default=1.0)
     settings = Settings(schedule.seed, nodes, last_s + 1, {"mutant": ",".join(bugs)}, schedule=schedule)
-    return carried_out(lambda handle: Run(settings, ReferenceRaft().about, handle=handle))
+    return executed(lambda handle: Run(settings, ReferenceRaft().about, handle=handle))
 
 
 def first_run(bug: str, wanted: Callable[[Anomaly], bool], since: int = 0) -> Simulated:
     """Return the first run, by seed (`since` which one), in which the mutant shows an anomaly that is `wanted`."""
-    for seed in range(since, since + MOST_SEEDS):
+    for seed in range(since, since + MAX_SEEDS):
         outcome = simulated([bug], seed)
         if any(map(wanted, outcome.verdict.anomalies)):
             return outcome
-    raise AssertionError(f"{bug} did not show in {MOST_SEEDS} runs")
+    raise AssertionError(f"{bug} did not show in {MAX_SEEDS} runs")
 
 
 def keep(outcome: Simulated, folder: Path) -> dict[str, Any]:

@@ -84,12 +84,12 @@ def apply():
         applied += 1
         request = log[applied]["request"]
         if request:
-            result = carry_out(request["body"])
+            result = execute(request["body"])
             if role == "leader":
                 answer(request, **result)
 
 
-def carry_out(body):
+def execute(body):
     kind, key = body["type"], body["key"]
     if kind == "write":
         store[key] = body["value"]
@@ -110,7 +110,7 @@ def on_request(message):
     elif role != "leader":
         answer(message, type="error", code=11, text="no leader is known")
     elif message["body"]["type"] == "read" and not THROUGH_LOG:
-        answer(message, **carry_out(message["body"]))
+        answer(message, **execute(message["body"]))
     else:
         log.append({"term": term, "request": message})
         replicate()

@@ -44,10 +44,10 @@ def find_trial(testbed, name) -> Trial:
     """Return the first generated run that shows the mutant, or else the first script."""
     for seed in range(MAX_SEEDS):
         trial = testbed.draw(seed)
-        if name == CLEAN or testbed.carry_out(trial).valid is False:
+        if name == CLEAN or testbed.execute(trial).valid is False:
             return trial
     for script in all_scripts():
-        for result in testbed.carry_out_all(plain_trials(testbed, named_script(script, "script"))):
+        for result in testbed.execute_all(plain_trials(testbed, named_script(script, "script"))):
             if result.valid is False:
                 return result.trial
     raise AssertionError(f"nothing shows {name}")

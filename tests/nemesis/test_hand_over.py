@@ -147,7 +147,7 @@ def simulated(mutant: str, seed: int) -> Any:
     ]
     schedule = parse(json.dumps({"steps": steps}), where="test")
     given = Settings(seed, 5, 7.0, {"mutant": mutant}, schedule=schedule)
-    (run,) = SideBySide(ReferenceRaft).carry_out([lambda handle: Run(given, ReferenceRaft().about, handle=handle)])
+    (run,) = SideBySide(ReferenceRaft).execute([lambda handle: Run(given, ReferenceRaft().about, handle=handle)])
     return run, judge(run)
 
 

@@ -21,7 +21,7 @@ from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import draw, parse
 from capsize.run.plan.planner import plan_run
-from capsize.simulator.nemesis import weather_of
+from capsize.simulator.nemesis import conditions_of
 
 USUAL = choose(["kill-leader", "partition", "pause-disk"])
 
@@ -299,7 +299,7 @@ SIMULATED_ONCE = """{"version": 1, "seed": 8, "steps": [
 def test_the_weather_of_old_simulated_schedules_is_the_same_weather_still() -> None:
     schedule = parse(SIMULATED_ONCE, where="old.json")
     assert [step.kind for step in schedule.steps] == ["power-loss", "partition", "shape"]
-    weather = weather_of(cast(Shaping, schedule.steps[-1].fault))
+    weather = conditions_of(cast(Shaping, schedule.steps[-1].fault))
     assert (weather.loss, weather.doubled, round(weather.late, 6), weather.late_ms) == (0.05, 0.1, 0.2, (20, 400))
     assert parse(schedule.to_text(), where="now.json") == schedule
 

@@ -22,7 +22,7 @@ class FullForAMoment:
     def recover(self) -> Recovered:
         return Recovered()
 
-    def carry_out(self, writes: Sequence[Write]) -> None:
+    def execute(self, writes: Sequence[Write]) -> None:
         if TERM in writes:
             self.thread.put([ENTRY])
             raise OSError("no space left")

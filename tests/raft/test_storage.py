@@ -34,9 +34,9 @@ def opened(path, **more):
 def written(tmp_path):
     """A data directory with term 3, a vote and ten entries; returns it and its newest segment."""
     storage, _ = opened(tmp_path)
-    storage.carry_out([PersistMeta(1, 3, "n2")])
+    storage.execute([PersistMeta(1, 3, "n2")])
     for index in range(1, 11):
-        storage.carry_out([AppendLog(index + 1, entries(index, index))])
+        storage.execute([AppendLog(index + 1, entries(index, index))])
     storage.close()
     (segment,) = (tmp_path / "log").glob("*.seg")
     return tmp_path, segment
@@ -63,7 +63,7 @@ def test_a_tail_torn_at_any_byte_is_cut_and_writing_goes_on_behind_it(written):
         storage, recovered = opened(path)
         assert recovered.entries == entries(1, 9)
         assert segment.stat().st_size == len(whole) - last
-        storage.carry_out([AppendLog(1, entries(10, 11))])
+        storage.execute([AppendLog(1, entries(10, 11))])
         storage.close()
         assert opened(path)[1].entries == entries(1, 11)
 
@@ -93,7 +93,7 @@ def test_of_what_was_written_together_a_crash_may_leave_the_later_part_alone(wri
     path, segment = written
     before = segment.stat().st_size
     storage, _ = opened(path)
-    storage.carry_out([AppendLog(1, entries(11, 14))])
+    storage.execute([AppendLog(1, entries(11, 14))])
     storage.close()
     damaged = bytearray(segment.read_bytes())
     damaged[before : before + 20] = bytes(20)
@@ -111,7 +111,7 @@ def test_what_a_killed_process_left_in_memory_is_synced_before_it_counts(written
 
 def test_damage_in_an_older_segment_is_refused(tmp_path):
     storage, _ = opened(tmp_path, segment_bytes=200)
-    storage.carry_out([AppendLog(1, entries(1, 30))])
+    storage.execute([AppendLog(1, entries(1, 30))])
     storage.close()
     segments = sorted((tmp_path / "log").glob("*.seg"))
     assert len(segments) > 3
@@ -145,7 +145,7 @@ def test_a_power_loss_between_two_removals_leaves_no_hole(tmp_path):
 
 def test_a_missing_segment_is_refused(tmp_path):
     storage, _ = opened(tmp_path, segment_bytes=200)
-    storage.carry_out([AppendLog(1, entries(1, 30))])
+    storage.execute([AppendLog(1, entries(1, 30))])
     storage.close()
     sorted((tmp_path / "log").glob("*.seg"))[2].unlink()
     with pytest.raises(Corrupt, match="hole"):
@@ -169,7 +169,7 @@ def test_a_log_without_metadata_is_refused(written):
 
 def test_cutting_and_appending_across_segments(tmp_path):
     storage, _ = opened(tmp_path, segment_bytes=200)
-    storage.carry_out([AppendLog(1, entries(1, 30)), TruncateLog(2, 12), AppendLog(3, entries(13, 20, term=2))])
+    storage.execute([AppendLog(1, entries(1, 30)), TruncateLog(2, 12), AppendLog(3, entries(13, 20, term=2))])
     storage.close()
     assert opened(tmp_path)[1].entries == entries(1, 12) + entries(13, 20, term=2)
 
@@ -177,7 +177,7 @@ def test_cutting_and_appending_across_segments(tmp_path):
 def test_a_snapshot_replaces_the_log_it_covers(tmp_path):
     storage, _ = opened(tmp_path, segment_bytes=200)
     snapshot = Snapshot(Position(20, 1), '{"state":1}')
-    storage.carry_out([AppendLog(1, entries(1, 30)), SaveSnapshot(2, snapshot), CompactLog(3, snapshot.base, False)])
+    storage.execute([AppendLog(1, entries(1, 30)), SaveSnapshot(2, snapshot), CompactLog(3, snapshot.base, False)])
     storage.close()
     _, recovered = opened(tmp_path)
     assert recovered.snapshot == snapshot
@@ -188,7 +188,7 @@ def test_a_snapshot_replaces_the_log_it_covers(tmp_path):
 def test_a_crash_between_snapshot_and_compaction_loses_nothing(tmp_path):
     storage, _ = opened(tmp_path)
     snapshot = Snapshot(Position(20, 1), "{}")
-    storage.carry_out([AppendLog(1, entries(1, 30)), SaveSnapshot(2, snapshot)])
+    storage.execute([AppendLog(1, entries(1, 30)), SaveSnapshot(2, snapshot)])
     storage.close()
     assert opened(tmp_path)[1].entries == entries(21, 30)
 
@@ -198,18 +198,18 @@ def test_a_crash_while_installing_a_snapshot_leaves_no_contradiction(tmp_path, l
     """The log of an older term ends before, at or behind the snapshot's base: it goes (openraft #559)."""
     storage, _ = opened(tmp_path)
     snapshot = Snapshot(Position(20, 5), "{}")
-    storage.carry_out([PersistMeta(1, 5, None), AppendLog(2, entries(1, length)), SaveSnapshot(3, snapshot)])
+    storage.execute([PersistMeta(1, 5, None), AppendLog(2, entries(1, length)), SaveSnapshot(3, snapshot)])
     storage.close()
     storage, recovered = opened(tmp_path)
     assert recovered.entries == ()
-    storage.carry_out([AppendLog(1, entries(21, 22, term=5))])
+    storage.execute([AppendLog(1, entries(21, 22, term=5))])
     storage.close()
     assert opened(tmp_path)[1].entries == entries(21, 22, term=5)
 
 
 def test_a_damaged_snapshot_is_refused(tmp_path):
     storage, _ = opened(tmp_path)
-    storage.carry_out([SaveSnapshot(1, Snapshot(Position(20, 1), '{"state":1}'))])
+    storage.execute([SaveSnapshot(1, Snapshot(Position(20, 1), '{"state":1}'))])
     (path,) = tmp_path.glob("snapshot-*")
     path.write_bytes(path.read_bytes()[:-1] + b"!")
     with pytest.raises(Corrupt, match="checksum"):
@@ -219,9 +219,9 @@ def test_a_damaged_snapshot_is_refused(tmp_path):
 def test_an_unfinished_snapshot_is_forgotten(tmp_path):
     points = Failpoints({"before_snapshot_rename": "error"})
     storage, _ = opened(tmp_path, failpoints=points)
-    storage.carry_out([AppendLog(1, entries(1, 5))])
+    storage.execute([AppendLog(1, entries(1, 5))])
     with pytest.raises(OSError, match="failpoint"):
-        storage.carry_out([SaveSnapshot(2, Snapshot(Position(3, 1), "{}"))])
+        storage.execute([SaveSnapshot(2, Snapshot(Position(3, 1), "{}"))])
     storage.close()
     _, recovered = opened(tmp_path)
     assert recovered.snapshot is None
@@ -233,7 +233,7 @@ def test_one_fsync_covers_many_entries(tmp_path, monkeypatch):
     storage, _ = opened(tmp_path)
     synced = []
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(descriptor))
-    storage.carry_out([AppendLog(n, entries(n, n)) for n in range(1, 101)])
+    storage.execute([AppendLog(n, entries(n, n)) for n in range(1, 101)])
     assert len(synced) <= 2  # the segment, and the directory it was created in
 
 
@@ -249,5 +249,5 @@ def test_without_fsync_nothing_is_synced(tmp_path, monkeypatch):
     synced = []
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(descriptor))
     storage, _ = opened(tmp_path, fsync=False)
-    storage.carry_out([PersistMeta(1, 1, "n1"), AppendLog(2, entries(1, 3))])
+    storage.execute([PersistMeta(1, 1, "n1"), AppendLog(2, entries(1, 3))])
     assert synced == []

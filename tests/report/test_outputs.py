@@ -57,7 +57,7 @@ def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 
     monkeypatch.setattr(runner, "open_real", place)
     monkeypatch.setattr(campaign, "where", lambda configs: "fake")
-    monkeypatch.setitem(campaign.carry_out.__kwdefaults__, "open_place", place)
+    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_place", place)
     monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
     return tmp_path / "store"
 
@@ -180,7 +180,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
 def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not_run(
     fake: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    works = campaign.carry_out.__kwdefaults__["open_place"]
+    works = campaign.execute.__kwdefaults__["open_place"]
 
     def place(made: RunPlan, label: str) -> Place:
         if made.config.seed == 6:
@@ -188,7 +188,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
         found: Place = works(made, label)
         return found
 
-    monkeypatch.setitem(campaign.carry_out.__kwdefaults__, "open_place", place)
+    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_place", place)
     junit, summary = tmp_path / "j.xml", tmp_path / "s.md"
     words = ["campaign", *RUN, "--runs", "2", "--faults", "none", "--store", str(fake), "--json", "--quiet"]
     monkeypatch.setattr(sys, "argv", ["capsize", *words])

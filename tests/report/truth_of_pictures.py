@@ -13,7 +13,7 @@ from watched import Inside, Watched, WatchedRun
 
 from capsize.history.formats import read_history
 from capsize.history.verdict import Verdict
-from capsize.report.html.anomaly.drawings import MOST_PICTURES, diagram_for
+from capsize.report.html.anomaly.drawings import MAX_PICTURES, diagram_for
 from capsize.report.html.anomaly.witness import shown_anomalies
 from capsize.report.html.sequence.selection import Traces
 from capsize.report.html.sequence.stepping import step_data
@@ -44,7 +44,7 @@ def diagrams(verdict: dict[str, Any], traces: Traces) -> list[Diagram]:
     """Return the diagram of the first anomaly of each name; those that clients saw come first."""
     order = Verdict.from_json(verdict).anomalies
     first = {anomaly.name: anomaly for anomaly in reversed(order)}
-    anomalies = sorted(first.values(), key=lambda one: (not one.operations, order.index(one)))[:MOST_PICTURES]
+    anomalies = sorted(first.values(), key=lambda one: (not one.operations, order.index(one)))[:MAX_PICTURES]
     shown = shown_anomalies(anomalies, traces.history, traces)
     return [made for one, its in zip(anomalies, shown, strict=True) if (made := diagram_for(one, its.bars, traces))]
 

@@ -152,6 +152,6 @@ def watched(bugs: list[str], seed: int, *, traces: bool = True, lasting: bool = 
                 run.after_event[self._name, self._boot, self._count] = state
 
     with patch.object(reference, "EventTracer", Tracer):
-        (run,) = SideBySide(reference.ReferenceRaft if traces else WithoutTrace).carry_out([start])
+        (run,) = SideBySide(reference.ReferenceRaft if traces else WithoutTrace).execute([start])
     recorded = [one for fact in run.facts for one in one_by_one(fact)]
     return Watched(run, judge(run), run.history(), recorded)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 
 from .edn_text import edn
 
@@ -39,7 +39,7 @@ def test_a_value_that_was_there_before_any_write_is_offered_as_the_first_one(
 ) -> None:
     path = tmp_path / "history.edn"
     path.write_text(text)
-    judgement = judge_path(path)
+    judgement = analyze_path(path)
     assert judgement.word == "INVALID"
     (note,) = judgement.notes
     (offered,) = re.findall(r"--model (.*)", note)
@@ -60,5 +60,5 @@ def test_a_value_that_was_there_before_any_write_is_offered_as_the_first_one(
 )
 def test_nothing_is_offered_that_would_not_explain_it(text: str, tmp_path: Path) -> None:
     (tmp_path / "history.edn").write_text(text)
-    judgement = judge_path(tmp_path / "history.edn")
+    judgement = analyze_path(tmp_path / "history.edn")
     assert (judgement.word, judgement.notes) == ("INVALID", ())

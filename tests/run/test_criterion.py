@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
-from capsize.cli.checking.path_result import Judgement, judge_path
+from capsize.cli.checking.path_result import PathResult, analyze_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation
@@ -23,10 +23,10 @@ ADDED: tuple[Line, ...] = ((0, "add", "0", "0"), (0, "add", "1", "1"))
 TAKEN_IN_TURN = ((0, "enqueue", "1", "1"), (0, "enqueue", "2", "2"), (1, "dequeue", "nil", "1"))
 
 
-def judged(folder: Path, text: str, **named: str) -> Judgement:
+def judged(folder: Path, text: str, **named: str) -> PathResult:
     path = folder / "history.edn"
     path.write_text(text)
-    return judge_path(path, **named)  # type: ignore[arg-type]
+    return analyze_path(path, **named)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
@@ -92,9 +92,9 @@ def test_a_queue_in_capsizes_own_format_says_so_where_it_promises_no_order(tmp_p
     operations = [Operation(0, "enqueue", None, number, 2 * number, 2 * number + 1, "ok") for number in (1, 2)]
     taken = Operation(1, "dequeue", None, None, 8, 9, "ok", 2)
     write_jsonl(History.of([*operations, taken]), path)
-    assert judge_path(path).word == "INVALID"
+    assert analyze_path(path).word == "INVALID"
     write_jsonl(History.of([*operations, replace(taken, meta={"delivery": "at-least-once"})]), path)
-    assert judge_path(path).word == "VALID"
+    assert analyze_path(path).word == "VALID"
 
 
 def test_operations_of_one_workload_alone_name_it(tmp_path: Path) -> None:
@@ -184,4 +184,4 @@ def test_a_read_of_nil_after_a_write_has_a_hint_in_jepsens_files_only(tmp_path: 
     operations = [Operation(0, "write", "x", 1, 0, 1, "ok"), Operation(1, "read", "x", None, 2, 3, "ok"),
                   Operation(1, "read", "x", None, 4, 5, "ok", 1)]  # fmt: skip
     write_jsonl(History.of(operations), tmp_path / "own.jsonl")
-    assert not any("Jepsen" in line for line in judge_path(tmp_path / "own.jsonl").lines())
+    assert not any("Jepsen" in line for line in analyze_path(tmp_path / "own.jsonl").lines())

@@ -22,13 +22,13 @@ from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
 from capsize.run.early_stop import EarlyStop
 
-from .test_runner import carry_out
+from .test_runner import execute
 
 
 def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
-    finished = carry_out(tmp_path, world, faults=("partition",), time_limit_s=60.0, stop_at_anomaly=True)
+    finished = execute(tmp_path, world, faults=("partition",), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.valid is False
     assert finished.verdict.exit_code == 1
     assert finished.verdict.axes[Axis.SAFETY].valid is False
@@ -56,7 +56,7 @@ def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_pa
 
 @pytest.mark.slow
 def test_a_valid_run_is_not_stopped(tmp_path: Path) -> None:
-    finished = carry_out(tmp_path, World(), faults=("partition",), time_limit_s=3.0, stop_at_anomaly=True)
+    finished = execute(tmp_path, World(), faults=("partition",), time_limit_s=3.0, stop_at_anomaly=True)
     assert finished.verdict.valid is True, finished.verdict.axes
     run = json.loads((finished.folder / "run.json").read_text())
     assert "stopped" not in run
@@ -66,7 +66,7 @@ def test_a_valid_run_is_not_stopped(tmp_path: Path) -> None:
 def test_without_the_option_the_load_goes_on_after_an_anomaly(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
-    finished = carry_out(tmp_path, world, faults=(), time_limit_s=3.0)
+    finished = execute(tmp_path, world, faults=(), time_limit_s=3.0)
     assert finished.verdict.valid is False
     assert "stopped" not in json.loads((finished.folder / "run.json").read_text())
     history = load_history(finished.folder / "history.jsonl")
@@ -89,7 +89,7 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
             return self.verdict
 
     monkeypatch.setattr(early_stop, "PrefixChecker", Suspicious)
-    finished = carry_out(tmp_path, World(), faults=(), time_limit_s=20.0, stop_at_anomaly=True)
+    finished = execute(tmp_path, World(), faults=(), time_limit_s=20.0, stop_at_anomaly=True)
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.SAFETY].valid is True
 

@@ -106,11 +106,11 @@ def test_a_campaign_passes_a_known_bug_and_still_sees_a_new_one(
     word: str,
     code: int,
 ) -> None:
-    def carry_out(configs: list[RunConfig], store: Path, **more: Any) -> Iterator[RunOutcome]:
+    def execute(configs: list[RunConfig], store: Path, **more: Any) -> Iterator[RunOutcome]:
         for config, anomalies in zip(configs, [(KNOWN,), last], strict=True):
             yield RunOutcome(config, replace(finished(tmp_path, *anomalies), config=config))
 
-    monkeypatch.setattr("capsize.cli.commands.campaign.carry_out", carry_out)
+    monkeypatch.setattr("capsize.cli.commands.campaign.execute", execute)
     assert invoke(["campaign", "--runs", "2", "--backend", "local", "--ignore", "old-reads"]) == code
     out = capfd.readouterr().out
     assert out.startswith(word)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation
@@ -49,7 +49,7 @@ def test_the_history_of_a_run_is_judged_as_that_run(run: Path, capsys: pytest.Ca
 def test_a_copy_of_the_history_has_no_evidence_but_itself(run: Path, tmp_path: Path) -> None:
     copy = tmp_path / "history.jsonl"
     copy.write_bytes((run / "history.jsonl").read_bytes())
-    judgement = judge_path(copy)
+    judgement = analyze_path(copy)
     assert (judgement.word, judgement.model, judgement.notes) == ("VALID", "register", ())
 
 
@@ -59,19 +59,21 @@ def test_a_model_that_is_named_judges_the_history_alone_and_says_so(
     assert invoke(["check", str(run / "history.jsonl"), "--model", "register"]) == 0
     out = capsys.readouterr().out
     assert f"note    only the history was judged; capsize check {run} judges the whole run" in out
-    assert judge_path(run / "history.jsonl", checker="register").word == "INVALID", "the run's own workload is the run"
+    assert analyze_path(run / "history.jsonl", checker="register").word == "INVALID", (
+        "the run's own workload is the run"
+    )
 
 
 def test_the_history_of_a_run_that_cannot_be_read_is_judged_alone(run: Path) -> None:
     (run / "run.json").write_text("{")
-    assert judge_path(run / "history.jsonl").word == "VALID"
+    assert analyze_path(run / "history.jsonl").word == "VALID"
 
 
 def test_a_run_whose_last_line_is_cut_has_one_verdict_too(run: Path) -> None:
     (run / "nodes" / "n1" / "raft-log.jsonl").unlink()
     with (run / "history.jsonl").open("a") as file:
         file.write('{"process":1,"ty')
-    assert [judge_path(path).word for path in (run, run / "history.jsonl")] == ["UNKNOWN", "UNKNOWN"]
+    assert [analyze_path(path).word for path in (run, run / "history.jsonl")] == ["UNKNOWN", "UNKNOWN"]
 
 
 def test_the_page_of_a_runs_history_shows_the_run(run: Path, tmp_path: Path) -> None:
@@ -92,7 +94,7 @@ def test_a_checker_that_breaks_has_judged_nothing_in_a_run_and_in_a_file(
     (tmp_path / "own_checkers.py").write_text(CHECKER)
     monkeypatch.syspath_prepend(tmp_path)
     for path in (run, run / "history.jsonl"):
-        judgement = judge_path(path, checker="own_checkers:breaks")
+        judgement = analyze_path(path, checker="own_checkers:breaks")
         assert judgement.word == "UNKNOWN"
         assert "the checker breaks broke: KeyError: 'nothing there' (own_checkers.py:5)" in "\n".join(judgement.lines())
-    assert judge_path(run / "history.jsonl", checker="own_checkers:accuses_nobody").word == "VALID"
+    assert analyze_path(run / "history.jsonl", checker="own_checkers:accuses_nobody").word == "VALID"

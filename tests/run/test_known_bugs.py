@@ -30,7 +30,7 @@ from capsize.report.html.page import render
 from capsize.report.issue import write_issue
 from capsize.report.text import problems
 from capsize.run.plan.planner import Place, RunPlan
-from capsize.run.runner import run as carry_out
+from capsize.run.runner import run as execute
 
 S = 10**9
 BUG = KnownBug("old-reads", "an old leader reads", "https://bugs.example/7", ("stale-read",))
@@ -154,7 +154,7 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
         return Place(cluster_of(world, plan.system), "fake: this is a test")
 
     config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)
-    finished = carry_out(config, tmp_path, open_place=place)
+    finished = execute(config, tmp_path, open_place=place)
     for text in (as_text(finished), render(finished.folder)):
         assert "the known bug old-reads: an old leader reads" in text
         assert "not checked: that leases last, because no node granted one" in text

@@ -27,7 +27,7 @@ ADAPTER = "fake_cluster:FakeSystem"
 FAULTS = ("kill-leader", "partition", "pause-disk")
 
 
-def carry_out(
+def execute(
     tmp_path: Path, world: World, *, able: tuple[str, ...] = ("processes", "network", "disks"),
     listener: ProgressListener | None = None, on_finished: OnFinished | None = None, **settings: Any,
 ) -> Finished:  # fmt: skip
@@ -43,7 +43,7 @@ def carry_out(
 
 def test_a_run_under_faults_is_valid_and_leaves_everything_in_the_store(tmp_path: Path) -> None:
     world = World()
-    finished = carry_out(tmp_path, world)
+    finished = execute(tmp_path, world)
     assert finished.verdict.valid is True, finished.verdict.axes
     assert finished.verdict.exit_code == 0
     health = finished.verdict.figures["health"]
@@ -71,7 +71,7 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
         return judge(folder, **given)
 
     monkeypatch.setattr("capsize.run.session.judge", judge_afterwards)
-    assert carry_out(tmp_path, world, faults=(), time_limit_s=1.0).verdict.valid is True
+    assert execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict.valid is True
 
 
 def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -92,7 +92,7 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
 
     monkeypatch.setattr("capsize.run.session.take_away", take_away)
     monkeypatch.setattr("capsize.run.session.SOON_S", 0.0)
-    finished = carry_out(
+    finished = execute(
         tmp_path, World(), faults=(), time_limit_s=1.0, listener=Watching(),
         on_finished=lambda finished: events.append(f"verdict {finished.verdict.valid}"),
     )  # fmt: skip
@@ -102,11 +102,11 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
 
 def test_a_cluster_may_take_as_long_to_start_as_to_recover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.run.session.READY_S", 0.0)
-    assert carry_out(tmp_path, World(), faults=(), recovery_timeout_s=20.0).verdict.valid is True
+    assert execute(tmp_path, World(), faults=(), recovery_timeout_s=20.0).verdict.valid is True
 
 
 def test_a_run_whose_evidence_is_missing_is_not_valid(tmp_path: Path) -> None:
-    finished = carry_out(tmp_path, World(), faults=())
+    finished = execute(tmp_path, World(), faults=())
     assert finished.verdict.valid is True
     path = finished.folder / "run.json"
     told = json.loads(path.read_text())
@@ -124,14 +124,14 @@ def test_a_run_whose_evidence_is_missing_is_not_valid(tmp_path: Path) -> None:
 
 def test_a_workload_that_asks_what_the_system_lacks_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(FakeSystem, "lacks", frozenset({"cas"}))
-    assert carry_out(tmp_path, World(), faults=()).verdict.valid is True
+    assert execute(tmp_path, World(), faults=()).verdict.valid is True
     with pytest.raises(Refused, match="set needs cas, which fake_cluster:FakeSystem lacks"):
-        carry_out(tmp_path, World(), faults=(), workload="set")
+        execute(tmp_path, World(), faults=(), workload="set")
 
 
 def test_after_a_run_nothing_is_held_and_every_process_runs(tmp_path: Path) -> None:
     world = World()
-    carry_out(tmp_path, world)
+    execute(tmp_path, world)
     assert not any(world.frozen.values())
     assert not any(world.drops.values())
 
@@ -139,7 +139,7 @@ def test_after_a_run_nothing_is_held_and_every_process_runs(tmp_path: Path) -> N
 def test_a_store_that_loses_writes_is_invalid_and_judging_again_says_the_same(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
-    finished = carry_out(tmp_path, world, faults=())
+    finished = execute(tmp_path, world, faults=())
     assert finished.verdict.valid is False
     assert finished.verdict.anomalies
     again = judge(finished.folder)
@@ -173,7 +173,7 @@ class InterruptsAt:
 
 
 def test_a_signal_during_the_final_reads_is_a_reason_of_the_verdict(tmp_path: Path) -> None:
-    finished = carry_out(tmp_path, World(), faults=(), time_limit_s=1.0, listener=InterruptsAt("final reads"))
+    finished = execute(tmp_path, World(), faults=(), time_limit_s=1.0, listener=InterruptsAt("final reads"))
     assert finished.verdict.valid == "unknown"
     assert "the run was interrupted (SIGINT)" in finished.verdict.axes[Axis.COVERAGE].because
 
@@ -181,14 +181,14 @@ def test_a_signal_during_the_final_reads_is_a_reason_of_the_verdict(tmp_path: Pa
 def test_a_run_whose_reads_saw_nothing_is_unknown(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"blind"}
-    finished = carry_out(tmp_path, world, faults=(), workload="register")
+    finished = execute(tmp_path, world, faults=(), workload="register")
     assert finished.verdict.valid is not True
 
 
 def test_a_fault_that_never_lands_makes_the_verdict_unknown(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"leaky"}  # the links stay open whatever the rules say
-    finished = carry_out(tmp_path, world, faults=("partition",))
+    finished = execute(tmp_path, world, faults=("partition",))
     assert finished.verdict.valid == "unknown"
     assert any("partition" in reason for reason in finished.verdict.axes[Axis.COVERAGE].because)
 
@@ -196,7 +196,7 @@ def test_a_fault_that_never_lands_makes_the_verdict_unknown(tmp_path: Path) -> N
 def test_a_host_that_vanishes_half_way_is_a_harness_finding_and_never_valid(tmp_path: Path) -> None:
     world = World()
     threading.Timer(1.2, lambda: world.gone.add("n5")).start()
-    finished = carry_out(tmp_path, world, faults=("halves",), time_limit_s=3.0)
+    finished = execute(tmp_path, world, faults=("halves",), time_limit_s=3.0)
     assert finished.verdict.valid is not True
     assert finished.verdict.axes[Axis.HARNESS].valid is False
     assert not any(world.drops[name] for name in world.names if name != "n5")
@@ -207,7 +207,7 @@ def test_a_process_that_ends_by_itself_is_noticed_during_the_load_and_started_ag
     world = World()
     world.code = 70
     threading.Timer(1.0, lambda: world.alive.update(n4=False)).start()
-    finished = carry_out(tmp_path, world, faults=(), time_limit_s=3.5)
+    finished = execute(tmp_path, world, faults=(), time_limit_s=3.5)
     assert finished.verdict.valid is False
     (crash,) = finished.verdict.anomalies
     assert crash.name == "crashed"
@@ -224,7 +224,7 @@ def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     monkeypatch.setattr(load, "REFUSED_ENOUGH", 2)
     world = World()
     world.bugs.add("leader-only")
-    finished = carry_out(tmp_path, world, faults=("halves",), time_limit_s=2.0)
+    finished = execute(tmp_path, world, faults=("halves",), time_limit_s=2.0)
     assert finished.verdict.valid is True, finished.verdict.axes
     reads = finished.verdict.figures["health"]["final_reads"]
     assert reads["answered"] * 4 == reads["refused"]
@@ -242,7 +242,7 @@ def test_nodes_that_are_taken_away_are_the_tools_trouble(tmp_path: Path, phase: 
                 world.gone.update(world.names)
                 world.alive = dict.fromkeys(world.names, False)
 
-    finished = carry_out(tmp_path, world, faults=(), time_limit_s=1.0, recovery_timeout_s=1.0, listener=TakesAway([]))
+    finished = execute(tmp_path, world, faults=(), time_limit_s=1.0, recovery_timeout_s=1.0, listener=TakesAway([]))
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.HARNESS].valid is False
     assert "n1: the host is gone" in finished.verdict.axes[Axis.HARNESS].because
@@ -258,7 +258,7 @@ def test_the_load_lasts_until_a_fault_has_found_its_target(tmp_path: Path) -> No
             for name in world.names[:3]:
                 world.frozen[name] = stalled
 
-    finished = carry_out(tmp_path, world, faults=("kill-leader",), time_limit_s=1.0, listener=ElectsLate([]))
+    finished = execute(tmp_path, world, faults=("kill-leader",), time_limit_s=1.0, listener=ElectsLate([]))
     assert finished.verdict.valid is True, finished.verdict.axes
     assert finished.verdict.figures["health"]["faults"]["kill-leader"]["landed"] >= 1
 
@@ -271,7 +271,7 @@ def test_why_a_run_could_not_start_is_kept_in_its_folder(tmp_path: Path, monkeyp
 
     monkeypatch.setattr("capsize.cluster.cluster.Cluster.wait_ready", fails)
     with pytest.raises(AdapterError, match="no disk"):
-        carry_out(tmp_path, World())
+        execute(tmp_path, World())
     (path,) = (tmp_path / "store").glob("register/*/run.json")
     assert json.loads(path.read_text())["error"].startswith("n1 has ended: no disk")
     assert (tmp_path / "store" / ".gitignore").read_text() == "*\n"
@@ -280,13 +280,13 @@ def test_why_a_run_could_not_start_is_kept_in_its_folder(tmp_path: Path, monkeyp
 def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path: Path) -> None:
     world = World()
     with pytest.raises(Refused, match=r"pause-disk needs disks, which fake cannot do here: no disks in a fake"):
-        carry_out(tmp_path, world, able=("processes", "network"))
+        execute(tmp_path, world, able=("processes", "network"))
     assert not world.orders
 
 
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
-    finished = carry_out(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
+    finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
     assert finished.verdict.valid is True, finished.verdict.axes
     assert heard.count("left out  pause-disk needs disks, which fake cannot do here: no disks in a fake") == 1
     told = json.loads((finished.folder / "run.json").read_text())
@@ -313,7 +313,7 @@ def test_the_default_faults_are_those_the_system_can_be_hit_by(monkeypatch: pyte
 
 
 def test_no_faults_is_a_run_too(tmp_path: Path) -> None:
-    finished = carry_out(tmp_path, World(), faults=(), time_limit_s=1.0)
+    finished = execute(tmp_path, World(), faults=(), time_limit_s=1.0)
     assert finished.verdict.valid is True
 
 
@@ -322,7 +322,7 @@ def test_an_operation_that_hangs_is_given_up_and_its_process_never_acts_again(tm
     world = World()
     threading.Timer(1.0, world.hang.clear).start()
     threading.Timer(3.0, world.hang.set).start()
-    finished = carry_out(tmp_path, world, faults=(), time_limit_s=4.0, timeout_s=0.2)
+    finished = execute(tmp_path, world, faults=(), time_limit_s=4.0, timeout_s=0.2)
     history = load_history(finished.folder / "history.jsonl")
     given_up = [op for op in history if op.error and "did not come back" in op.error]
     assert given_up
@@ -346,7 +346,7 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
 
     monkeypatch.setattr(Recorder, "_write", full)
     with pytest.raises(StoreError, match=r"disk is full; capsize check .* judges what was recorded"):
-        carry_out(tmp_path, world, time_limit_s=20.0)
+        execute(tmp_path, world, time_limit_s=20.0)
     assert time.monotonic() - began < 10
     assert world.destroyed
     assert not [thread.name for thread in threading.enumerate() if thread.name == "status-poller"]
@@ -357,7 +357,7 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
 def test_a_schedule_written_by_hand_is_followed(tmp_path: Path) -> None:
     path = tmp_path / "mine.json"
     path.write_text('{"steps": [{"at_s": 0.3, "duration_s": 0.5, "fault": {"fault": "kill", "target": "n4"}}]}')
-    finished = carry_out(tmp_path, World(), schedule=str(path))
+    finished = execute(tmp_path, World(), schedule=str(path))
     faults = finished.verdict.figures["health"]["faults"]
     assert faults == {"kill": {"intended": 1, "landed": 1, "skipped": 0, "failed": 0}}
     assert finished.verdict.valid is True, finished.verdict.axes

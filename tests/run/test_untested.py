@@ -21,14 +21,14 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.report.html.page import render
 from capsize.report.summary import markdown
 from capsize.report.text import not_tested
-from capsize.run.plan.planner import Place, RunPlan, as_it_runs, fit, plan_run
+from capsize.run.plan.planner import Place, RunPlan, fit, plan_for_ready_cluster, plan_run
 from capsize.run.plan.rare_states import unreached
 from capsize.run.runner import Finished, run
 
 SYSTEM = "fake_cluster:FakeSystem"
 
 
-def carry_out(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -> Finished:
+def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -> Finished:
     def place(plan: RunPlan, label: str) -> Place:
         cluster = cluster_of(world, plan.system, able)
         fit(plan, cluster.backend)
@@ -39,7 +39,7 @@ def carry_out(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...])
 
 
 def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> None:
-    finished = carry_out(tmp_path, World(), "kill", able=("processes", "network", "power"))
+    finished = execute(tmp_path, World(), "kill", able=("processes", "network", "power"))
     command = f"capsize run --system {SYSTEM} --workload register --faults partition,power-loss,pause-process"
     more = "--time-limit 18 --timeout 0.5 --mix turns"
     note = not_tested(finished.verdict)
@@ -55,7 +55,7 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
 def test_only_valid_runs_have_the_note(tmp_path: Path) -> None:
     world = World()
     world.bugs.add("blind")
-    verdict = carry_out(tmp_path, world, able=("processes",)).verdict
+    verdict = execute(tmp_path, world, able=("processes",)).verdict
     assert verdict.valid is not True
     assert verdict.figures["untested"]["faults"] == ["kill", "pause-process"]
     assert not_tested(verdict) == ""
@@ -64,7 +64,7 @@ def test_only_valid_runs_have_the_note(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> None:
     able = ("processes", "network")
-    runs = [carry_out(tmp_path, World(), fault, able=able) for fault in ("kill", "partition")]
+    runs = [execute(tmp_path, World(), fault, able=able) for fault in ("kill", "partition")]
     verdicts = [finished.verdict for finished in runs]
     assert "not tested: paused processes; 3 faults (add members" in untested_by_all(verdicts, runs[0].config)
 
@@ -106,7 +106,9 @@ def test_a_valid_run_says_that_no_client_read_from_a_replaced_leader() -> None:
 
 
 def test_every_leader_that_is_cut_off_stays_so_until_another_one_leads() -> None:
-    plan = as_it_runs(plan_run(RunConfig(seed=7, system=SYSTEM, faults=("partition", "isolate-leader", "halves"))))
+    plan = plan_for_ready_cluster(
+        plan_run(RunConfig(seed=7, system=SYSTEM, faults=("partition", "isolate-leader", "halves")))
+    )
     alone = [step for step in plan.schedule.steps if step.fault.target in ("leader", "leader-minority")]
     assert {step.fault.target for step in alone if step.kind == "partition"} == {"leader", "leader-minority"}
     assert "isolate-leader" in {step.kind for step in alone}

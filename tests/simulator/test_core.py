@@ -13,7 +13,7 @@ from capsize.errors import AdapterError, UsageError
 from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide, Start
 from capsize.simulator.drivers.core import Driver, about_from
-from capsize.simulator.drivers.determinism import carry_out_twice
+from capsize.simulator.drivers.determinism import execute_twice
 from capsize.simulator.judge import judge
 from capsize.simulator.run import Run, Settings
 
@@ -34,21 +34,21 @@ def starts(mistakes: list[str]) -> list[Start]:
 
 def test_a_program_that_dies_ends_only_the_run_that_killed_it() -> None:
     side = SideBySide(partial(Driver, PROGRAM))
-    runs = {run.seed: judge(run) for run in side.carry_out(starts(["", "exit", ""]))}
+    runs = {run.seed: judge(run) for run in side.execute(starts(["", "exit", ""]))}
     side.core.close()
     assert [runs[seed].valid for seed in range(3)] == [True, False, True]
     assert "exit code 1. the disk is full of bees" in runs[1].anomalies[0].because[0]
 
 
 def test_a_core_that_reads_a_clock_is_refused_with_the_first_difference() -> None:
-    assert carry_out_twice(partial(Driver, PROGRAM), starts(["", ""])) == ""
-    difference = carry_out_twice(partial(Driver, PROGRAM), starts(["", "clock"]))
+    assert execute_twice(partial(Driver, PROGRAM), starts(["", ""])) == ""
+    difference = execute_twice(partial(Driver, PROGRAM), starts(["", "clock"]))
     assert difference.startswith("seed 1 gives two different runs. At 0.")
     assert "'time': " in difference
 
 
 def test_a_program_that_dies_is_left_to_the_runs_that_follow() -> None:
-    assert carry_out_twice(partial(Driver, PROGRAM), starts(["", "exit"])) == ""
+    assert execute_twice(partial(Driver, PROGRAM), starts(["", "exit"])) == ""
 
 
 @pytest.mark.parametrize(

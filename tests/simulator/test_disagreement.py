@@ -74,7 +74,7 @@ def runs(mistake: str, seeds: Iterable[int]) -> Iterator[Run]:
         return Run(Settings(seed, 3, 6.0, core, Load(200, 100.0), schedule=power), about, handle=handle)
 
     try:
-        yield from side.carry_out(partial(start, seed) for seed in seeds)
+        yield from side.execute(partial(start, seed) for seed in seeds)
     finally:
         side.core.close()
 

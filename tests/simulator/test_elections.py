@@ -50,7 +50,7 @@ def test_the_verdict_says_how_two_nodes_could_lead_one_term(asks: bool, steps: s
     schedule: Schedule = parse(steps, where="test")
     settings = Settings(1, 3, 1.0, load=Load(1, 1.0), schedule=schedule)
     starts = [lambda handle: Run(settings, about_from(HELLO), handle=handle)]
-    (run,) = SideBySide(lambda: Generous(asks=asks)).carry_out(starts)
+    (run,) = SideBySide(lambda: Generous(asks=asks)).execute(starts)
     verdict = judge(run)
     (anomaly,) = (one for one in verdict.anomalies if one.name == "two-leaders-in-a-term")
     assert why in anomaly.because[0]

@@ -35,7 +35,7 @@ def test_the_storage_finds_what_it_wrote() -> None:
         files = SimulatedFiles(disk.data)
         storage = DiskStorage(Path("/raft"), segment_bytes=200, files=files)
         storage.recover()
-        storage.carry_out([write] if write else [])
+        storage.execute([write] if write else [])
         play(files, disk)
     recovered = DiskStorage(Path("/raft"), files=SimulatedFiles(disk.data)).recover()
     assert (recovered.boot, recovered.term, recovered.vote) == (7, 2, "n1")

@@ -35,7 +35,7 @@ def killing(target: str) -> Schedule:
 def judged(mutant: str, core: dict[str, Any] = CORE, **changes: Any) -> Verdict:
     settings = replace(BASE, core={**core, "mutant": mutant}, **changes)
     side = SideBySide(ReferenceRaft, width=1)
-    (run,) = side.carry_out([lambda handle: Run(settings, side.core.about, handle=handle)])
+    (run,) = side.execute([lambda handle: Run(settings, side.core.about, handle=handle)])
     return judge(run)
 
 

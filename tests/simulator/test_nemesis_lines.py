@@ -49,7 +49,7 @@ class Silent(Primary):
 def stuck() -> tuple[Run, Schedule]:
     schedule = parse(json.dumps({"steps": STEPS}), where="test")
     settings = Settings(1, 3, 2.0, {"mistake": ""}, Load(10, 200.0), schedule=schedule)
-    (run,) = SideBySide(Silent).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    (run,) = SideBySide(Silent).execute([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
     return run, schedule
 
 
@@ -93,7 +93,7 @@ def test_a_run_records_which_links_are_cut_and_which_nodes_do_not_run() -> None:
     ]
     schedule = parse(json.dumps({"steps": steps}), where="test")
     settings = Settings(1, 3, 1.0, {"mistake": ""}, Load(2, 20.0), schedule=schedule)
-    (run,) = SideBySide(Primary).carry_out([lambda handle: Run(settings, ABOUT, handle=handle)])
+    (run,) = SideBySide(Primary).execute([lambda handle: Run(settings, ABOUT, handle=handle)])
     cut = {"dropped": {"n1": ["n2", "n3"]}}
     assert [(line["time_ns"] / 1e9, line["value"]) for line in run.history().faults if line["f"] == "outages"] == [
         (0.1, cut), (0.2, {**cut, "paused": ["n2"]}), (0.3, {**cut, "down": ["n2"]}),
@@ -113,7 +113,7 @@ class Repeating(Primary):
 
 def test_each_of_several_messages_with_equal_data_is_recorded_as_arrived() -> None:
     settings = Settings(1, 3, 0.2, {"mistake": ""}, Load(0, 20.0))
-    (run,) = SideBySide(Repeating).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    (run,) = SideBySide(Repeating).execute([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
     hellos = [(fact.ev, fact.msg["id"]) for fact in run.facts if fact.msg.get("type") == "Hello"]
     assert hellos == [(word, name) for word in ("send", "recv") for name in "123"]
 
@@ -129,7 +129,7 @@ class Alone(Primary):
 
 def test_a_node_that_runs_until_the_end_is_not_reported_as_down_however_silent_it_is(tmp_path: Path) -> None:
     settings = Settings(1, 3, 0.5, load=Load(2, 10.0))
-    (run,) = SideBySide(Alone).carry_out([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
+    (run,) = SideBySide(Alone).execute([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
     simulated_store.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], tmp_path / "run")
     write_html(tmp_path / "run")
     page = (tmp_path / "run" / "report.html").read_text()

@@ -39,10 +39,10 @@ class Changing(Primary):
         return answer | {"state": {"role": "leader" if number % 64 == 1 else "follower", **self.term}}
 
 
-def carry_out(core: Primary, steps: list[dict[str, Any]], **more: Any) -> Run:
+def execute(core: Primary, steps: list[dict[str, Any]], **more: Any) -> Run:
     schedule = parse(json.dumps({"steps": steps}), where="test")
     settings = Settings(1, 3, 3.5, load=Load(5, 30.0), schedule=schedule, **more)
-    (run,) = SideBySide(lambda: core).carry_out([lambda handle: Run(settings, about_from(WITH_MEMBERS), handle=handle)])
+    (run,) = SideBySide(lambda: core).execute([lambda handle: Run(settings, about_from(WITH_MEMBERS), handle=handle)])
     return run
 
 
@@ -52,7 +52,7 @@ def states(run: Run) -> list[tuple[str, str]]:
 
 def test_a_removed_member_returns_under_its_number_unless_the_core_forbids_it() -> None:
     core = Changing()
-    run = carry_out(core, [REMOVE])
+    run = execute(core, [REMOVE])
     assert core.asked == [[1, 3], [1, 2, 3]]
     assert states(run) == [("remove-member", "healed")]
     assert all(node.up for node in run.nodes.values())
@@ -60,7 +60,7 @@ def test_a_removed_member_returns_under_its_number_unless_the_core_forbids_it() 
 
 def test_with_fresh_numbers_a_new_node_takes_its_place_and_the_old_one_runs_until_the_faults_end() -> None:
     core = Changing()
-    run = carry_out(core, [REMOVE, {**REMOVE, "at_s": 1.5}], fresh_numbers=True)
+    run = execute(core, [REMOVE, {**REMOVE, "at_s": 1.5}], fresh_numbers=True)
     assert core.asked[0] == [1, 3]
     assert core.asked[-1] == [1, 3, 4]
     assert not any(2 in members for members in core.asked)
@@ -72,7 +72,7 @@ def test_with_fresh_numbers_a_new_node_takes_its_place_and_the_old_one_runs_unti
 
 
 def test_a_node_whose_removal_is_not_confirmed_is_never_shut_down() -> None:
-    run = carry_out(Changing(None), [REMOVE], fresh_numbers=True)
+    run = execute(Changing(None), [REMOVE], fresh_numbers=True)
     assert run.nodes[2].up
 
 
@@ -89,7 +89,7 @@ def test_only_a_core_that_asks_for_it_gets_fresh_numbers() -> None:
     [("fail", "did not land", "were refused (the last with 'no snapshot yet')"), (None, "not proven", "got no answer")],
 )
 def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str | None, state: str, why: str) -> None:
-    run = carry_out(Changing(outcome), [], voters=2)
+    run = execute(Changing(outcome), [], voters=2)
     assert states(run) == [("add-member", state)]
     assert run.nemesis.landed == 0
     verdict = judge(run)
@@ -100,14 +100,14 @@ def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str 
 
 
 def test_a_kind_of_request_that_fails_only_under_faults_is_no_alarm() -> None:
-    run = carry_out(Changing("fail", until_us=3_500_000), [REMOVE])
+    run = execute(Changing("fail", until_us=3_500_000), [REMOVE])
     assert states(run) == [("remove-member", "did not land")]
     assert judge(run).valid is True
 
 
 def test_a_core_that_reports_roles_without_terms_is_not_accused_of_two_leaders_in_one() -> None:
     kill = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "kill", "target": "n1"}}
-    assert judge(carry_out(Changing(term=None), [kill])).valid is True
+    assert judge(execute(Changing(term=None), [kill])).valid is True
 
 
 class Anew(Primary):
@@ -135,4 +135,4 @@ class Anew(Primary):
     ],
 )
 def test_a_node_that_begins_anew_may_apply_everything_again(way: list[dict[str, Any]], valid: bool) -> None:
-    assert judge(carry_out(Anew(*way), [])).valid is valid
+    assert judge(execute(Anew(*way), [])).valid is valid

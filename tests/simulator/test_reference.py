@@ -15,7 +15,7 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.simulator.clients import Clients, Load
 from capsize.simulator.drivers.batch import SideBySide
-from capsize.simulator.drivers.determinism import carry_out_twice
+from capsize.simulator.drivers.determinism import execute_twice
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
 from capsize.simulator.run import Run, Settings
@@ -33,10 +33,10 @@ def start(
     return lambda handle: Run(given, ReferenceRaft().about, handle=handle, record=record)
 
 
-def carry_out(steps: list[dict[str, Any]], *mutants: str, **given: Any) -> tuple[Run, Verdict]:
+def execute(steps: list[dict[str, Any]], *mutants: str, **given: Any) -> tuple[Run, Verdict]:
     """Return the run and its verdict."""
     options = {**given.pop("options", {}), "mutant": ",".join(mutants)}
-    (run,) = SideBySide(ReferenceRaft).carry_out([start(steps, options=options, **given)])
+    (run,) = SideBySide(ReferenceRaft).execute([start(steps, options=options, **given)])
     return run, judge(run)
 
 
@@ -51,7 +51,7 @@ def test_it_survives_faults_and_all_of_rafts_rules_are_judged() -> None:
         {"at_s": 0.5 + 0.2 * n, "duration_s": 0.1, "fault": {"fault": word, "target": "one"}}
         for n, word in enumerate(words)
     ]
-    run, verdict = carry_out(steps, options={"snapshot_every": 5})
+    run, verdict = execute(steps, options={"snapshot_every": 5})
     assert verdict.valid is True, verdict.axes
     assert run.nemesis.landed == len(steps)
     judged = verdict.figures["raft-invariants"]["judged"]
@@ -60,7 +60,7 @@ def test_it_survives_faults_and_all_of_rafts_rules_are_judged() -> None:
 
 def test_the_same_events_give_the_same_answers() -> None:
     faults = [{"at_s": 0.7, "duration_s": 0.3, "fault": LEADER_CUT}]
-    assert carry_out_twice(ReferenceRaft, [start(faults), start([], seed=2)]) == ""
+    assert execute_twice(ReferenceRaft, [start(faults), start([], seed=2)]) == ""
 
 
 @pytest.mark.parametrize(
@@ -68,13 +68,13 @@ def test_the_same_events_give_the_same_answers() -> None:
 )
 def test_a_planted_bug_breaks_its_rule(mutant: str, rule: str) -> None:
     steps = [{"at_s": 0.5 + n / 3, "duration_s": 0.1, "fault": {"fault": "kill", "target": "all"}} for n in range(3)]
-    _, verdict = carry_out(steps, mutant)
+    _, verdict = execute(steps, mutant)
     assert rule in {anomaly.details.get("invariant") for anomaly in verdict.anomalies}
 
 
 def test_a_server_is_removed_and_added_again() -> None:
     steps = [{"at_s": 0.8, "duration_s": 0.5, "fault": {"fault": "remove-member", "target": "follower"}}]
-    run, verdict = carry_out(steps)
+    run, verdict = execute(steps)
     assert verdict.valid is True, verdict.axes
     leader = next(fact.node for fact in run.facts if fact.ev == "become_leader")
     members = [voters for voters, _ in groupby(fact.state.cfg for fact in run.facts if fact.node == leader)]
@@ -83,15 +83,15 @@ def test_a_server_is_removed_and_added_again() -> None:
 
 def test_a_node_that_stops_after_a_failed_write_is_no_finding() -> None:
     steps = [{"at_s": 0.8, "duration_s": 0.3, "fault": {"fault": "fail-fsync", "target": "leader"}}]
-    run, verdict = carry_out(steps)
+    run, verdict = execute(steps)
     assert verdict.valid is True, verdict.axes
     assert any(fact.ev == "stop" for fact in run.facts)
 
 
 def test_a_client_that_asks_again_finds_a_write_that_is_applied_twice() -> None:
     load = Load(10, 200.0, tries=3, lost=0.3)
-    assert carry_out([], load=load)[1].valid is True
-    assert carry_out([], "dedup.none", load=load)[1].valid is False
+    assert execute([], load=load)[1].valid is True
+    assert execute([], "dedup.none", load=load)[1].valid is False
 
 
 @pytest.mark.parametrize("mutant", ["disk.no_folder_sync", "disk.rename_unsynced"])
@@ -99,32 +99,32 @@ def test_files_that_were_not_synced_are_missed_after_a_power_failure(mutant: str
     power = {"fault": "power-loss:reordered", "target": "all"}
     steps = [{"at_s": 0.5 + n / 5, "duration_s": 0.05, "fault": power} for n in range(7)]
     options = {"segment_bytes": 200, "snapshot_every": 5}
-    assert carry_out(steps, options=options)[1].valid is True
-    assert carry_out(steps, mutant, options=options)[1].valid is False
+    assert execute(steps, options=options)[1].valid is True
+    assert execute(steps, mutant, options=options)[1].valid is False
 
 
 def test_a_node_with_damaged_files_refuses_to_start_until_they_are_repaired() -> None:
     steps = [{"at_s": 1.0, "duration_s": 0.5, "fault": {"fault": "bit-flip", "target": "leader"}}]
-    run, verdict = carry_out(steps)
+    run, verdict = execute(steps)
     assert verdict.valid is True, verdict.axes
     (name,) = {fact.node for fact in run.facts if fact.inc > 1}
     assert min(fact.mono for fact in run.facts if fact.node == name and fact.inc > 1) >= 1.5e9
-    _, verdict = carry_out(steps, "recover.crc_truncate_middle")
+    _, verdict = execute(steps, "recover.crc_truncate_middle")
     assert verdict.valid is False
 
 
 def test_an_unfinished_write_at_the_end_of_the_log_does_no_harm() -> None:
     torn = {"fault": "torn-tail", "target": "n2"}
     steps = [{"at_s": 0.8 + 0.4 * n, "duration_s": 0.1, "fault": torn} for n in range(3)]
-    run, verdict = carry_out(steps, options={"segment_bytes": 2000})
+    run, verdict = execute(steps, options={"segment_bytes": 2000})
     assert verdict.valid is True, verdict.axes
     assert max(fact.inc for fact in run.facts) == 4
-    _, verdict = carry_out(steps, "recover.append_after_torn_tail", options={"segment_bytes": 2000})
+    _, verdict = execute(steps, "recover.append_after_torn_tail", options={"segment_bytes": 2000})
     assert verdict.valid is False
 
 
 def test_nodes_that_are_no_members_at_first_join() -> None:
-    run, verdict = carry_out([], voters=1)
+    run, verdict = execute([], voters=1)
     assert verdict.valid is True, verdict.axes
     members = [fact.state.cfg for fact in run.facts if fact.ev == "config" and fact.node == "n1"]
     assert [len(voters or ()) for voters in members] == [1, 2, 2, 3]
@@ -132,16 +132,16 @@ def test_nodes_that_are_no_members_at_first_join() -> None:
 
 def test_old_messages_are_repeated_to_a_node_with_a_new_role() -> None:
     steps = [{"at_s": 0.4 + n / 3, "duration_s": 0.3, "fault": LEADER_CUT} for n in range(5)]
-    run, verdict = carry_out(steps, echoes=1.0, record=True)
+    run, verdict = execute(steps, echoes=1.0, record=True)
     assert verdict.valid is True, verdict.axes
     assert most_arrivals(run) > 1
-    assert most_arrivals(carry_out(steps)[0]) == 1
+    assert most_arrivals(execute(steps)[0]) == 1
     recorded = run.network.recorded
-    assert most_arrivals(carry_out(steps, disturbed=recorded)[0]) > 1, "a list of messages repeats them, too"
+    assert most_arrivals(execute(steps, disturbed=recorded)[0]) > 1, "a list of messages repeats them, too"
 
 
 def test_values_that_careless_code_confuses_are_kept_apart() -> None:
-    run, verdict = carry_out([], load=Load(10, 200.0, few=True))
+    run, verdict = execute([], load=Load(10, 200.0, few=True))
     assert verdict.valid is True, verdict.axes
     written = {repr(operation.value) for operation in run.clients.history if operation.f == "write"}
     assert written >= {"0", "False", "''", "None", "()"}
@@ -149,16 +149,16 @@ def test_values_that_careless_code_confuses_are_kept_apart() -> None:
 
 def test_a_wrong_setting_is_refused() -> None:
     with pytest.raises(UsageError, match=r"--opt snapshot_every: expected a value like 10000; got"):
-        carry_out([], options={"snapshot_every": "often"})
+        execute([], options={"snapshot_every": "often"})
     with pytest.raises(UsageError, match=r"--opt mutant: unknown mutant 'vote.twic'; did you mean 'vote.twice'"):
-        carry_out([], "vote.twic")
+        execute([], "vote.twic")
 
 
 def test_both_leaders_are_read_after_an_election(monkeypatch: pytest.MonkeyPatch) -> None:
     steps = [{"at_s": 0.7, "duration_s": 1.0, "fault": LEADER_CUT}]
     ended, end = [], Clients.end
     monkeypatch.setattr(Clients, "end", lambda *given, **named: ended.append(given[1]) or end(*given, **named))
-    run, verdict = carry_out(steps, load=Load(10, 200.0, reads_after_election=16))
+    run, verdict = execute(steps, load=Load(10, 200.0, reads_after_election=16))
     assert verdict.valid is True, verdict.axes
     assert max(operation.process for operation in run.clients.history) < 1000, "reports name these numbers"
     reads = [request for request in ended if request.id.startswith("after.")]

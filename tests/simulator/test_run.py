@@ -24,14 +24,14 @@ ABOUT = about_from(HELLO)
 POWER = {"fault": "power-loss", "target": "n1"}
 
 
-def carry_out(
+def execute(
     steps: list[dict[str, Any]], *, mistake: str = "", seed: int = 1, about: About = ABOUT, core: Primary | None = None,
     **settings: Any,
 ) -> tuple[Run, Verdict]:  # fmt: skip
     """Return a run of two seconds with these faults, and its verdict."""
     schedule = parse(json.dumps({"steps": steps}), where="test")
     given = Settings(seed, 3, 2.0, {"mistake": mistake}, Load(10, 200.0), schedule=schedule, **settings)
-    (run,) = SideBySide(lambda: core or Primary()).carry_out(
+    (run,) = SideBySide(lambda: core or Primary()).execute(
         [lambda handle: Run(given, about, handle=handle, record=True)]
     )
     return run, judge(run)
@@ -46,7 +46,7 @@ def test_a_correct_core_is_valid_through_every_fault() -> None:
     cut = {"fault": "partition", "target": "n2", "shape": "isolate"}
     trouble = {"fault": "messages", "target": "all", "type": "Ask", "duplicate": 0.5, "loss": 0.2}
     steps += [{"at_s": 0.4, "duration_s": 0.5, "fault": cut}, {"at_s": 0.3, "duration_s": 1.5, "fault": trouble}]
-    run, verdict = carry_out(steps)
+    run, verdict = execute(steps)
     assert verdict.valid is True, verdict.axes
     assert run.nemesis.landed == len(steps)
     assert sum(op.outcome == "ok" for op in run.clients.history) > 60
@@ -54,15 +54,15 @@ def test_a_correct_core_is_valid_through_every_fault() -> None:
 
 def test_a_write_that_was_not_synced_is_lost_in_a_power_failure() -> None:
     steps = [{"at_s": 0.5 + n / 5, "duration_s": 0.05, "fault": POWER} for n in range(6)]
-    assert carry_out(steps)[1].valid is True
-    _, verdict = carry_out(steps, mistake="no-sync")
+    assert execute(steps)[1].valid is True
+    _, verdict = execute(steps, mistake="no-sync")
     assert verdict.valid is False
     assert {anomaly.name for anomaly in verdict.anomalies} == {"not-linearizable"}
 
 
 def test_a_killed_process_loses_nothing_that_it_wrote() -> None:
     steps = [{"at_s": 0.5 + n / 5, "duration_s": 0.05, "fault": {"fault": "kill", "target": "n1"}} for n in range(6)]
-    assert carry_out(steps, mistake="no-sync")[1].valid is True
+    assert execute(steps, mistake="no-sync")[1].valid is True
 
 
 def test_a_crash_can_fall_between_any_two_steps() -> None:
@@ -70,7 +70,7 @@ def test_a_crash_can_fall_between_any_two_steps() -> None:
         when = {"failpoint": place, "node": "n1"}
         strike = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "power-loss"}, "when": when}
         core = Primary()
-        run, verdict = carry_out([strike], about=replace(ABOUT, requests=("read", "write")), core=core)
+        run, verdict = execute([strike], about=replace(ABOUT, requests=("read", "write")), core=core)
         assert verdict.valid is True
         cut = next(op for op in run.clients.history if op.outcome == "info")
         _, second = (boot["disk"] for boot in core.boots if boot["name"] == 1)
@@ -95,7 +95,7 @@ class Hasty(Primary):
 def test_a_term_that_a_node_forgets_counts_once_another_node_heard_of_it() -> None:
     strikes = [{"at_s": 0.0, "duration_s": 0.1, "fault": POWER, "when": {"leader": "any", "delay_ms": 1}}]
     for sends in (False, True):
-        _, verdict = carry_out(strikes, core=Hasty(sends=sends), disk_ms=(50.0, 60.0))
+        _, verdict = execute(strikes, core=Hasty(sends=sends), disk_ms=(50.0, 60.0))
         assert ("two-leaders-in-a-term" in {anomaly.name for anomaly in verdict.anomalies}) is sends
 
 
@@ -127,7 +127,7 @@ class Reporting(Primary):
 def test_entries_that_a_core_does_not_report_are_not_held_against_it(
     applied: dict[str, str], accused: set[str]
 ) -> None:
-    run, verdict = carry_out([], core=Reporting(**applied))
+    run, verdict = execute([], core=Reporting(**applied))
     assert {anomaly.name for anomaly in verdict.anomalies} == accused
     lines = {node: [fact.to_json() for fact in run.facts if fact.node == node] for node in ("n1", "n2", "n3")}
     stored = RaftInvariants([list(parse_trace(trace)) for trace in lines.values()]).check()
@@ -135,17 +135,17 @@ def test_entries_that_a_core_does_not_report_are_not_held_against_it(
 
 
 def test_a_core_that_stops_itself_is_reported_with_its_last_words() -> None:
-    _, verdict = carry_out([], mistake="panic")
+    _, verdict = execute([], mistake="panic")
     (crash, *_) = verdict.anomalies
     assert crash.name == "crashed"
     assert "is too much" in crash.because[0]
 
 
 def test_a_cluster_that_never_serves_again_did_not_recover() -> None:
-    run, verdict = carry_out([], spare=True)
+    run, verdict = execute([], spare=True)
     assert verdict.valid is True, "node 1 reports no role, so it is not taken away"
     run.nodes[1].gone = True
-    gone, verdict = carry_out([{"at_s": 0.5, "duration_s": 9, "fault": {"fault": "fail-fsync", "target": "n1"}}])
+    gone, verdict = execute([{"at_s": 0.5, "duration_s": 9, "fault": {"fault": "fail-fsync", "target": "n1"}}])
     assert gone.stuck == ""
     assert verdict.valid is True
 
@@ -154,18 +154,18 @@ def test_the_same_seed_repeats_a_run_exactly() -> None:
     steps = [
         {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "shape", "target": "all", "loss": 0.2, "duplicate": 0.2}}
     ]
-    first, second = carry_out(steps)[0], carry_out(steps)[0]
+    first, second = execute(steps)[0], execute(steps)[0]
     assert first.clients.history == second.clients.history
-    assert carry_out(steps, seed=2)[0].clients.history != first.clients.history
+    assert execute(steps, seed=2)[0].clients.history != first.clients.history
 
 
 def test_a_run_repeats_with_the_list_of_its_disturbed_messages() -> None:
     steps = [
         {"at_s": 0.5, "duration_s": 1.0, "fault": {"fault": "shape", "target": "all", "loss": 0.2, "duplicate": 0.2}}
     ]
-    first = carry_out(steps)[0]
+    first = execute(steps)[0]
     assert first.network.recorded
-    again = carry_out([], disturbed=first.network.recorded)[0]
+    again = execute([], disturbed=first.network.recorded)[0]
     assert again.clients.history == first.clients.history
     rows = fault_rows(again.history())
     assert {(row.name, row.plan["type"], row.state) for row in rows} == {
@@ -180,12 +180,12 @@ def test_the_unknown_step_of_a_core_is_named() -> None:
 
     run = Run(Settings(1), ABOUT)
     with pytest.raises(Exception, match=r"unknown step .*'sned'"):
-        list(SideBySide(Odd).carry_out([lambda handle: run]))
+        list(SideBySide(Odd).execute([lambda handle: run]))
 
 
 def test_a_crash_can_wait_for_a_rare_write() -> None:
     when = {"failpoint": "rare_write", "node": "n1", "nth": 2}
     steps = [{"at_s": 0.3, "duration_s": 0.1, "fault": POWER, "when": when}]
-    run, verdict = carry_out(steps)
+    run, verdict = execute(steps)
     assert verdict.valid is True, verdict.axes
     assert run.nemesis.landed == 1

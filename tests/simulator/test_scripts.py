@@ -37,7 +37,7 @@ def outcomes(run: Scripted, key: str) -> list[str]:
 def test_a_sound_raft_passes_each_script_and_answers_its_clients(name: str) -> None:
     testbed = core()
     plain = list(islice(trials_of(testbed, own_scripts()[name]), 2))
-    for result in testbed.carry_out_all(plain):
+    for result in testbed.execute_all(plain):
         assert result.valid is True, result.because
         assert result.figures["operations"] >= 6
         assert result.script == f"{name}, without a fault"
@@ -60,7 +60,7 @@ def test_a_sound_raft_passes_each_script_and_answers_its_clients(name: str) -> N
 )
 def test_a_script_alone_shows_the_mistake_that_it_was_written_for(mutant: str, script: str, finds: str) -> None:
     testbed = core(mutant)
-    results = testbed.carry_out_all(plain_trials(testbed, own_scripts()[script]))
+    results = testbed.execute_all(plain_trials(testbed, own_scripts()[script]))
     assert finds in {name for result in results for name in result.names}
 
 
@@ -75,11 +75,11 @@ def test_a_single_failed_sync_shows_that_its_error_is_ignored() -> None:
     plain = plain_trials(sound, script)[-1]
     places = [at for at, one in enumerate(played(sound, plain).decisions) if one.weak and one.kind == "after_append"]
     trials = [replace(plain, options={**plain.options, "wrong": {str(place): 2}}) for place in places]
-    assert {(result.valid, result.script) for result in sound.carry_out_all(trials)} == {
+    assert {(result.valid, result.script) for result in sound.execute_all(trials)} == {
         (True, f"mine, line 3: {name} {SYNC_FAILS}") for name in ("n1", "n2")
     }
     careless = core("vote.write_error_ignored")
-    assert any(careless.carry_out(careless.fixing(trial)).valid is False for trial in trials)
+    assert any(careless.execute(careless.fixing(trial)).valid is False for trial in trials)
 
 
 def test_a_hanging_disk_completes_its_syncs_when_it_is_mended_unless_the_node_was_killed() -> None:
@@ -163,8 +163,8 @@ def test_a_late_vote_counts_only_if_a_single_fault_delays_it() -> None:
     testbed = core("vote.accept_stale_response")
     marked = own_scripts()["split-votes"].text.replace("?", "").replace("campaign 1 late", "campaign 1 ?")
     plain, *wrong = islice(trials_of(testbed, parse(marked, "mine")), 64)
-    assert testbed.carry_out(plain).valid is True
-    shown = [result for result in testbed.carry_out_all(wrong) if result.valid is False]
+    assert testbed.execute(plain).valid is True
+    shown = [result for result in testbed.execute_all(wrong) if result.valid is False]
     assert "elected-without-a-majority" in shown[0].names
     assert "late" in shown[0].script
 
@@ -172,8 +172,8 @@ def test_a_late_vote_counts_only_if_a_single_fault_delays_it() -> None:
 def test_the_same_trial_repeats_a_run_also_when_it_was_read_from_a_file() -> None:
     testbed = core("commit.old_term")
     every = list(islice(trials_of(testbed, own_scripts()["figure-8"]), 24))
-    once = testbed.carry_out_all(every)
-    again = testbed.carry_out_all([Trial.from_json(trial.to_json()) for trial in reversed(every)])
+    once = testbed.execute_all(every)
+    again = testbed.execute_all([Trial.from_json(trial.to_json()) for trial in reversed(every)])
     assert [(one.alarms, one.because, one.script, one.figures) for one in once] == [
         (one.alarms, one.because, one.script, one.figures) for one in reversed(again)
     ]

@@ -39,14 +39,14 @@ class Quarrel(Primary):
         return [item for pair in pairs if pair[1] != "no" for item in pair]
 
 
-def carry_out(core: Primary) -> tuple[Run, Verdict]:
+def execute(core: Primary) -> tuple[Run, Verdict]:
     settings = Settings(1, 3, 2.0, load=Load(10, 200.0))
-    (run,) = SideBySide(lambda: core).carry_out([lambda handle: Run(settings, about_from(HELLO), handle=handle)])
+    (run,) = SideBySide(lambda: core).execute([lambda handle: Run(settings, about_from(HELLO), handle=handle)])
     return run, judge(run)
 
 
 def test_nodes_that_refuse_each_other_without_end_did_not_recover() -> None:
-    run, verdict = carry_out(Quarrel(float("inf")))
+    run, verdict = execute(Quarrel(float("inf")))
     (anomaly,) = verdict.anomalies
     assert anomaly.name == "did-not-recover"
     assert "Refusal messages within 50 ms" in anomaly.because[0]
@@ -54,7 +54,7 @@ def test_nodes_that_refuse_each_other_without_end_did_not_recover() -> None:
 
 
 def test_a_flood_that_ends_is_not_held_against_a_core() -> None:
-    run, verdict = carry_out(Quarrel(5_000))
+    run, verdict = execute(Quarrel(5_000))
     assert verdict.valid is True, verdict.axes
     assert run.now < 2_000_000, "the faults ended early"
 

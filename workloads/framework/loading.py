@@ -50,7 +50,7 @@ def of_run(run: Mapping[str, Any], *, flag: str) -> Workload:
     return made
 
 
-def judge_named(word: str, *, flag: str) -> Workload | Checker:
+def check_named(word: str, *, flag: str) -> Workload | Checker:
     """Return the workload or the checker that `word` stands for: the name of a built-in workload, or `module:name`.
 
     Raises UsageError, or AdapterError for a module that breaks.
@@ -67,8 +67,8 @@ def judge_named(word: str, *, flag: str) -> Workload | Checker:
 
 
 def judges(word: str, *, flag: str) -> list[Checker]:
-    """Return the checker that `word` stands for, or all those of a workload; raises as `judge_named` does."""
-    judge = judge_named(word, flag=flag)
+    """Return the checker that `word` stands for, or all those of a workload; raises as `check_named` does."""
+    judge = check_named(word, flag=flag)
     return judge.judges() if isinstance(judge, Workload) else [judge]
 
 

@@ -21,7 +21,24 @@ from capsize.workloads.watch import Watches
 WORKLOADS: dict[str, type[Workload]] = {
     cls.name: cls
     for cls in (
-        Registers, LargeRegisters, Maps, Texts, Counters, Sets, Queues, Locks, ListTransactions, RegisterTransactions,
-        Banks, Watches, Echoes, UniqueIds, Broadcasts, GrowingSets, GrowingCounters, TwoWayCounters, Logs,
+        Registers,
+        LargeRegisters,
+        Maps,
+        Texts,
+        Counters,
+        Sets,
+        Queues,
+        Locks,
+        ListTransactions,
+        RegisterTransactions,
+        Banks,
+        Watches,
+        Echoes,
+        UniqueIds,
+        Broadcasts,
+        GrowingSets,
+        GrowingCounters,
+        TwoWayCounters,
+        Logs,
     )
-}  # fmt: skip
+}

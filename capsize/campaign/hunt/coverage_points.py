@@ -12,7 +12,7 @@ from capsize.history import store
 from capsize.history.timeline import Leader, RecordedFault, Timeline
 
 NEW_LEADER_S = 1.0
-ERRORS_MOST = 20
+MAX_ERRORS = 20
 """Different errors of clients that count as situations, of one run."""
 
 
@@ -38,7 +38,7 @@ def _sentences(history: Path) -> Iterator[str]:
                 for struck_ns, kind in waiting:
                     yield f"after {kind} clients waited {_bucket((event['time_ns'] - struck_ns) / 1e9)}"
                 waiting.clear()
-            elif event.get("error") and len(errors) < ERRORS_MOST:
+            elif event.get("error") and len(errors) < MAX_ERRORS:
                 errors.add(words := _masked(str(event["error"])))
                 yield f"a client was told: {words}"
         elif (line := timeline.add(event)) and line.fault_id is not None:

@@ -30,7 +30,7 @@ CONFIRMED_BY = 5
 simulator."""
 MISSED = 0.1
 """Accepted probability that the shrinker rejects a smaller schedule which fails as often as the whole one."""
-TRIES_A_CANDIDATE, TRIES_MOST = 8, 120
+TRIES_A_CANDIDATE, MAX_TRIES = 8, 120
 """Most tries of one smaller schedule, and of all schedules of a finding."""
 UNTRIED = Tally(0, 0)
 
@@ -121,7 +121,7 @@ class HuntFinding:
         repeated = _shrinker(memory, 1 if self.exact else CONFIRMED_BY)
         try:
             self.confirmed = repeated.tally(whole, all_tries=True)
-            if self.confirmed.came_back and memory.count < TRIES_MOST:
+            if self.confirmed.came_back and memory.count < MAX_TRIES:
                 small, _ = _shrinker(memory, self._tries()).smallest(whole, seen_at_s=self._seen_at_s())
                 self.tally = repeated.tally(small, all_tries=True)
         except _NeedsTryError as needed:
@@ -156,24 +156,42 @@ class HuntFinding:
         store.write_text(self.folder / store.SCHEDULE, self.best.trial.schedule.to_text())
         stamp = {"finding": self.name, "found_with": dict(self.found_with)} if self.found_with else {}
         store.write_json(self.folder / TRIAL, {"version": store.VERSION, **self.best.trial.to_json(), **stamp})
-        store.write_json(self.folder / FILE, {
-            "version": 1, "name": self.name, "sentence": self.sentence, "status": self.status, "runs": self.runs,
-            "beside": dict(self.beside), "open": self.open, "found_with": dict(self.found_with), "gone": self.gone,
-            "confirmed": [self.confirmed.came_back, self.confirmed.tries],
-            "tally": [self.tally.came_back, self.tally.tries], "first": self.first.to_json(),
-            "smallest": self.smallest and self.smallest.to_json(),
-        })  # fmt: skip
+        store.write_json(
+            self.folder / FILE,
+            {
+                "version": 1,
+                "name": self.name,
+                "sentence": self.sentence,
+                "status": self.status,
+                "runs": self.runs,
+                "beside": dict(self.beside),
+                "open": self.open,
+                "found_with": dict(self.found_with),
+                "gone": self.gone,
+                "confirmed": [self.confirmed.came_back, self.confirmed.tries],
+                "tally": [self.tally.came_back, self.tally.tries],
+                "first": self.first.to_json(),
+                "smallest": self.smallest and self.smallest.to_json(),
+            },
+        )
 
     @classmethod
     def read(cls, folder: Path) -> HuntFinding:
         """Return the finding that `write` left."""
         data: Mapping[str, Any] = store.read_json(folder / FILE)
         return cls(
-            folder, TrialResult.from_json(data["first"]), data["runs"], Counter(data["beside"]),
-            data["smallest"] and TrialResult.from_json(data["smallest"]), Tally(*data["confirmed"]),
-            Tally(*data["tally"]), data["open"], data.get("sentence", ""), data.get("found_with", {}),
+            folder,
+            TrialResult.from_json(data["first"]),
+            data["runs"],
+            Counter(data["beside"]),
+            data["smallest"] and TrialResult.from_json(data["smallest"]),
+            Tally(*data["confirmed"]),
+            Tally(*data["tally"]),
+            data["open"],
+            data.get("sentence", ""),
+            data.get("found_with", {}),
             data.get("gone", ""),
-        )  # fmt: skip
+        )
 
 
 def _shrinker(memory: Memory, tries: int) -> Shrinker:

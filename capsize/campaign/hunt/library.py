@@ -75,9 +75,9 @@ class WithLibrary:
         """Return the testbed of the two that drew the trial."""
         return self.library if RUNS in trial.options else self.nodes
 
-    def carry_out(self, trial: Trial) -> TrialResult:
+    def execute(self, trial: Trial) -> TrialResult:
         """Run a trial on its testbed."""
-        return self.part(trial).carry_out(trial)
+        return self.part(trial).execute(trial)
 
     def command(self, trial: Trial, folder: Path) -> str:
         """Return the command that repeats the trial."""

@@ -29,8 +29,8 @@ from typing import Any
 
 from capsize.campaign.hunt.finding import FILE, HuntFinding
 from capsize.campaign.hunt.issue import issue, open_report_with, what_was_seen
-from capsize.campaign.hunt.never_succeeded import Fruitless
-from capsize.campaign.hunt.search import Combines, Search, Shrinks, Smallest, Stamped, Testbed
+from capsize.campaign.hunt.never_succeeded import NeverSucceeded
+from capsize.campaign.hunt.search import Combines, Fingerprinted, Search, Shrinks, Smallest, Testbed
 from capsize.campaign.testbeds.fingerprint import GONE, why_gone
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
@@ -43,7 +43,7 @@ from capsize.text.formatting import count
 log = logging.getLogger(__name__)
 
 HUNT, GENERATION, LEARNED, FINDINGS = "hunt.json", "generation.jsonl", "learned.jsonl", "findings"
-FAILS_MOST = 5
+MAX_FAILS = 5
 """So many trials in a row that cannot run end the hunt."""
 PAUSES_S = (5, 30, 120, 300)
 """Pauses after each failed trial in a row, if another one ran before: an engine may restart, or a disk be full."""
@@ -52,7 +52,7 @@ ENOUGH_RUNS = 20
 LOOK_S = 0.5
 WRITE_S = 1.0
 """Least time between two writes of hunt.json, except at the end of a generation."""
-CURVE_MOST = 400
+MAX_CURVE = 400
 FREE_BYTES = 1 << 30
 """Disk space that a hunt leaves free."""
 
@@ -114,29 +114,48 @@ class Hunt:
     """One hunt in its folder of the store. `go_on` starts or continues it."""
 
     def __init__(
-        self, folder: Path, testbed: Testbed, *, seed: int, asked: Mapping[str, Any], ignore: Iterable[str] = (),
-        argv: Sequence[str] = (), say: Callable[[str], object] = lambda line: None,
+        self,
+        folder: Path,
+        testbed: Testbed,
+        *,
+        seed: int,
+        asked: Mapping[str, Any],
+        ignore: Iterable[str] = (),
+        argv: Sequence[str] = (),
+        say: Callable[[str], object] = lambda line: None,
         show: Callable[[str], object] = lambda line: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.folder = folder
         self.testbed = testbed
         self.findings: list[HuntFinding] = []
         self.ignore = tuple(ignore)
         self._say, self._show = say, show
         self._data: dict[str, Any] = {
-            "version": 1, "seed": seed, "asked": dict(asked), "about": testbed.about, "faults": list(testbed.faults),
+            "version": 1,
+            "seed": seed,
+            "asked": dict(asked),
+            "about": testbed.about,
+            "faults": list(testbed.faults),
             "argv": list(argv),
-            "started_at": datetime.now(UTC).isoformat(timespec="seconds"), "owner": str(ProcessIdentity.this()),
-            "runs": 0, "learned_runs": 0, "tries": 0, "failed": 0, "seconds": 0.0, "verdicts": {}, "ignored": {},
-            "curve": [], "fruitless": {},
-        }  # fmt: skip
+            "started_at": datetime.now(UTC).isoformat(timespec="seconds"),
+            "owner": str(ProcessIdentity.this()),
+            "runs": 0,
+            "learned_runs": 0,
+            "tries": 0,
+            "failed": 0,
+            "seconds": 0.0,
+            "verdicts": {},
+            "ignored": {},
+            "curve": [],
+            "fruitless": {},
+        }
         kept = store.read_json(folder / HUNT) if (folder / HUNT).exists() else {}
         self.went_on = "seed" in kept
         """Whether this continues an earlier session. A hunt that was only claimed has no seed yet."""
         if self.went_on:
             self._data = self._data | kept | {"argv": list(argv), "owner": self._data["owner"]}
         self.search = Search(int(self._data["seed"]), testbed)
-        self._fruitless = Fruitless(self._data["fruitless"])
+        self._fruitless = NeverSucceeded(self._data["fruitless"])
         self._done: dict[str, TrialResult] = {}
         """Results of the current generation, by the names of their trials."""
         self._generation: Generation | None = None
@@ -221,8 +240,8 @@ class Hunt:
         """Note which simulated findings of earlier sessions are gone, as after a correction of the driver, or back."""
         for finding in self.findings:
             testbed = self._part(finding.first.trial)
-            if isinstance(testbed, Stamped):
-                result = testbed.carry_out(finding.best.trial)
+            if isinstance(testbed, Fingerprinted):
+                result = testbed.execute(finding.best.trial)
                 finding.gone = why_gone(finding.name, result, finding.found_with, testbed.stamp())
                 if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
                     self._publish(finding)
@@ -377,7 +396,7 @@ class Hunt:
         self._fails += 1
         self._data["failed"] += 1
         self._say(f"capsize: {what}: {error}")
-        if self._fails >= FAILS_MOST:
+        if self._fails >= MAX_FAILS:
             raise type(error)(f"{self._fails} trials in a row could not run; the last error: {error}")
         if self.runs:
             self._pause_s = PAUSES_S[self._fails - 1]
@@ -428,7 +447,7 @@ class Hunt:
     def _stamp(self, trial: Trial) -> Mapping[str, str]:
         """Return what the testbed of a trial simulates now; {} for real nodes."""
         testbed = self._part(trial)
-        return testbed.stamp() if isinstance(testbed, Stamped) else {}
+        return testbed.stamp() if isinstance(testbed, Fingerprinted) else {}
 
     def _finding_of(self, result: TrialResult) -> HuntFinding | None:
         """Return the finding with an anomaly of this result; those of real and of simulated runs are separate."""
@@ -485,7 +504,7 @@ class Hunt:
         self._done.clear()
         curve: list[list[float]] = self._data["curve"]
         curve.append([self.runs, len(self.search.situations), round(self.seconds, 1)])
-        if len(curve) > CURVE_MOST:
+        if len(curve) > MAX_CURVE:
             self._data["curve"] = [*curve[:-1:2], curve[-1]]
         self._write()
         (self.folder / GENERATION).unlink(missing_ok=True)

@@ -16,7 +16,7 @@ RUNS = 5
 """So many runs must have asked a healed cluster in vain."""
 
 
-class Fruitless:
+class NeverSucceeded:
     """Counts in `kept`, a JSON object: for each kind the runs without a success, or None once one had one."""
 
     def __init__(self, kept: dict[str, Any]) -> None:

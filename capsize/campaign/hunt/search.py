@@ -2,7 +2,7 @@
 
     testbed.draw(seed) -> Trial          faults, their weights, sizes, settings and load, all drawn anew
     search.generation(n) -> 32 trials    may run in any order, on any number of workers
-    testbed.carry_out(trial) -> TrialResult
+    testbed.execute(trial) -> TrialResult
     search.learn(results)                a whole generation at once
 
 Each trial leaves some faults out and weighs the others anew: swarm testing (Groce et al., ISSTA 2012). The trials of a
@@ -44,7 +44,7 @@ class Testbed(Protocol):
         """Return a new trial; the same for the same seed."""
         ...
 
-    def carry_out(self, trial: Trial) -> TrialResult:
+    def execute(self, trial: Trial) -> TrialResult:
         """Run a trial and judge it. Raises CapsizeError if it cannot run at all."""
         ...
 
@@ -67,7 +67,7 @@ class Shrinks(Protocol):
 
 
 @runtime_checkable
-class Stamped(Protocol):
+class Fingerprinted(Protocol):
     """A testbed whose trials repeat exactly until its stamp changes."""
 
     def stamp(self) -> Mapping[str, str]: ...
@@ -98,7 +98,7 @@ class Smallest:
     testbed: Shrinks
     name: str
 
-    def carry_out(self, trial: Trial, /) -> TrialResult | None:
+    def execute(self, trial: Trial, /) -> TrialResult | None:
         """Return the smallest trial; None if the anomaly does not come back."""
         return self.testbed.smallest(trial, self.name)
 

@@ -252,9 +252,15 @@ class Shrunk:
 
 
 def shrink(
-    folder: Path, config: RunConfig, schedule: Schedule, root: Path, *, accept: tuple[int, int], argv: Sequence[str],
+    folder: Path,
+    config: RunConfig,
+    schedule: Schedule,
+    root: Path,
+    *,
+    accept: tuple[int, int],
+    argv: Sequence[str],
     listener: ProgressListener,
-) -> Shrunk:  # fmt: skip
+) -> Shrunk:
     """Search the smallest part of `schedule` with which the run in `folder` still fails; write it to that folder.
 
     Tries run with `config` and are stored below `root`. Raises CapsizeError if interrupted; the same call continues.
@@ -276,9 +282,13 @@ def shrink(
         return safety is not None and safety.valid is False
 
     about = {
-        "system": config.system, "options": dict(config.options), "workload": config.workload,
-        "nodes": config.nodes, "backend": config.backend, "commit": commit(),
-    }  # fmt: skip
+        "system": config.system,
+        "options": dict(config.options),
+        "workload": config.workload,
+        "nodes": config.nodes,
+        "backend": config.backend,
+        "commit": commit(),
+    }
     memory = Memory(folder / "shrink.json", about=about)
     if memory.outdated:
         listener.say(f"begin     ignoring {memory.path}: its tries used other code or options")

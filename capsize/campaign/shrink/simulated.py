@@ -13,7 +13,7 @@ from capsize.campaign.shrink.shrinker import Candidate, Shrinker
 from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.simulator.run import Run
 
-TRIES_MOST = 150
+MAX_TRIES = 150
 TAIL_S = 0.3
 """Load after the anomaly."""
 WEATHER = ("messages", "shape")
@@ -56,7 +56,7 @@ class SimulatedShrinker:
         self._shorten()
 
     def _try(self, candidate: Candidate) -> bool:
-        failing = self._attempt(candidate) if self._shrinker.tried <= TRIES_MOST else None
+        failing = self._attempt(candidate) if self._shrinker.tried <= MAX_TRIES else None
         if failing is not None:
             self.best, self.failing = candidate, failing
         return failing is not None

@@ -12,11 +12,11 @@ from pathlib import Path
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import digest
 
-Stamp = Mapping[str, str]
+Fingerprint = Mapping[str, str]
 GONE = "gone since the driver changed"
 
 
-def stamp_of(command: str) -> Stamp:
+def fingerprint_of(command: str) -> Fingerprint:
     """Return digests of capsize and of the files that a driver's command line names: ./driver, core.py, driver.wasm."""
     files = hashlib.sha256()
     for place, word in enumerate(shlex.split(command)):
@@ -27,7 +27,7 @@ def stamp_of(command: str) -> Stamp:
     return {"driver": files.hexdigest()[:12], "capsize": digest()}
 
 
-def why_gone(name: str, result: TrialResult, then: Stamp, now: Stamp) -> str:
+def why_gone(name: str, result: TrialResult, then: Fingerprint, now: Fingerprint) -> str:
     """Return why the repeated trial of the finding `name` passes; "" if it does not.
 
     With the same capsize it must be the driver, also if only a file changed that the driver loads. Another capsize

@@ -32,9 +32,17 @@ def translated(trial: Trial) -> tuple[Trial, tuple[str, ...]]:
 
 def _options(old: Mapping[str, Any]) -> dict[str, Any]:
     habits = old.get("habits", {})
-    load = {"clients": old["clients"], "rate": round(old["operations"] / LENGTH_S, 3),
-            "patience_ms": habits.get("timeout_ms", 700.0)}  # fmt: skip
+    load = {
+        "clients": old["clients"],
+        "rate": round(old["operations"] / LENGTH_S, 3),
+        "patience_ms": habits.get("timeout_ms", 700.0),
+    }
     load |= {name: habits[name] for name in ("tries", "lost", "wander") if name in habits}
     kept = {name: old[name] for name in ("nodes", "voters", "network_ms", "disk_ms", "echoes") if name in old}
-    return {**kept, "time_limit_s": LENGTH_S, "options": dict(old["settings"]), "spare": old.get("spares", 0) > 0,
-            "load": load}  # fmt: skip
+    return {
+        **kept,
+        "time_limit_s": LENGTH_S,
+        "options": dict(old["settings"]),
+        "spare": old.get("spares", 0) > 0,
+        "load": load,
+    }

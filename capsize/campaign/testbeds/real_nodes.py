@@ -21,7 +21,7 @@ from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import draw
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import aimed, can_ask, plan_run, usual_faults, usual_workloads, why_not, why_unfair
-from capsize.run.plan.settings import draw_settings
+from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.triggered_faults import with_strikes
 from capsize.run.runner import run
 from capsize.seed import stream
@@ -65,7 +65,7 @@ class RealNodes:
         """Return a new trial: all free fields drawn, and some faults left out."""
         options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.drawn.items()}
         system = make(self.base.system, self.base.options)
-        settings = draw_settings(self._run(seed, options), can_ask).options
+        settings = generate_settings(self._run(seed, options), can_ask).options
         if drawn := {name: value for name, value in settings.items() if name not in self.base.options}:
             options["options"] = drawn
         kinds = list(choose(self.base.faults or ("none",)))
@@ -96,7 +96,7 @@ class RealNodes:
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
         """Do nothing: each run has its folder already."""
 
-    def carry_out(self, trial: Trial) -> TrialResult:
+    def execute(self, trial: Trial) -> TrialResult:
         """Run a trial and judge it. Raises CapsizeError if it cannot run, EndedEarly after a signal."""
         schedule = self.root / self.base.folder_name / "schedules" / f"{trial.name}.json"
         with store.explained(schedule.parent, "make the folder"):
@@ -112,9 +112,15 @@ class RealNodes:
             raise EndedEarly(f"interrupted by {finished.interrupted}; run the same command to continue")
         missing = why_unknown(finished.verdict) if valid == "unknown" else ""
         return TrialResult(
-            trial, valid, alarms, situations(finished.folder / store.HISTORY),
-            time.monotonic() - began, finished.folder.name, missing, aliases=names_of(*finished.verdict.anomalies),
-        )  # fmt: skip
+            trial,
+            valid,
+            alarms,
+            situations(finished.folder / store.HISTORY),
+            time.monotonic() - began,
+            finished.folder.name,
+            missing,
+            aliases=names_of(*finished.verdict.anomalies),
+        )
 
 
 def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[RealNodes, str]:

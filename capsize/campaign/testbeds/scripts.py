@@ -73,7 +73,7 @@ def promising(testbed: SimulatedCore) -> Iterator[Trial]:
 
 def played(testbed: SimulatedCore, trial: Trial) -> Scripted:
     """Carry out the trial of a script; return the finished run."""
-    (run,) = driver(testbed.core).carry_out([testbed.start(trial)])
+    (run,) = driver(testbed.core).execute([testbed.start(trial)])
     assert isinstance(run, Scripted)
     return run
 
@@ -82,11 +82,16 @@ def _trial(testbed: SimulatedCore, script: Script, core: dict[str, Any], faults:
     fresh = testbed.says.fresh_numbers and script.changes_members
     sized = script.with_fresh_numbers() if fresh else script
     options: dict[str, Any] = {
-        "nodes": sized.nodes, "voters": sized.voters, "options": core, "network_ms": [1.0, 1.0],
-        "disk_ms": [0.2, 0.2], "together_ms": 0.001,
+        "nodes": sized.nodes,
+        "voters": sized.voters,
+        "options": core,
+        "network_ms": [1.0, 1.0],
+        "disk_ms": [0.2, 0.2],
+        "together_ms": 0.001,
         "load": {"clients": 0, "patience_ms": 5_000.0, "tries": 2 if "repeated" in testbed.says.accepts else 1},
-        "script": script.name, "text": script.text,
+        "script": script.name,
+        "text": script.text,
         "wrong": {str(place): choice for place, choice in faults.items()},
         **({"fresh_numbers": True} if fresh else {}),
-    }  # fmt: skip
+    }
     return Trial(seed, options, Schedule((), 0))

@@ -1,7 +1,7 @@
 """Any Raft library on the simulator as the testbed of a hunt (docs/simulate.md).
 
 testbed = simulated_core("./driver")
-testbed.carry_out(testbed.draw(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
+testbed.execute(testbed.draw(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from typing import Any
 
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
-from capsize.campaign.testbeds.fingerprint import Stamp, stamp_of
+from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
 from capsize.campaign.testbeds.legacy_trials import is_earlier, translated
 from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
@@ -38,7 +38,7 @@ from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
 from capsize.simulator.drivers.batch import WIDTH, SideBySide, Start
 from capsize.simulator.drivers.core import About, Core, Driver
-from capsize.simulator.drivers.determinism import carry_out_twice
+from capsize.simulator.drivers.determinism import execute_twice
 from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings
 from capsize.simulator.generator import draw, settings_from, words_for
 from capsize.simulator.judge import judge
@@ -129,16 +129,21 @@ class SimulatedCore:
         """The faults that trials are drawn from."""
         return self.words
 
-    def stamp(self) -> Stamp:
+    def stamp(self) -> Fingerprint:
         """Return what tells this driver and this capsize from others."""
-        return stamp_of("" if self.core == WORD else self.core)
+        return fingerprint_of("" if self.core == WORD else self.core)
 
     def draw(self, seed: int) -> Trial:
         """Return a new trial with everything drawn from the seed, except what the user fixed."""
         options, schedule = draw(
-            seed, self.says, words=self.words, kinds=self.kinds, fixed=self.fixed, nodes=self.nodes,
+            seed,
+            self.says,
+            words=self.words,
+            kinds=self.kinds,
+            fixed=self.fixed,
+            nodes=self.nodes,
             operations=self.operations,
-        )  # fmt: skip
+        )
         return Trial(seed, options, schedule)
 
     def beginning(self) -> Iterator[Trial]:
@@ -150,9 +155,7 @@ class SimulatedCore:
 
     def fixing(self, trial: Trial) -> Trial:
         """Return a trial with the settings of the core that the user fixed."""
-        return replace(
-            trial, options={**trial.options, "options": {**trial.options.get("options", {}), **self.fixed}}
-        )  # fmt: skip
+        return replace(trial, options={**trial.options, "options": {**trial.options.get("options", {}), **self.fixed}})
 
     def start(self, trial: Trial, *, record: bool = False) -> Start:
         """Return what makes the run of a trial."""
@@ -164,21 +167,21 @@ class SimulatedCore:
         faults = {int(place): choice for place, choice in options["wrong"].items()}
         return lambda handle: Scripted(settings, self.says, script, faults, handle=handle, record=record)
 
-    def carry_out(self, trial: Trial) -> TrialResult:
+    def execute(self, trial: Trial) -> TrialResult:
         """Simulate a trial and judge it; if it stands for several runs, return the first that shows an anomaly."""
         if trial.options.get(RUNS, 1) == 1:
-            return self.carry_out_all([trial])[0]
+            return self.execute_all([trial])[0]
         seeds = [stream(trial.seed, "run", nth).getrandbits(48) for nth in range(trial.options[RUNS])]
         drawn = [replace(self.draw(seed), generation=trial.generation) for seed in seeds]
         alone = [replace(each, options={**each.options, RUNS: 1}) for each in drawn]
-        results = self.carry_out_all(alone)
+        results = self.execute_all(alone)
         proved = [result for result in results if result.valid != "unknown"]
         shown = next((result for result in results if result.alarms), (proved or results)[0])
         seconds = sum(result.seconds for result in results)
         return replace(shown, drawn=trial.name, seconds=seconds, situations=())
 
     @uncollected(leaves_cycles=True)
-    def carry_out_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
+    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
         """Simulate trials side by side, and judge them."""
         began, results = time.monotonic(), dict[int, TrialResult]()
         places: dict[int, int] = {}
@@ -189,7 +192,7 @@ class SimulatedCore:
             return run
 
         starts = [partial(begin, place, self.start(trial)) for place, trial in enumerate(trials)]
-        for run in driver(self.core).carry_out(starts):
+        for run in driver(self.core).execute(starts):
             place = places[id(run)]
             results[place] = _result(trials[place], run, judge(run), (time.monotonic() - began) / len(trials))
             run.facts.clear()  # no garbage is collected here
@@ -198,7 +201,7 @@ class SimulatedCore:
     def smallest(self, trial: Trial, name: str) -> TrialResult | None:
         """Return the smallest trial that still shows the anomaly `name`; None if the trial itself does not."""
         if "script" in trial.options:  # with one fault at most
-            return self.carry_out(trial)
+            return self.execute(trial)
         if is_earlier(trial):
             trial = self.fixing(translated(trial)[0])
         alike = {name, NOT_LINEARIZABLE}  # with fewer requests, the explanation may give it another name
@@ -209,7 +212,7 @@ class SimulatedCore:
             return replace(candidate, settings={**first, **candidate.settings}).applied_to(trial)
 
         def attempt(candidate: Candidate) -> Failing | None:
-            (run,) = driver(self.core).carry_out([self.start(completed(candidate), record=True)])
+            (run,) = driver(self.core).execute([self.start(completed(candidate), record=True)])
             verdict = judge(run)
             return None if alike.isdisjoint(anomaly_names(verdict)) else Failing(run, *_evidence(verdict, alike))
 
@@ -233,7 +236,7 @@ class SimulatedCore:
             kinds.update(str(fact.msg["type"]) for fact in run.facts if fact.ev == "send")
 
         starts = [self.start(trial, record=True) for trial in trials]
-        if difference := carry_out_twice(partial(open_core, self.core), starts, note):
+        if difference := execute_twice(partial(open_core, self.core), starts, note):
             problem = "the core is not deterministic, so nothing can be judged (docs/simulate.md)"
             raise AdapterError(f"--core: {problem}: {difference}")
         return tuple(sorted(kinds))
@@ -260,13 +263,20 @@ class SimulatedCore:
         # A hunt may use the other driver at the same time.
         side = SideBySide(partial(open_core, self.core), meanwhile=give_up_if_ended)
         try:
-            (run,) = side.carry_out([self.start(trial, record=True)])
+            (run,) = side.execute([self.start(trial, record=True)])
         finally:
             side.core.close()
         keep(
-            judge(run), run.history(), run.facts, [node.name for node in run.nodes.values()], folder,
-            seed=trial.seed, schedule=trial.schedule, repeat=repeat, system=self.about,
-        )  # fmt: skip
+            judge(run),
+            run.history(),
+            run.facts,
+            [node.name for node in run.nodes.values()],
+            folder,
+            seed=trial.seed,
+            schedule=trial.schedule,
+            repeat=repeat,
+            system=self.about,
+        )
         write_html(folder)
 
     def write_report(self, trial: Trial, path: Path, repeat: str) -> None:
@@ -279,9 +289,13 @@ class SimulatedCore:
 
 
 def simulated_core(
-    core: str, *, faults: Iterable[str] | None = None, fixed: Mapping[str, str] | None = None, nodes: int | None = None,
+    core: str,
+    *,
+    faults: Iterable[str] | None = None,
+    fixed: Mapping[str, str] | None = None,
+    nodes: int | None = None,
     operations: int | None = None,
-) -> SimulatedCore:  # fmt: skip
+) -> SimulatedCore:
     """Return the testbed for a core, after a check that it is deterministic. The reference Raft is.
 
     Raises UsageError for unknown faults or settings, AdapterError with the first difference between two equal runs.
@@ -326,11 +340,18 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
     named = [line for anomaly in verdict.anomalies[:1] for line in anomaly.because[:1]]
     because.sort(key=lambda reason: not any(line in reason for line in named))  # the first reason is that of the name
     return TrialResult(
-        trial, verdict.valid, anomaly_names(verdict), tuple(run.nemesis.situations), seconds,
-        missing=doubts[0] if doubts and verdict.valid == "unknown" else "", because=tuple(because[:5]),
-        script=run.played, succeeded=tuple(sorted(run.successes.succeeded)), fruitless=tuple(run.successes.fruitless),
+        trial,
+        verdict.valid,
+        anomaly_names(verdict),
+        tuple(run.nemesis.situations),
+        seconds,
+        missing=doubts[0] if doubts and verdict.valid == "unknown" else "",
+        because=tuple(because[:5]),
+        script=run.played,
+        succeeded=tuple(sorted(run.successes.succeeded)),
+        fruitless=tuple(run.successes.fruitless),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.landed, "events": run.asked},
-    )  # fmt: skip
+    )
 
 
 def _evidence(verdict: Verdict, alike: Collection[str]) -> tuple[frozenset[str], float | None]:

@@ -29,9 +29,17 @@ TRACE = "trace.jsonl"
 
 
 def keep(
-    judged: Verdict, history: History, recorded: Sequence[TraceEvent], nodes: Sequence[str], folder: Path, *,
-    seed: int = 0, schedule: Schedule | None = None, repeat: str = "", system: str = "raft",
-) -> dict[str, Any]:  # fmt: skip
+    judged: Verdict,
+    history: History,
+    recorded: Sequence[TraceEvent],
+    nodes: Sequence[str],
+    folder: Path,
+    *,
+    seed: int = 0,
+    schedule: Schedule | None = None,
+    repeat: str = "",
+    system: str = "raft",
+) -> dict[str, Any]:
     """Write the folder; return its verdict, explained, as JSON."""
     named = explained(judged, history, MODELS["kv"](), traces=[recorded], origin=0)
     verdict = in_order(named).to_json()
@@ -47,18 +55,36 @@ def keep(
     repeat = repeat or f"capsize simulate --seed {seed}"
     store.write_text(folder / store.SCHEDULE, drawn.to_text())
     store.write_json(folder / store.VERDICT, verdict)
-    store.write_json(folder / store.RUN, {
-        "version": store.VERSION,
-        "config": {"system": system, "workload": "kv", "seed": seed,
-                   "options": {}, "faults": sorted({step.kind for step in drawn.steps}),
-                   "time_limit_s": round(max((op.call_ns for op in history), default=0) / 1e9, 3)},
-        "seed": seed, "repeat": repeat, "kinds": list(dict.fromkeys(step.kind for step in drawn.steps)),
-        "argv": shlex.split(repeat), "label": folder.name.lower(), "owner": str(ProcessIdentity.this()),
-        FINDING: next(iter(anomaly_names(named)), None), "campaign": None, "model": "kv", "isolation": None,
-        "nodes": list(nodes), "origin_ns": 0, "backend": {"name": "simulator", "why": "it was simulated"},
-        "traces": {node: [TRACE] for node in nodes}, "started_at": datetime.now(UTC).isoformat(timespec="seconds"),
-        **origin(),
-    })  # fmt: skip
+    store.write_json(
+        folder / store.RUN,
+        {
+            "version": store.VERSION,
+            "config": {
+                "system": system,
+                "workload": "kv",
+                "seed": seed,
+                "options": {},
+                "faults": sorted({step.kind for step in drawn.steps}),
+                "time_limit_s": round(max((op.call_ns for op in history), default=0) / 1e9, 3),
+            },
+            "seed": seed,
+            "repeat": repeat,
+            "kinds": list(dict.fromkeys(step.kind for step in drawn.steps)),
+            "argv": shlex.split(repeat),
+            "label": folder.name.lower(),
+            "owner": str(ProcessIdentity.this()),
+            FINDING: next(iter(anomaly_names(named)), None),
+            "campaign": None,
+            "model": "kv",
+            "isolation": None,
+            "nodes": list(nodes),
+            "origin_ns": 0,
+            "backend": {"name": "simulator", "why": "it was simulated"},
+            "traces": {node: [TRACE] for node in nodes},
+            "started_at": datetime.now(UTC).isoformat(timespec="seconds"),
+            **origin(),
+        },
+    )
     return verdict
 
 

@@ -12,12 +12,12 @@ from capsize.report.html import page as html
 from capsize.report.issue import write_issue
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.path_result import Judgement
+    from capsize.cli.checking.path_result import PathResult
 
 UNTIMED = "This history has no times: its events are drawn evenly apart, in their order."
 
 
-def page_path(target: Path, judgement: Judgement, *, alone: bool) -> Path:
+def page_path(target: Path, judgement: PathResult, *, alone: bool) -> Path:
     """Return the path of the report: `target` itself if it is an HTML file, else a file in that folder."""
     if target.suffix.lower() in (".html", ".htm"):
         return target
@@ -28,7 +28,7 @@ def page_path(target: Path, judgement: Judgement, *, alone: bool) -> Path:
     return target / ("-".join(parts[-3:]) + ".html")
 
 
-def write_page(judgement: Judgement, path: Path) -> None:
+def write_page(judgement: PathResult, path: Path) -> None:
     """Write the report to `path`. Raises StoreError if that fails."""
     assert judgement.verdict is not None
     folder = (judgement.run or judgement.path).resolve()
@@ -50,7 +50,7 @@ def write_page(judgement: Judgement, path: Path) -> None:
         path.write_text(page, encoding="utf-8", errors="backslashreplace")
 
 
-def write_run(judgement: Judgement) -> Path:
+def write_run(judgement: PathResult) -> Path:
     """Write verdict.json, issue.md and report.html of a run into its folder; return the report's path."""
     assert judgement.verdict is not None
     assert judgement.run is not None

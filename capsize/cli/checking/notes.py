@@ -16,7 +16,7 @@ from capsize.history.verdict import Verdict
 from capsize.report.text import ANOMALIES_SHOWN
 
 if TYPE_CHECKING:
-    from capsize.analysis.consistency_model import Criterion
+    from capsize.analysis.consistency_model import ConsistencyModel
 
 COARSE = "many events have equal times and count as concurrent, which can hide anomalies"
 ONLY_ORDER = "; if the lines are in order, leave the times out"
@@ -26,7 +26,7 @@ SILENT = frozenset({"append", "delete", "enqueue"})
 """Operations that a history may have answers for, which the built-in models do not compare."""
 
 
-def notes_on(path: Path, format: str, history: History, criterion: Criterion, verdict: Verdict) -> Iterator[str]:
+def notes_on(path: Path, format: str, history: History, criterion: ConsistencyModel, verdict: Verdict) -> Iterator[str]:
     """Yield what the verdict leaves out, and hints for reading it; some are empty."""
     from capsize.analysis.initial_value import first_value
     from capsize.analysis.nil_reads import hint_for_nil_reads

@@ -24,7 +24,7 @@ from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problem
 from capsize.text.formatting import count
 
 if TYPE_CHECKING:
-    from capsize.analysis.consistency_model import Criterion
+    from capsize.analysis.consistency_model import ConsistencyModel
     from capsize.checker.budget import Budget
     from capsize.cli.checking.reading import Kind
     from capsize.cli.checking.refusal import Refusal
@@ -34,7 +34,7 @@ Progress = Callable[[int, int], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Judgement:
+class PathResult:
     """The verdict on one path, or an error.
 
     If a whole run was judged, `run` is its folder. Else `history`, and `options`, the command-line words that select
@@ -69,9 +69,12 @@ class Judgement:
             return [first_line(self.word, str(self.path))]
         figures = self.verdict.figures
         facts = [
-            str(self.path), self.model, f"{count(self.operations, 'operation')} on {count(self.keys, 'key')}",
-            "+".join(figures.get("engines", {})), f"read {self.seconds[0]:.2f} s, judged {self.seconds[1]:.2f} s",
-        ]  # fmt: skip
+            str(self.path),
+            self.model,
+            f"{count(self.operations, 'operation')} on {count(self.keys, 'key')}",
+            "+".join(figures.get("engines", {})),
+            f"read {self.seconds[0]:.2f} s, judged {self.seconds[1]:.2f} s",
+        ]
         lines = [first_line(self.word, *facts)]
         lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
         if self.kinds:
@@ -140,11 +143,11 @@ class Request:
         return verdict
 
 
-OnVerdict = Callable[[Judgement], None]
+OnVerdict = Callable[[PathResult], None]
 """Called with the verdict before its explanation is known."""
 
 
-def judge_path(
+def analyze_path(
     path: Path,
     *,
     model: str = "",
@@ -157,16 +160,16 @@ def judge_path(
     alone: bool = True,
     on_verdict: OnVerdict | None = None,
     progress: Progress | None = None,
-) -> Judgement:
+) -> PathResult:
     """Judge one file or run. Errors are returned in the judgement, not raised.
 
     The history of a run is judged as the whole run, unless `model`, `level` or `checker` ask for something else.
     If the file is checked `alone`, each option in `chosen` must match something in it.
     """
     request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone)
-    first: list[Judgement] = []  # it has the times when the verdict was first known
+    first: list[PathResult] = []  # it has the times when the verdict was first known
 
-    def take(judgement: Judgement) -> None:
+    def take(judgement: PathResult) -> None:
         first.append(judgement)
         if on_verdict is not None:
             on_verdict(judgement)
@@ -186,14 +189,14 @@ def judge_path(
         return replace(first[0], verdict=verdict, notes=tuple(notes))
     except CapsizeError as error:
         line = " ".join(str(error).split())
-        return Judgement(path, error=line, exit_code=error.exit_code, refusal=_refusal(path, request, error))
+        return PathResult(path, error=line, exit_code=error.exit_code, refusal=_refusal(path, request, error))
     except MemoryError:
-        return Judgement(path, error=f"{path}: not enough memory to judge this history; try a shorter one")
+        return PathResult(path, error=f"{path}: not enough memory to judge this history; try a shorter one")
     except Exception as error:  # a bug of capsize must not stop the other files
         import traceback
 
         traceback.print_exc()
-        return Judgement(path, error=f"{path}: the checker broke: {in_words(error)}{line_of(error)}")
+        return PathResult(path, error=f"{path}: the checker broke: {in_words(error)}{line_of(error)}")
 
 
 def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | None:
@@ -240,7 +243,7 @@ def _judge_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
         figures = verdict.figures.get("health", {})  # a time limit may end before they are known
         operations, keys = int(figures.get("operations", 0)), int(figures.get("keys", 0))
         seconds = (0.0, time.perf_counter() - began)
-        on_verdict(Judgement(path, verdict, "", verdict.exit_code, workload, operations, keys, seconds, run))
+        on_verdict(PathResult(path, verdict, "", verdict.exit_code, workload, operations, keys, seconds, run))
 
     return request.judged(
         lambda budget, early: judge(run, checker=request.checker, budget=budget, on_verdict=early), take
@@ -252,7 +255,7 @@ def _judge_file(
     path: Path, request: Request, on_verdict: OnVerdict, progress: Progress | None
 ) -> tuple[Verdict, list[str]]:
     """Return verdict and notes, by the model, level or checker that the user named, else by what fits the history."""
-    from capsize.analysis.analyze import judge_history
+    from capsize.analysis.analyze import analyze_history
 
     began, chosen = time.perf_counter(), request.chosen
     with redirect_stdout(sys.stderr):  # what the user's function prints is no part of the answer
@@ -280,14 +283,26 @@ def _judge_file(
     def take(verdict: Verdict) -> None:
         keys = int(verdict.figures.get("keys") or len(history.keys()))
         seconds = (read_s, time.perf_counter() - began - read_s)
-        on_verdict(Judgement(
-            path, verdict, "", verdict.exit_code, criterion.name, len(history), keys, seconds, None, history,
-            (*history.options, *criterion.options), kinds=kinds,
-        ))  # fmt: skip
+        on_verdict(
+            PathResult(
+                path,
+                verdict,
+                "",
+                verdict.exit_code,
+                criterion.name,
+                len(history),
+                keys,
+                seconds,
+                None,
+                history,
+                (*history.options, *criterion.options),
+                kinds=kinds,
+            )
+        )
 
     try:
         verdict = request.judged(
-            lambda budget, early: judge_history(history, criteria, budget=budget, on_verdict=early), take, confirm
+            lambda budget, early: analyze_history(history, criteria, budget=budget, on_verdict=early), take, confirm
         )
     except UsageError:
         if len(criteria) > 1:  # perhaps the user need not choose, because the file has another fault
@@ -297,7 +312,7 @@ def _judge_file(
 
 
 def _refuse_if_in_doubt(
-    path: Path, request: Request, format: str, history: History, criterion: Criterion, *, valid: bool
+    path: Path, request: Request, format: str, history: History, criterion: ConsistencyModel, *, valid: bool
 ) -> None:
     """Raise HistoryError if a reading that the user has not ruled out gives the opposite verdict."""
     from capsize.checker.budget import Budget
@@ -320,7 +335,7 @@ def _refuse_if_in_doubt(
     refuse_if_in_doubt(log, valid=valid)
 
 
-def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[Criterion]:
+def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[ConsistencyModel]:
     from capsize.analysis.consistency_model import by_checker, by_level, by_model, fitting
 
     if request.checker:

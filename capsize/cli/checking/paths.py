@@ -26,7 +26,7 @@ from capsize.history.store import HISTORY, RUN, read_json
 
 if TYPE_CHECKING:
     from capsize.checker.budget import Budget
-    from capsize.cli.checking.path_result import Judgement
+    from capsize.cli.checking.path_result import PathResult
     from capsize.history.formats.mapping.options import Chosen
 
 BIG_BYTES = 64 << 20
@@ -35,22 +35,35 @@ SAY_EVERY_S = 5.0
 
 
 def check_histories(
-    paths: Sequence[Path], *, model: str = "", level: str = "", checker: str = "", format: str = "",
-    fields: Sequence[str] = (), words: Sequence[str] = (), read: str = "", budget: str = "", time_limit: str = "",
-    report: Path | None = None, write: bool = False, junit: Path | None = None, summary: Path | None = None,
-    as_json: bool = False, quiet: bool = False,
-) -> int:  # fmt: skip
+    paths: Sequence[Path],
+    *,
+    model: str = "",
+    level: str = "",
+    checker: str = "",
+    format: str = "",
+    fields: Sequence[str] = (),
+    words: Sequence[str] = (),
+    read: str = "",
+    budget: str = "",
+    time_limit: str = "",
+    report: Path | None = None,
+    write: bool = False,
+    junit: Path | None = None,
+    summary: Path | None = None,
+    as_json: bool = False,
+    quiet: bool = False,
+) -> int:
     """Judge and print; return the exit code. The arguments are the options of `capsize check`."""
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    from capsize.cli.checking.path_result import judge_path, unmatched_options
+    from capsize.cli.checking.path_result import analyze_path, unmatched_options
     from capsize.history.folders import histories_in
-    from capsize.history.verdict import gravest_code
+    from capsize.history.verdict import most_severe_code
 
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
     _refuse_unknown_words(model, level, checker)
     chosen = _chosen(fields, words, read)
-    judged: list[Judgement] = []
+    judged: list[PathResult] = []
     with with_pipes_copied(paths) as readable:
         histories = [path for given in readable for path in histories_in(given)]
         _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
@@ -59,7 +72,7 @@ def check_histories(
         _refuse_reports(histories, report, write=write)
         alone = len(histories) == 1
         judge = partial(
-            judge_path,
+            analyze_path,
             model=model,
             level=level,
             checker=checker,
@@ -76,16 +89,23 @@ def check_histories(
     if not any(judgement.error for judgement in judged) and (unmatched := unmatched_options(chosen, "any file")):
         print(f"capsize: {unmatched}", file=sys.stderr)
         codes.append(unmatched.exit_code)
-    code = gravest_code(codes)
+    code = most_severe_code(codes)
     given_options = [
-        ("--model", model), ("--level", level), ("--checker", checker), ("--format", format),
-        *(("--field", each) for each in fields), *(("--word", each) for each in words), ("--read", read),
-        ("--budget", budget), ("--time-limit", time_limit), ("--report", str(report or "")),
-    ]  # fmt: skip
+        ("--model", model),
+        ("--level", level),
+        ("--checker", checker),
+        ("--format", format),
+        *(("--field", each) for each in fields),
+        *(("--word", each) for each in words),
+        ("--read", read),
+        ("--budget", budget),
+        ("--time-limit", time_limit),
+        ("--report", str(report or "")),
+    ]
     given = [text for flag, value in given_options if value for text in (flag, value)]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *(["--write"] if write else [])])
     if ci_output.wanted(junit, summary):
-        results = [ci_output.of_judgement(judgement) for judgement in judged]
+        results = [ci_output.of_path_result(judgement) for judgement in judged]
         ci_output.deliver(results, title="capsize check", repeat=repeat, junit=junit, summary=summary)
     if as_json:
         files = [judgement.to_json() for judgement in judged]
@@ -99,20 +119,20 @@ def check_histories(
 
 def _check(
     path: Path,
-    judge: Callable[..., Judgement],
+    judge: Callable[..., PathResult],
     progress: FileProgress,
     report: Path | None,
     *,
     alone: bool,
     write: bool,
     as_json: bool,
-) -> Judgement:
+) -> PathResult:
     """Judge one history, write its report, and print its verdict or its error."""
     from capsize.text.formatting import terminal_line
 
     headline: list[str] = []  # it is printed before the explanation is known
 
-    def print_headline(judgement: Judgement) -> None:
+    def print_headline(judgement: PathResult) -> None:
         progress.state = "judged; looking for the smallest explanation"
         if not as_json:
             headline.extend(judgement.lines()[:1])
@@ -185,7 +205,7 @@ def _print(lines: Sequence[str]) -> None:
         print(terminal_line(line), flush=True)
 
 
-def _tally(judged: Sequence[Judgement]) -> str:
+def _tally(judged: Sequence[PathResult]) -> str:
     words = [outcome.word for outcome in judged]
     counts = {word: words.count(word) for word in ("VALID", "INVALID", "UNKNOWN", "ERROR")}
     return f"{len(judged)} histories: " + ", ".join(
@@ -287,7 +307,7 @@ def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bo
         raise UsageError(f"--write: {files[0]} is not a run in the store; use --report PATH")
 
 
-def _with_report(judgement: Judgement, target: Path | None, *, write: bool, alone: bool) -> Judgement:
+def _with_report(judgement: PathResult, target: Path | None, *, write: bool, alone: bool) -> PathResult:
     """Return `judgement` with its report written, if the user asked for one. If that fails, print a warning."""
     report: Path | None = None
     if judgement.verdict is not None and (target is not None or write):

@@ -113,7 +113,12 @@ def _text(result: Bisected, known: str, missing: dict[str, str], repeat: str) ->
 def as_data(result: Bisected, known: str, missing: dict[str, str], repeat: str) -> dict[str, Any]:
     """Return the result for --json."""
     return {
-        "version": 1, "command": "bisect", "found_in": known, "brought": result.brought, "mended": result.mended,
+        "version": 1,
+        "command": "bisect",
+        "found_in": known,
+        "brought": result.brought,
+        "mended": result.mended,
         "tries": {version: [tally.came_back, tally.tries] for version, tally in result.tallies.items()},
-        "missing": missing, "repeat": repeat,
-    }  # fmt: skip
+        "missing": missing,
+        "repeat": repeat,
+    }

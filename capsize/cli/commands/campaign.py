@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from capsize.analysis.coverage_gaps import untested_by_all
-from capsize.campaign import RunOutcome, carry_out, matrix, where
+from capsize.campaign import RunOutcome, execute, matrix, where
 from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
 from capsize.cli.commands.run import as_data
 from capsize.cli.progress import Progress
 from capsize.config import DEFAULT, DEFAULT_RUNS, USUAL, RunConfig
 from capsize.history.store import ISSUE
-from capsize.history.verdict import gravest_code
+from capsize.history.verdict import most_severe_code
 from capsize.run.interrupts import interruptible
 from capsize.run.runner import Finished
 from capsize.text.formatting import count
@@ -37,13 +37,20 @@ WORDS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
 @click.command("campaign")
 @click.option(
-    "--faults", "-f", "fault_sets", multiple=True, default=[DEFAULT], show_default=f"{USUAL}; then power loss …",
+    "--faults",
+    "-f",
+    "fault_sets",
+    multiple=True,
+    default=[DEFAULT],
+    show_default=f"{USUAL}; then power loss …",
     help="A set of faults, as for `capsize run`; repeat the option for several sets.",
-)  # fmt: skip
+)
 @click.option(
-    "--runs", type=options.Number(int, 1, 100_000), default=len(DEFAULT_RUNS),
+    "--runs",
+    type=options.Number(int, 1, 100_000),
+    default=len(DEFAULT_RUNS),
     help="Runs of each combination, with seeds that count up from --seed.",
-)  # fmt: skip
+)
 @options.program
 @options.of(RunConfig, without=("faults", "schedule"), drawn=VARIED)
 @options.ignore
@@ -54,9 +61,17 @@ WORDS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 @options.as_json
 @options.quiet
 def campaign(
-    fault_sets: Sequence[str], runs: int, workers: str, store: Path, junit: Path | None, summary: Path | None,
-    as_json: bool, quiet: bool, ignore: Sequence[str], **settings: Any,
-) -> int:  # fmt: skip
+    fault_sets: Sequence[str],
+    runs: int,
+    workers: str,
+    store: Path,
+    junit: Path | None,
+    summary: Path | None,
+    as_json: bool,
+    quiet: bool,
+    ignore: Sequence[str],
+    **settings: Any,
+) -> int:
     """Run many tests, and print one table.
 
     Tests every combination of systems, workloads, sets of faults and seeds. Separate systems and workloads with commas.
@@ -66,10 +81,13 @@ def campaign(
     """
     base = options.run_config(**settings)
     configs = matrix(
-        base, systems=base.system.split(","), workloads=base.workload.split(","), runs=runs,
+        base,
+        systems=base.system.split(","),
+        workloads=base.workload.split(","),
+        runs=runs,
         faults=[options.fault_words(text) for text in fault_sets],
         free=[name for name in ("nodes", *VARIED) if settings[name] is None],
-    )  # fmt: skip
+    )
     argv = sys.argv if settings["seed"] is not None else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
     with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as crew:
@@ -79,7 +97,7 @@ def campaign(
         began = time.monotonic()
         with interruptible() as interruption:
             interruption.gentle = True
-            for ended in carry_out(configs, store, argv=argv, listener=progress, workers=crew):
+            for ended in execute(configs, store, argv=argv, listener=progress, workers=crew):
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began
@@ -89,7 +107,7 @@ def campaign(
                 began = time.monotonic()
                 progress.say(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
-    code = gravest_code([outcome.exit_code for outcome in outcomes], len(configs))
+    code = most_severe_code([outcome.exit_code for outcome in outcomes], len(configs))
     notes = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
     ci_output.deliver(
         results, title="capsize campaign", repeat=repeat, junit=junit, summary=summary, note="; ".join(notes)
@@ -135,7 +153,7 @@ def _all_tested(runs: list[Finished], *, several: bool) -> str:
 
 def table(
     outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[str] = ()
-) -> str:  # fmt: skip
+) -> str:
     """Return the text for stdout. Each line names the system if there are `several`."""
     from capsize.diagnosis.known_bugs import matches
     from capsize.report.text import faults_landed, first_line, operations_of

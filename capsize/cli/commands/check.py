@@ -17,30 +17,49 @@ __all__ = ["check", "parse_budget"]
 @click.command("check")
 @click.argument("paths", metavar="FILE...", type=options.PATH, nargs=-1, required=True)
 @click.option(
-    "--model", "-m", default="", show_default=False,
+    "--model",
+    "-m",
+    default="",
+    show_default=False,
     help="Model to judge by: a name from `capsize list models`, or module:Class.",
-)  # fmt: skip
+)
 @click.option(
-    "--level", default="", show_default=False,
+    "--level",
+    default="",
+    show_default=False,
     help="Isolation level of transactions, e.g. strict-serializable (docs/transactions.md); for registers, sequential.",
-)  # fmt: skip
+)
 @click.option(
-    "--checker", default="", show_default=False,
+    "--checker",
+    default="",
+    show_default=False,
     help="Judge files by a workload (`capsize list workloads`), or your own workload or checker (module:name), instead "
     "of a model. For runs, it judges in addition.",
-)  # fmt: skip
+)
 @click.option(
-    "--format", default="", show_default=False,
+    "--format",
+    default="",
+    show_default=False,
     help=f"One of {', '.join(FORMATS)}; by default recognised. With --read, `lines` gives it lines of text.",
-)  # fmt: skip
+)
 @click.option(
-    "--field", "fields", multiple=True, metavar="PART=NAME", default=(), show_default=False,
+    "--field",
+    "fields",
+    multiple=True,
+    metavar="PART=NAME",
+    default=(),
+    show_default=False,
     help="Name a field of a log: result=output.value, key=reg, ignore=region (docs/own-logs.md).",
-)  # fmt: skip
+)
 @click.option(
-    "--word", "words", multiple=True, metavar="THEIRS=OURS", default=(), show_default=False,
+    "--word",
+    "words",
+    multiple=True,
+    metavar="THEIRS=OURS",
+    default=(),
+    show_default=False,
     help="Say what a word in a log means: ACK=ok, 'no row=nothing', inc=incr.",
-)  # fmt: skip
+)
 @click.option(
     "--read",
     default="",
@@ -56,23 +75,40 @@ __all__ = ["check", "parse_budget"]
     help="Search each history for at most this long (30s, 5m), then answer UNKNOWN with what is known.",
 )
 @click.option(
-    "--budget", default="", show_default=False,
+    "--budget",
+    default="",
+    show_default=False,
     help="Limit for each key: steps, bytes or both (50M, 2GB, 50M,2GB), or none.",
-)  # fmt: skip
+)
 @click.option(
-    "--report", type=options.PATH, metavar="PATH",
+    "--report",
+    type=options.PATH,
+    metavar="PATH",
     help="Write an HTML report to this .html file; for several histories, into this folder.",
-)  # fmt: skip
+)
 @click.option("--write", is_flag=True, help="For runs in the store: replace their verdict.json and report.html.")
 @options.junit
 @options.summary
 @options.as_json
 @options.quiet
 def check(
-    paths: Sequence[Path], model: str, level: str, checker: str, format: str, fields: Sequence[str],
-    words: Sequence[str], read: str, time_limit: str, budget: str, report: Path | None, write: bool,
-    junit: Path | None, summary: Path | None, as_json: bool, quiet: bool,
-) -> int:  # fmt: skip
+    paths: Sequence[Path],
+    model: str,
+    level: str,
+    checker: str,
+    format: str,
+    fields: Sequence[str],
+    words: Sequence[str],
+    read: str,
+    time_limit: str,
+    budget: str,
+    report: Path | None,
+    write: bool,
+    junit: Path | None,
+    summary: Path | None,
+    as_json: bool,
+    quiet: bool,
+) -> int:
     """Judge histories and stored runs.
 
     Is there an order of the operations that explains every answer? FILE may also be a folder of histories, a run,
@@ -82,7 +118,20 @@ def check(
     other files are judged all the same. The exit code is that of the gravest verdict; invalid is the gravest.
     """
     return check_histories(
-        paths, model=model, level=level, checker=checker, format=format, fields=fields, words=words, budget=budget,
-        read=read, time_limit=time_limit, report=report, write=write, junit=junit, summary=summary, as_json=as_json,
+        paths,
+        model=model,
+        level=level,
+        checker=checker,
+        format=format,
+        fields=fields,
+        words=words,
+        budget=budget,
+        read=read,
+        time_limit=time_limit,
+        report=report,
+        write=write,
+        junit=junit,
+        summary=summary,
+        as_json=as_json,
         quiet=quiet,
-    )  # fmt: skip
+    )

@@ -45,9 +45,7 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
         from capsize.cluster.backends.ssh_connection import Connector
 
         way = ssh_options(ssh)
-        cleaned += sweep_hosts(
-            read_nodes_file(way.pop("nodes_file")), Connector(**way), label or None, force=force
-        )  # fmt: skip
+        cleaned += sweep_hosts(read_nodes_file(way.pop("nodes_file")), Connector(**way), label or None, force=force)
     removed = [line for each in cleaned for line in each.removed]
     spared = [line for each in cleaned for line in each.spared]
     stuck = [line for each in cleaned for line in each.stuck]

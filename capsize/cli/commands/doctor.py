@@ -39,9 +39,17 @@ NODES = 3
 @options.as_json
 @options.quiet
 def doctor(
-    system: str, program: str | None, nodes: int | None, only: Sequence[str], store: Path, as_json: bool, quiet: bool,
-    backend: str, timeout_s: float, **more: Any,
-) -> int:  # fmt: skip
+    system: str,
+    program: str | None,
+    nodes: int | None,
+    only: Sequence[str],
+    store: Path,
+    as_json: bool,
+    quiet: bool,
+    backend: str,
+    timeout_s: float,
+    **more: Any,
+) -> int:
     """Check an adapter before you test with it.
 
     Starts a cluster of SYSTEM, tries everything that runs rely on, and reports what the adapter does wrong. If there is
@@ -74,10 +82,14 @@ def doctor(
             return made
 
         examination = examine(
-            lambda: make(system, chosen), place, nodes=count, timeout_s=timeout_s, only=only,
+            lambda: make(system, chosen),
+            place,
+            nodes=count,
+            timeout_s=timeout_s,
+            only=only,
             say=lambda result: progress.say(f"{MARKS[result.verdict]} {result.check:<12} {result.says}"),
             logs=store / "doctor" / datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"),
-        )  # fmt: skip
+        )
     bad = [result for result in examination.results if result.verdict == "bad"]
     named = [system, "--backend", backend] if program is None else ["--bin", program]
     words = ["capsize", "doctor", *named, "--nodes", str(count), *words_of(ssh)]

@@ -88,9 +88,17 @@ SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
 @options.as_json
 @options.quiet
 def hunt(
-    seconds: float, runs: int | None, room: float, ignore: Sequence[str], workers: str, store: Path, as_json: bool,
-    quiet: bool, core: str | None, **settings: Any,
-) -> int:  # fmt: skip
+    seconds: float,
+    runs: int | None,
+    room: float,
+    ignore: Sequence[str],
+    workers: str,
+    store: Path,
+    as_json: bool,
+    quiet: bool,
+    core: str | None,
+    **settings: Any,
+) -> int:
     """Search for bugs for hours, and write them up.
 
     Each run draws its own faults, workload, sizes and settings, except those that you fix with options. A finding is
@@ -122,9 +130,15 @@ def hunt(
             else:
                 testbed = with_library(testbed, given, progress.say)
         search = Hunt(
-            folder, testbed, seed=config.seed, asked=asked, ignore=ignore, argv=sys.argv, say=progress.say,
+            folder,
+            testbed,
+            seed=config.seed,
+            asked=asked,
+            ignore=ignore,
+            argv=sys.argv,
+            say=progress.say,
             show=progress.status,
-        )  # fmt: skip
+        )
         progress.say(f"{'continue ' if search.went_on else 'hunt     '} {folder}, {search.status()}")
         if search.went_on:
             _clean_up_crashed_runs(folder)
@@ -152,7 +166,7 @@ def _short_name(system: str) -> str:
 
 def _real(
     config: RunConfig, given: Mapping[str, Any], store: Path, say: Callable[[str], object]
-) -> tuple[Testbed, str]:  # fmt: skip
+) -> tuple[Testbed, str]:
     system = make(config.system, config.options)
     backend, _ = place_of(replace(config, backend=backend_for(system, config.backend)), "hunt")
     prepare_system(system, backend)  # which faults are possible may depend on the built server
@@ -177,9 +191,11 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
     if core is None and config.system != "raft":
         raise UsageError("--backend simulator: tests only --system raft; for other Raft libraries see docs/simulate.md")
     testbed = simulated_core(
-        core or REFERENCE, faults=config.faults if "faults" in given else None, fixed=config.options,
+        core or REFERENCE,
+        faults=config.faults if "faults" in given else None,
+        fixed=config.options,
         nodes=config.nodes if "nodes" in given else None,
-    )  # fmt: skip
+    )
     return testbed, f"{SIMULATOR}: {'asked for' if core is None else 'needed for --core'}"
 
 
@@ -220,14 +236,24 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
 def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
     """Return the result for --json."""
     return {
-        "version": 1, "command": "hunt", "exit_code": hunt.exit_code, "folder": str(hunt.folder), "runs": hunt.runs,
-        "seconds": round(hunt.seconds, 1), "situations": len(hunt.search.situations), "ended": ended, "repeat": repeat,
+        "version": 1,
+        "command": "hunt",
+        "exit_code": hunt.exit_code,
+        "folder": str(hunt.folder),
+        "runs": hunt.runs,
+        "seconds": round(hunt.seconds, 1),
+        "situations": len(hunt.search.situations),
+        "ended": ended,
+        "repeat": repeat,
         "findings": [
             {
-                "name": finding.name, "status": finding.status, "runs": finding.runs, "folder": str(finding.folder),
+                "name": finding.name,
+                "status": finding.status,
+                "runs": finding.runs,
+                "folder": str(finding.folder),
                 "repeat": hunt.command(finding),
             }
             for finding in hunt.confirmed
         ],
         "gone": [finding.name for finding in hunt.findings if finding.gone],
-    }  # fmt: skip
+    }

@@ -34,9 +34,13 @@ CLIENTS = {
 }
 """Language -> the client's file, the command that runs it, and the command that builds it."""
 MARKS = {
-    "go.mod": "go", "Cargo.toml": "rust", "pom.xml": "java", "build.gradle": "java", "build.gradle.kts": "java",
+    "go.mod": "go",
+    "Cargo.toml": "rust",
+    "pom.xml": "java",
+    "build.gradle": "java",
+    "build.gradle.kts": "java",
     "package.json": "node",
-}  # fmt: skip
+}
 """File -> the language of a folder that has it."""
 BUILT = ("target/release/*", "target/debug/*", "target/*.jar", "build/libs/*.jar", "build/*", "bin/*", "dist/*", "*")
 """Where to look for the server; the newest program is taken."""
@@ -109,14 +113,19 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
     words = {
         "NAME": re.sub(r"[^a-z0-9]+", "-", here.name.lower()).strip("-") or "mine",
         "BUILD": f"build = {json.dumps(builds)}    # runs in this folder before each test\n" if builds else "",
-        "SERVER": server, "SERVER_NAME": Path(server).name, "FOLDER": str(folder), "SOURCE": _source(),
-        "START": _listed([*STARTED_BY.get(Path(server).suffix, "").split(), installed]), "CLIENT": _listed(run),
+        "SERVER": server,
+        "SERVER_NAME": Path(server).name,
+        "FOLDER": str(folder),
+        "SOURCE": _source(),
+        "START": _listed([*STARTED_BY.get(Path(server).suffix, "").split(), installed]),
+        "CLIENT": _listed(run),
         "FLAGS": _listed(found.flags if found else FLAGS),
         "COMMENT": "# " if found and not found.each_peer else "",
         "EACH_PEER": _listed(found.each_peer if found and found.each_peer else ("{peer.name}={peer.raft}",)),
-        "PORTS": _listed(found.ports if found else ("raft", "client")), "PORT": "client",
+        "PORTS": _listed(found.ports if found else ("raft", "client")),
+        "PORT": "client",
         "COMPOSE": "",
-    }  # fmt: skip
+    }
     described, cluster = "system.toml", NO_CONTAINERS
     compose = next(iter(sorted(here.glob("*compose.y*ml"))), None)
     unknown = server == f"{back}/{NO_SERVER}"
@@ -132,9 +141,12 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
         elif compose:
             print(f"note   after `docker compose create`, capsize init can use the containers of {compose.name}")
     wanted = {
-        folder / "system.toml": described, folder / file: file, folder / "test_capsize.py": "test_capsize.py",
-        folder / ".gitignore": "gitignore.txt", Path(".github/workflows/capsize.yml"): "workflow.yml",
-    }  # fmt: skip
+        folder / "system.toml": described,
+        folder / file: file,
+        folder / "test_capsize.py": "test_capsize.py",
+        folder / ".gitignore": "gitignore.txt",
+        Path(".github/workflows/capsize.yml"): "workflow.yml",
+    }
     if cluster.names:
         print(f"found  {cluster.description}{f'{chr(10)}note   {cluster.note}' * bool(cluster.note)}")
     if described == "known.toml":

@@ -117,10 +117,15 @@ def _faults(backend: str | None) -> list[dict[str, Any]]:
     for word, fault in FAULTS.items():
         needs = fault.needs or {"processes"}  # every fault needs nodes
         whys = {place: [lacks[need] for need in sorted(needs & lacks.keys())] for place, lacks in places.items()}
-        rows.append({
-            "name": word, "says": fault.says(), "more": _needed(fault.needs, fault.hooks - {"status"}),
-            "needs": sorted(fault.needs), "refused": {place: why[0] for place, why in whys.items() if why},
-        })  # fmt: skip
+        rows.append(
+            {
+                "name": word,
+                "says": fault.says(),
+                "more": _needed(fault.needs, fault.hooks - {"status"}),
+                "needs": sorted(fault.needs),
+                "refused": {place: why[0] for place, why in whys.items() if why},
+            }
+        )
     return rows
 
 
@@ -147,13 +152,17 @@ def _mutants() -> list[dict[str, Any]]:
 
     rows: list[dict[str, Any]] = []
     for bug in catalogue():
-        notes = [
-            "a control: harmless" if bug.control else "", f"shows with {bug.bites_with}" if bug.bites_with else ""
-        ]  # fmt: skip
-        rows.append({
-            "name": bug.name, "says": bug.deviation, "more": "; ".join(note for note in notes if note),
-            "breaks": list(bug.breaks), "control": bug.control, "bites_with": bug.bites_with,
-        })  # fmt: skip
+        notes = ["a control: harmless" if bug.control else "", f"shows with {bug.bites_with}" if bug.bites_with else ""]
+        rows.append(
+            {
+                "name": bug.name,
+                "says": bug.deviation,
+                "more": "; ".join(note for note in notes if note),
+                "breaks": list(bug.breaks),
+                "control": bug.control,
+                "bites_with": bug.bites_with,
+            }
+        )
     return rows
 
 

@@ -45,9 +45,19 @@ PLACES = ("docker", "local")
 @options.store
 @options.as_json
 def mutants(
-    only: Sequence[str], runs: int, seed: int, scenario: Sequence[str], workers: str, backend: str,
-    profile: Sequence[str], rounds: int, minutes: float, record: Path | None, store: Path, as_json: bool,
-) -> int:  # fmt: skip
+    only: Sequence[str],
+    runs: int,
+    seed: int,
+    scenario: Sequence[str],
+    workers: str,
+    backend: str,
+    profile: Sequence[str],
+    rounds: int,
+    minutes: float,
+    record: Path | None,
+    store: Path,
+    as_json: bool,
+) -> int:
     """Count how many known bugs capsize catches.
 
     Each mutant is the reference Raft with one bug. Prints which check caught it, and after how long. Mutants run on the
@@ -117,9 +127,18 @@ def _simulated(
 
 
 def _real(
-    names: Sequence[str], backend: str, profiles: Sequence[str], rounds: int, minutes: float, seed: int,
-    record: Path | None, workers: str, store: Path, as_json: bool, chosen: bool,
-) -> int:  # fmt: skip
+    names: Sequence[str],
+    backend: str,
+    profiles: Sequence[str],
+    rounds: int,
+    minutes: float,
+    seed: int,
+    record: Path | None,
+    workers: str,
+    store: Path,
+    as_json: bool,
+    chosen: bool,
+) -> int:
     from capsize.selftest.real_score import CLEAN, PROFILES, Attempt, by_profile, score_on_nodes
 
     by_name = {profile.name: profile for profile in PROFILES}
@@ -135,10 +154,18 @@ def _real(
 
     with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as crew:
         scores = score_on_nodes(
-            list(names) if chosen else [CLEAN, *names], backend=backend, store=store, record=record, minutes=minutes,
-            rounds=rounds, seed=seed, profiles=[by_name[name] for name in profiles] or PROFILES, stamp=_stamp(),
-            workers=crew, tell=tell,
-        )  # fmt: skip
+            list(names) if chosen else [CLEAN, *names],
+            backend=backend,
+            store=store,
+            record=record,
+            minutes=minutes,
+            rounds=rounds,
+            seed=seed,
+            profiles=[by_name[name] for name in profiles] or PROFILES,
+            stamp=_stamp(),
+            workers=crew,
+            tell=tell,
+        )
     bugs = [score for score in scores if score.name not in innocent]
     caught = [score for score in bugs if score.caught is not None]
     accused = [score.name for score in scores if score.name in innocent and score.caught is not None]

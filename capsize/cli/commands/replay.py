@@ -15,7 +15,7 @@ import click
 from capsize.campaign.shrink.shrinker import Shrunk, as_struck, resolved
 from capsize.campaign.shrink.shrinker import shrink as search
 from capsize.cli import options
-from capsize.cli.commands.run import carried_out
+from capsize.cli.commands.run import executed
 from capsize.cli.progress import Progress
 from capsize.cluster.fetch.versions import is_release
 from capsize.config import RunConfig
@@ -75,7 +75,7 @@ def replay(
                 json.dumps(_shrunk_as_data(smaller, took_s)) if as_json else _shrunk_as_text(smaller, took_s)
             )
             return 0
-        return carried_out(config, store, progress, as_json=as_json, command="replay")
+        return executed(config, store, progress, as_json=as_json, command="replay")
 
 
 def config_of(run: Mapping[str, Any]) -> RunConfig:
@@ -90,12 +90,20 @@ def config_of(run: Mapping[str, Any]) -> RunConfig:
 def _shrunk_as_data(shrunk: Shrunk, took_s: float) -> dict[str, Any]:
     steps = [step.to_json() for step in shrunk.smallest.schedule.steps]
     return {
-        "version": 1, "command": "replay --shrink", "from_faults": len(shrunk.original.schedule.steps),
-        "faults": len(steps), "time_limit_s": shrunk.smallest.time_limit_s,
-        "came_back": shrunk.tally.came_back, "tries": shrunk.tally.tries, "tried": shrunk.tried,
-        "took_s": round(took_s, 1), "anomalies": shrunk.anomalies, "steps": steps, "schedule": str(shrunk.path),
+        "version": 1,
+        "command": "replay --shrink",
+        "from_faults": len(shrunk.original.schedule.steps),
+        "faults": len(steps),
+        "time_limit_s": shrunk.smallest.time_limit_s,
+        "came_back": shrunk.tally.came_back,
+        "tries": shrunk.tally.tries,
+        "tried": shrunk.tried,
+        "took_s": round(took_s, 1),
+        "anomalies": shrunk.anomalies,
+        "steps": steps,
+        "schedule": str(shrunk.path),
         "repeat": shrunk.repeat,
-    }  # fmt: skip
+    }
 
 
 def _shrunk_as_text(shrunk: Shrunk, took_s: float) -> str:

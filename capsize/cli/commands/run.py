@@ -56,18 +56,24 @@ def run(
         )
 
     with Progress(quiet=quiet) as progress:
-        return carried_out(config, store, progress, as_json=as_json, also=deliver, ignore=ignore)
+        return executed(config, store, progress, as_json=as_json, also=deliver, ignore=ignore)
 
 
-def carried_out(
-    config: RunConfig, store: Path, progress: Progress, *, as_json: bool, command: str = "run",
-    also: Callable[[Finished], object] = lambda finished: None, ignore: Sequence[str] = (),
-) -> int:  # fmt: skip
+def executed(
+    config: RunConfig,
+    store: Path,
+    progress: Progress,
+    *,
+    as_json: bool,
+    command: str = "run",
+    also: Callable[[Finished], object] = lambda finished: None,
+    ignore: Sequence[str] = (),
+) -> int:
     """Run once, print the answer, and return the exit code.
 
     The verdict does not wait for the removal of the cluster. Only the last line does: it stays the command to repeat.
     """
-    from capsize.run.runner import run as carry_out
+    from capsize.run.runner import run as execute
 
     last = ""
 
@@ -80,7 +86,7 @@ def carried_out(
             text, _, last = as_text(finished, ignore).rpartition("\n")
             progress.answer(text)
 
-    finished = carry_out(config, store, argv=sys.argv, listener=progress, on_finished=answer)
+    finished = execute(config, store, argv=sys.argv, listener=progress, on_finished=answer)
     if last:
         progress.answer(last)
     return Ignored.of(finished.verdict, ignore).exit_code
@@ -92,10 +98,15 @@ def as_text(finished: Finished, ignore: Sequence[str] = ()) -> str:
 
     config, run = finished.config, StoredRun.read(finished.folder)
     return render(
-        finished.verdict, workload=config.workload, seed=config.seed, report=finished.report,
-        repeat=_repeat(config, ignore), note=_on_repeating(finished), run=run.facts,
+        finished.verdict,
+        workload=config.workload,
+        seed=config.seed,
+        report=finished.report,
+        repeat=_repeat(config, ignore),
+        note=_on_repeating(finished),
+        run=run.facts,
         ignored=str(Ignored.of(finished.verdict, ignore)),
-    )  # fmt: skip
+    )
 
 
 def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:

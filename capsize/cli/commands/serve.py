@@ -25,7 +25,7 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
     Lists runs and campaigns, with their reports and logs. Changes nothing. Press Ctrl-C to end it.
     """
     from capsize.report.serve.server import is_loopback, listen
-    from capsize.report.serve.server import serve as carry_out
+    from capsize.report.serve.server import serve as execute
 
     if store.exists() and not store.is_dir():
         raise StoreError(f"{store}: this is a file, not a folder; name another with --store")
@@ -43,5 +43,5 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
                 flush=True,
             )
         with contextlib.suppress(KeyboardInterrupt):
-            carry_out(store, made, host=host)
+            execute(store, made, host=host)
     return 0

@@ -94,11 +94,27 @@ REPORT = Path("report.html")
 @options.summary
 @options.as_json
 def simulate(
-    runs: int | None, seed: int | None, nodes: int | None, operations: int | None, core: str, system: str | None,
-    opt: Sequence[str], faults: str | None, twice: bool, mutant: Sequence[str], schedule: Path | None,
-    trial: Path | None, scripts: str | None, save_schedule: Path | None, report: Path | None, jobs: int,
-    ignore: Sequence[str], junit: Path | None, summary: Path | None, as_json: bool,
-) -> int:  # fmt: skip
+    runs: int | None,
+    seed: int | None,
+    nodes: int | None,
+    operations: int | None,
+    core: str,
+    system: str | None,
+    opt: Sequence[str],
+    faults: str | None,
+    twice: bool,
+    mutant: Sequence[str],
+    schedule: Path | None,
+    trial: Path | None,
+    scripts: str | None,
+    save_schedule: Path | None,
+    report: Path | None,
+    jobs: int,
+    ignore: Sequence[str],
+    junit: Path | None,
+    summary: Path | None,
+    as_json: bool,
+) -> int:
     """Run a Raft library in virtual time.
 
     Draws sizes, settings, load and faults from each seed, as a hunt does. The same seed repeats a run exactly. Each is
@@ -147,8 +163,12 @@ def simulate(
             again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
             words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
             words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
-            words += [word for flag, values in (("--opt", opt), ("--mutant", mutant)) for value in values
-                      for word in (flag, value)]  # fmt: skip
+            words += [
+                word
+                for flag, values in (("--opt", opt), ("--mutant", mutant))
+                for value in values
+                for word in (flag, value)
+            ]
             return shlex.join(["capsize", "simulate", *words])
 
         repeat = repeating(results.shown)
@@ -171,9 +191,13 @@ def simulate(
 
 
 def _take_in(
-    results: Results, testbed: SimulatedCore, trials: Sequence[Trial], jobs: int, progress: Progress,
+    results: Results,
+    testbed: SimulatedCore,
+    trials: Sequence[Trial],
+    jobs: int,
+    progress: Progress,
     finding: Path | None,
-) -> None:  # fmt: skip
+) -> None:
     """Carry out the trials until a signal comes. `finding`: the file that the only trial is from."""
     planned = count(len(trials), "run")
     try:

@@ -44,13 +44,15 @@ class MadeContainers:
     def words(self, *, composed: bool) -> dict[str, str]:
         """Return the words for the templates that `capsize init` fills in."""
         return {
-            "CONTAINERS": ", ".join(map(json.dumps, self.names)), "PORT": self.ports[0], "KNOWN": self.known,
+            "CONTAINERS": ", ".join(map(json.dumps, self.names)),
+            "PORT": self.ports[0],
+            "KNOWN": self.known,
             "PORTS": ", ".join(map(json.dumps, self.ports)),
             "WHICH": "These containers" if self.alike else "(1) WHICH CONTAINERS",
             "SYSTEM": f'system = "{self.known}"    # {FINDS}\n# {WHOSE}\n' if self.known else "",
             "STATUS": "" if self.known else f"# status = true    # {THEN}\n",
             "COMPOSE": "      - run: docker compose create   # capsize copies these containers\n" if composed else "",
-        }  # fmt: skip
+        }
 
 
 NO_CONTAINERS = MadeContainers((), ())

@@ -23,7 +23,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.text.joining import joined
 
-MOST_NAMED = 3
+MAX_NAMED = 3
 """Nodes named in a sentence; of more, their number is given."""
 BEFORE = ", after it had "
 """What a node had done before it broke a rule follows these words in its deed."""
@@ -264,8 +264,12 @@ def _nodes_by_deed(verdict: Verdict, anomaly: Anomaly) -> Mapping[str, Mapping[s
 def _doers(verdict: Verdict, deed: str, causes: Sequence[Anomaly]) -> set[str]:
     """Return the nodes that broke the rule: more than the anomalies name, because only the first few are kept."""
     by_deed = _nodes_by_deed(verdict, causes[0])
-    nodes = {str(node) for other, by_node in by_deed.items() if deed in (other, other.partition(BEFORE)[0])
-             for node in by_node}  # fmt: skip
+    nodes = {
+        str(node)
+        for other, by_node in by_deed.items()
+        if deed in (other, other.partition(BEFORE)[0])
+        for node in by_node
+    }
     if nodes:
         return nodes
     details = [cause.details for cause in causes]
@@ -289,7 +293,7 @@ def subject(nodes: set[str], every: set[str]) -> str:
     """
     if len(nodes) > 1 and every and nodes >= every:
         return "All nodes"
-    if len(nodes) <= MOST_NAMED:
+    if len(nodes) <= MAX_NAMED:
         return joined(sorted(nodes))
     return f"{len(nodes)} of {len(every)} nodes" if every else f"{len(nodes)} nodes"
 

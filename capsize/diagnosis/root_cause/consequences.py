@@ -9,22 +9,43 @@ from __future__ import annotations
 
 STAGES = (
     (  # what a node owes to others
-        "promised-before-durable", "acknowledged-before-durable", "forgot-a-promise", "term-forgotten", "voted-twice",
-        "vote-before-durable", "vote-for-a-stale-log", "ran-backwards", "ignored-a-newer-term",
+        "promised-before-durable",
+        "acknowledged-before-durable",
+        "forgot-a-promise",
+        "term-forgotten",
+        "voted-twice",
+        "vote-before-durable",
+        "vote-for-a-stale-log",
+        "ran-backwards",
+        "ignored-a-newer-term",
         "unsafe-membership-change",
     ),
     ("elected-without-a-majority", "two-leaders-in-a-term", "leader-of-the-past"),
     (  # logs
-        "logs-do-not-match", "term-fell-in-log", "leader-rewrote-its-log", "truncated-without-conflict",
-        "committed-without-a-majority", "committed-an-old-term-by-counting", "leader-lacks-committed-entry",
-        "committed-logs-differ", "commit-went-back",
+        "logs-do-not-match",
+        "term-fell-in-log",
+        "leader-rewrote-its-log",
+        "truncated-without-conflict",
+        "committed-without-a-majority",
+        "committed-an-old-term-by-counting",
+        "leader-lacks-committed-entry",
+        "committed-logs-differ",
+        "commit-went-back",
     ),
     (  # data
-        "applied-before-committed", "applied-out-of-order", "applied-different-entries", "request-applied-twice",
-        "refused-request-appended", "state-machines-differ", "diverged-replicas", "replica-left-behind",
-        "reported-corruption", "crashed", "node-stopped-itself",
+        "applied-before-committed",
+        "applied-out-of-order",
+        "applied-different-entries",
+        "request-applied-twice",
+        "refused-request-appended",
+        "state-machines-differ",
+        "diverged-replicas",
+        "replica-left-behind",
+        "reported-corruption",
+        "crashed",
+        "node-stopped-itself",
     ),
-)  # fmt: skip
+)
 STAGE_OF = {name: stage for stage, names in enumerate(STAGES) for name in names}
 READS = frozenset({"unsafe-read", "lease-broken"})
 """Rules for reads. Breaking them makes answers old, and harms nothing else."""

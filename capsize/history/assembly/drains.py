@@ -88,6 +88,10 @@ def _expanded(history: History, words: tuple[str, ...], f: Codes, shape: Ints, r
     later = alone & (parts > 0)
     call_ns[later] = old.return_ns[rows][later]
     return replace(rearranged(history, rows), words=words).with_columns(
-        f=f, result=np.array(results, dtype=np.int32), process=process, call=position[: len(rows)], ret=new_ret,
+        f=f,
+        result=np.array(results, dtype=np.int32),
+        process=process,
+        call=position[: len(rows)],
+        ret=new_ret,
         call_ns=call_ns,
-    )  # fmt: skip
+    )

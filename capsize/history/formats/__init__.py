@@ -71,7 +71,7 @@ _DBCOP = re.compile(
 
 def read_history(
     path: str | Path, format: str | None = None, *, problems: list[str] | None = None, chosen: Chosen | None = None
-) -> History:  # fmt: skip
+) -> History:
     """Return the history in `path`, in the given or recognised format. `chosen` has other names for its fields.
 
     With `problems`, return the readable part of a damaged capsize history, and add its errors there. Use that to show a

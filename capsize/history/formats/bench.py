@@ -56,9 +56,18 @@ def read_bench(path: Path) -> History:
     order = np.argsort(call, kind="stable")
     process, call, ret, f, outcome, key, value, result, at = (column[order] for column in columns)
     made = Columns.of(
-        process=process, f=f, key=key, value=value, result=result, outcome=outcome, call=call, ret=ret,
-        call_ns=call * UNTIMED_NS, return_ns=np.where(ret < 0, -1, ret * UNTIMED_NS), node=np.full(len(call), -1),
-    )  # fmt: skip
+        process=process,
+        f=f,
+        key=key,
+        value=value,
+        result=result,
+        outcome=outcome,
+        call=call,
+        ret=ret,
+        call_ns=call * UNTIMED_NS,
+        return_ns=np.where(ret < 0, -1, ret * UNTIMED_NS),
+        node=np.full(len(call), -1),
+    )
     words = tuple(_WORDS.values())
     return History(made, words, (), table, timed=False, source=str(path), first_lines=at, last_lines=at)
 

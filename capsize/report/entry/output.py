@@ -52,10 +52,18 @@ def as_json(trace: EntryTrace) -> dict[str, Any]:
 def as_html(trace: EntryTrace) -> str:
     """Return the trace as one self-contained page."""
     entry = trace.entry
-    return templates(Path(__file__).parent).get_template("entry.html.j2").render(
-        title=f"Entry {entry.index} of term {entry.term} through {len(trace.nodes)} servers",
-        trace=trace, summary=summary(trace), phases=phase_rows(trace), svg=diagram(trace), words=PHASES,
-    )  # fmt: skip
+    return (
+        templates(Path(__file__).parent)
+        .get_template("entry.html.j2")
+        .render(
+            title=f"Entry {entry.index} of term {entry.term} through {len(trace.nodes)} servers",
+            trace=trace,
+            summary=summary(trace),
+            phases=phase_rows(trace),
+            svg=diagram(trace),
+            words=PHASES,
+        )
+    )
 
 
 def summary(trace: EntryTrace) -> str:
@@ -90,11 +98,15 @@ def phase_rows(trace: EntryTrace) -> list[dict[str, object]]:
         nodes = list(dict.fromkeys(acting or [step.node for _, step in mine]))  # a leader may have become a follower
         rows.append(
             {
-                "phase": name, "who": who, "what": what, "nodes": ", ".join(nodes), "count": len(mine),
+                "phase": name,
+                "who": who,
+                "what": what,
+                "nodes": ", ".join(nodes),
+                "count": len(mine),
                 "first": mine[0][0] if mine else None,
                 "ms": trace.ms(mine[0][1]) if mine else "",
             }
-        )  # fmt: skip
+        )
     return rows
 
 

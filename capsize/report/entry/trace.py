@@ -99,9 +99,18 @@ class _Draft:
         if phase in ("send", "check") and {event.node, message.get("to"), message.get("from")} & self.refused:
             phase = "back-up"
         self.steps.append(
-            TraceStep(event.mono or event.wall, event.node, kind, text, message.get("id", ""), message.get("from", ""),
-                 message.get("to", ""), phase, mark_of(Event.of(event.to_json())).text)
-        )  # fmt: skip
+            TraceStep(
+                event.mono or event.wall,
+                event.node,
+                kind,
+                text,
+                message.get("id", ""),
+                message.get("from", ""),
+                message.get("to", ""),
+                phase,
+                mark_of(Event.of(event.to_json())).text,
+            )
+        )
 
     def phase_of(self, message: str) -> str:
         """Return the phase in which a message was sent."""

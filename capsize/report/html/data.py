@@ -25,7 +25,7 @@ from capsize.report.html.timeline.lanes import lay_out
 from capsize.report.html.timeline.nodes import NodeLane
 from capsize.text.formatting import LONGEST, answer_text, value_text, visible, word_text
 
-MOST_SHOWN = 250_000
+MAX_SHOWN = 250_000
 """Operations drawn. Of a longer history: the keys with anomalies, and every n-th other operation."""
 LARGEST_EXACT = 2**53
 """Browsers hold larger numbers only approximately."""
@@ -61,13 +61,13 @@ def _text(item: Any) -> str | None:
 
 def chosen(history: History, anomalies: list[ShownAnomaly], notes: list[str]) -> Sequence[int]:
     """Return the rows to draw: all of them, or a selection if there are too many; then `notes` says so."""
-    if len(history) <= MOST_SHOWN:
+    if len(history) <= MAX_SHOWN:
         return range(len(history))
     keys = {bar.op.key for anomaly in anomalies if anomaly.key for bar in anomaly.bars}
     named = {bar.row for anomaly in anomalies for bar in anomaly.bars if bar.row is not None}
     close = sorted(int(row) for key, rows in history.split() if key in keys for row in rows)
-    stride = -(-len(history) // (MOST_SHOWN // 2))
-    rows = sorted({*close[: MOST_SHOWN // 2], *named, *range(0, len(history), stride)})
+    stride = -(-len(history) // (MAX_SHOWN // 2))
+    rows = sorted({*close[: MAX_SHOWN // 2], *named, *range(0, len(history), stride)})
     notes.append(
         f"The timeline draws {len(rows):,} of {len(history):,} operations: those on the keys of the anomalies, and "
         f"every {stride}th of the rest. The verdict and the counts cover all operations."
@@ -76,9 +76,14 @@ def chosen(history: History, anomalies: list[ShownAnomaly], notes: list[str]) ->
 
 
 def page_data(
-    history: History, rows: Sequence[int], faults: list[FaultRow], nodes: list[NodeLane],
-    anomalies: list[ShownAnomaly], drawings: list[Drawings], key_orders: dict[str, Any] | None = None,
-) -> dict[str, Any]:  # fmt: skip
+    history: History,
+    rows: Sequence[int],
+    faults: list[FaultRow],
+    nodes: list[NodeLane],
+    anomalies: list[ShownAnomaly],
+    drawings: list[Drawings],
+    key_orders: dict[str, Any] | None = None,
+) -> dict[str, Any]:
     """Return all data of the page's script; `data.js` reads it."""
     proof = {bar.row for anomaly in anomalies for bar in anomaly.bars if bar.row is not None}
     lanes = lay_out(history, [node.name for node in nodes], proof)
@@ -113,12 +118,17 @@ def page_data(
         ],
         "anomalies": [
             {
-                "name": a.name, "key": a.key, "operations": [bar.row for bar in a.bars if bar.row is not None],
-                "bars": len(a.bars), "moments": a.moments, "orders": _orders(drawn), "wrong": _accused(a),
+                "name": a.name,
+                "key": a.key,
+                "operations": [bar.row for bar in a.bars if bar.row is not None],
+                "bars": len(a.bars),
+                "moments": a.moments,
+                "orders": _orders(drawn),
+                "wrong": _accused(a),
             }
             for a, drawn in zip(anomalies, drawings, strict=True)
         ],
-    }  # fmt: skip
+    }
 
 
 def _first_us(history: History, faults: list[FaultRow]) -> float:

@@ -92,11 +92,17 @@ def file_data(history: History) -> dict[str, Any] | None:
     own = own_times(history)
     times = own or history.file_times
     return {
-        "name": visible(Path(history.source).name, 60), "own": own is not None,
-        "zero_ns": str(times.zero_ns), "unit_ns": times.unit_ns, "unit": times.unit, "decimals": times.decimals,
-        "date": times.date, "adjusted": history.backwards > 0, "from_ns": times != history.file_times,
+        "name": visible(Path(history.source).name, 60),
+        "own": own is not None,
+        "zero_ns": str(times.zero_ns),
+        "unit_ns": times.unit_ns,
+        "unit": times.unit,
+        "decimals": times.decimals,
+        "date": times.date,
+        "adjusted": history.backwards > 0,
+        "from_ns": times != history.file_times,
         "clients": {number: visible(name, 40) for number, name in history.clients.items()},
-    }  # fmt: skip
+    }
 
 
 def file_columns(history: History, rows: Ints, end_ns: Ints) -> dict[str, list[int]]:

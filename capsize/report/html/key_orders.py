@@ -16,9 +16,9 @@ from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.report.stored import StoredRun
 
-MOST_OF_A_KEY = 1_000
-MOST_STEPS_OF_A_KEY = 5_000
-MOST_STEPS = 20_000
+MAX_OF_A_KEY = 1_000
+MAX_STEPS_OF_A_KEY = 5_000
+MAX_STEPS = 20_000
 """For all keys together; reading an operation counts as a step."""
 
 
@@ -30,16 +30,16 @@ def key_orders(history: History, run: StoredRun) -> dict[str, Any] | None:
     name = run.facts.text("model") or run.facts.child("config").text("workload")  # a checked file names its model there
     if run.word != "valid" or name.partition("=")[0] not in MODELS or history.sessions_only:
         return None
-    model, left = model_named(name), MOST_STEPS
+    model, left = model_named(name), MAX_STEPS
     if model.words and history.asked - model.words - model.aliases:
         return None
     orders: list[tuple[int, ...]] = []
     for _, part in model.partition(history):
         if left <= 0:
             break
-        if len(part) > MOST_OF_A_KEY:
+        if len(part) > MAX_OF_A_KEY:
             continue
-        outcome = decide_wgl(part, model, Budget(steps=MOST_STEPS_OF_A_KEY))
+        outcome = decide_wgl(part, model, Budget(steps=MAX_STEPS_OF_A_KEY))
         left -= len(part) + outcome.steps
         if isinstance(outcome, Legal) and outcome.order and _keeps_own_order(part, outcome.order):
             orders.append(outcome.order)

@@ -42,7 +42,7 @@ from capsize.report.html.summary.first_screen import (
     small_timeline,
     what_the_traces_add,
 )
-from capsize.report.html.summary.groups import ShownChapter, chapters, counted
+from capsize.report.html.summary.groups import ShownGroup, chapters, counted
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.html.timeline.nodes import node_lanes
 from capsize.report.html.timeline.view import shown_timeline
@@ -62,13 +62,13 @@ SCRIPTS = (
     "plots.js", "cursor.js", "faults.js",
     "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "steps.js", "keys.js", "main.js",
 )  # fmt: skip
-MOST_PROBLEMS = 5
+MAX_PROBLEMS = 5
 """Damaged lines of a history that the notes list."""
 
-MOST_EXPLAINED = 50
+MAX_EXPLAINED = 50
 """Anomalies on the page; the others are in verdict.json."""
 
-MOST_ALIKE = 2
+MAX_ALIKE = 2
 """Folded anomalies of one name and cause that have their whole proof; further ones have their first sentence."""
 LARGEST_SIMULATED = 330_000
 """Bytes of a simulated run's page; above this, folded anomalies lose their proofs, then tables for look-up go."""
@@ -115,11 +115,11 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     placed = [node.name for node in nodes if not shifts or node.name in shifts]
     traces = Traces(trace_files(folder, run.facts, placed), origin, shifts, history)
     anomalies = shown_anomalies(run.story.order, history, traces)
-    shown_chapters = chapters(run.story, anomalies, MOST_EXPLAINED)
-    opened = {place for chapter in shown_chapters for place in chapter.open}
+    shown_groups = chapters(run.story, anomalies, MAX_EXPLAINED)
+    opened = {place for chapter in shown_groups for place in chapter.open}
     differences = {
         place: tried(partial(difference_of, anomaly, history), notes, f"{anomaly.name}: no table made")
-        for place, anomaly in enumerate(anomalies[:MOST_EXPLAINED])
+        for place, anomaly in enumerate(anomalies[:MAX_EXPLAINED])
         if place in opened or anomaly.name != "wrong-total"  # that one searches the history
     }
     rows = chosen(history, anomalies, notes)
@@ -133,11 +133,11 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     if unavailable is not None and same is not None:
         anomalies[same] = replace(unavailable, name=DID_NOT_RECOVER)
     elif unavailable is not None:
-        shown_chapters.append(ShownChapter("", [len(anomalies)], [], []))
+        shown_groups.append(ShownGroup("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
     told = [*run.story.order, Anomaly(DID_NOT_RECOVER, ())]
-    first = [(told[place], anomalies[place]) for chapter in shown_chapters[:1] for place in chapter.open]
+    first = [(told[place], anomalies[place]) for chapter in shown_groups[:1] for place in chapter.open]
     lanes = partial(small_timeline, first, nodes, faults, traces, history.last_ns // 1000)
     scene, network = tried(lanes, notes, "The small timeline is not drawn") or ([], "")
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
@@ -162,7 +162,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         axes=_axes(run),
         axis_meanings=AXES,
         anomalies=anomalies,
-        chapters=shown_chapters,
+        chapters=shown_groups,
         meanings=[meaning_of(anomaly.name, anomaly.details) for anomaly in anomalies],
         active_faults=[_active_faults(anomaly, faults) for anomaly in anomalies],
         faults=faults,
@@ -176,13 +176,17 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         outcomes={word: int((history.columns.outcome == code).sum()) for word, code in OUTCOME_CODES.items()},
         functions=sorted(map(visible, history.words)),
     )
-    in_full = [place for chapter in shown_chapters[:1] for place in chapter.open]
+    in_full = [place for chapter in shown_groups[:1] for place in chapter.open]
     fewer = [drawn if place in in_full else replace(drawn, messages="") for place, drawn in enumerate(drawings)]
     text = ""
     smallest: dict[str, Any] = {"figures": {}, "schedule": []}  # verdict.json and schedule.json have them
     for most_alike, drawn, without in (
-        (MOST_ALIKE, drawings, {}), (1, drawings, {}), (1, fewer, {}), (0, fewer, {}), (0, fewer, smallest),
-    ):  # fmt: skip
+        (MAX_ALIKE, drawings, {}),
+        (1, drawings, {}),
+        (1, fewer, {}),
+        (0, fewer, {}),
+        (0, fewer, smallest),
+    ):
         text = page(most_alike=most_alike, drawings=drawn, **without)
         if not _is_simulated(run) or len(text.encode(errors="backslashreplace")) <= LARGEST_SIMULATED:
             break
@@ -200,9 +204,9 @@ def _history(path: Path, notes: list[str]) -> History:
         return History.of([])
     problems: list[str] = []
     history = read_history(path, problems=problems)
-    notes += [visible(problem) for problem in problems[:MOST_PROBLEMS]]
-    if len(problems) > MOST_PROBLEMS:
-        notes.append(f"{path.name}: {count(len(problems) - MOST_PROBLEMS, 'more problem')} like these.")
+    notes += [visible(problem) for problem in problems[:MAX_PROBLEMS]]
+    if len(problems) > MAX_PROBLEMS:
+        notes.append(f"{path.name}: {count(len(problems) - MAX_PROBLEMS, 'more problem')} like these.")
     if history.truncated:
         notes.append(f"{path.name} ends in an incomplete line: the run was killed. All lines before it are shown.")
     errors = [value_text(line.value.get("detail")) for line in Timeline.of(history).errors]

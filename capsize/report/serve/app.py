@@ -53,9 +53,11 @@ REPORT_POLICY = (
 )
 FILE_POLICY = "sandbox; default-src 'none'; frame-ancestors 'none'"
 HEADERS = (
-    (b"x-content-type-options", b"nosniff"), (b"referrer-policy", b"no-referrer"),
-    (b"cross-origin-resource-policy", b"same-origin"), (b"cache-control", b"no-store"),
-)  # fmt: skip
+    (b"x-content-type-options", b"nosniff"),
+    (b"referrer-policy", b"no-referrer"),
+    (b"cross-origin-resource-policy", b"same-origin"),
+    (b"cache-control", b"no-store"),
+)
 PAGE_ROWS = 200
 TEXTS = {"json", "jsonl", "log", "txt", "toml", "edn", "md", "csv", "yaml", "yml", "conf", "cfg", "html", "htm", "svg"}
 TICK_S = 1.0
@@ -76,12 +78,20 @@ def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
     """Return the web application for the store at `root`; `hosts` limits the accepted Host headers."""
     served = Served(root)
     pages: dict[str, Handler] = {
-        "/": _index, "/rows": _index_rows, "/campaigns": _campaigns, "/campaign/{name}": _campaign,
+        "/": _index,
+        "/rows": _index_rows,
+        "/campaigns": _campaigns,
+        "/campaign/{name}": _campaign,
         "/hunt/{name}": _hunt,
-        "/compare": _compare, "/latest": _latest, "/run/{name}/{stamp}": _run, "/run/{name}/{stamp}/live": _live,
-        "/run/{name}/{stamp}/events": _events, "/run/{name}/{stamp}/files/{path:path}": _files,
-        "/run/{name}/{stamp}/report.html": _report, "/static/{name}": _static,
-    }  # fmt: skip
+        "/compare": _compare,
+        "/latest": _latest,
+        "/run/{name}/{stamp}": _run,
+        "/run/{name}/{stamp}/live": _live,
+        "/run/{name}/{stamp}/events": _events,
+        "/run/{name}/{stamp}/files/{path:path}": _files,
+        "/run/{name}/{stamp}/report.html": _report,
+        "/static/{name}": _static,
+    }
     routes = [Route(path, _guarded(page, served), methods=["GET"]) for path, page in pages.items()]
     missing: dict[Any, Any] = dict.fromkeys((404, 405), _http_error)
     app = Starlette(routes=routes, middleware=[Middleware(_Guard, hosts=hosts or [])], exception_handlers=missing)
@@ -153,10 +163,12 @@ def _filters(request: Request) -> dict[str, Any]:
     return {
         "text": given.get("q", "")[:200],
         "states": [word for word in given.getlist("state") if word in STATES],
-        "system": given.get("system", "")[:80], "workload": given.get("workload", "")[:80],
-        "fault": given.get("fault", "")[:80], "campaign": given.get("campaign", "")[:120],
+        "system": given.get("system", "")[:80],
+        "workload": given.get("workload", "")[:80],
+        "fault": given.get("fault", "")[:80],
+        "campaign": given.get("campaign", "")[:120],
         "sort": sort if sort.removeprefix("-") in SORTS else "-started",
-    }  # fmt: skip
+    }
 
 
 def _listing(request: Request, served: Served) -> dict[str, Any]:
@@ -175,14 +187,20 @@ def _listing(request: Request, served: Served) -> dict[str, Any]:
 
     counts = Counter(row.state for row in rows)
     return {
-        "rows": chosen[(page - 1) * PAGE_ROWS : page * PAGE_ROWS], "count": len(chosen), "total": len(rows),
-        "page": page, "pages": pages, "asked": asked, "link": link, "sorts": list(SORTS),
+        "rows": chosen[(page - 1) * PAGE_ROWS : page * PAGE_ROWS],
+        "count": len(chosen),
+        "total": len(rows),
+        "page": page,
+        "pages": pages,
+        "asked": asked,
+        "link": link,
+        "sorts": list(SORTS),
         "states": {state: counts[state] for state in STATES if counts[state]},
         "systems": sorted({row.system for row in rows if row.system}),
         "workloads": sorted({row.workload for row in rows if row.workload}),
         "faults": sorted({fault for row in rows for fault in row.faults}),
         "running": any(row.state == "running" for row in rows),
-    }  # fmt: skip
+    }
 
 
 def _index(request: Request, served: Served) -> Response:
@@ -265,13 +283,19 @@ def _run(request: Request, served: Served) -> Response:
     row = _chosen(request, served)
     verdict = served.catalogue.run(*row.path).verdict
     same = [
-        other for other in served.catalogue.rows()
+        other
+        for other in served.catalogue.rows()
         if other.path != row.path and (other.system, other.workload) == (row.system, row.workload)
-    ]  # fmt: skip
+    ]
     return _page(
-        "run", title=f"{row.name} {row.stamp}", row=row, verdict=verdict, axes=axes_of(verdict),
-        files=_tree(served, row), others=same[:200],
-    )  # fmt: skip
+        "run",
+        title=f"{row.name} {row.stamp}",
+        row=row,
+        verdict=verdict,
+        axes=axes_of(verdict),
+        files=_tree(served, row),
+        others=same[:200],
+    )
 
 
 def _tree(served: Served, row: RunRow, *inside: str) -> list[tuple[tuple[str, ...], StoredFile]]:

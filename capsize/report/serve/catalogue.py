@@ -138,7 +138,9 @@ class Catalogue:
         reasons = [*run.problems, run.story.sentence, *(why for axis in verdict.axes.values() for why in axis.because)]
         options = config.child("options")
         return RunRow(
-            name, stamp, "running" if run.state == "not judged" and self._goes_on(name, stamp, facts) else run.state,
+            name,
+            stamp,
+            "running" if run.state == "not judged" and self._goes_on(name, stamp, facts) else run.state,
             started=word_text(facts.get("started_at"), 40),
             system=word_text(config.get("system"), 60),
             workload=word_text(config.get("workload"), 60),
@@ -157,7 +159,7 @@ class Catalogue:
             campaign=word_text(facts.get("campaign"), 80),
             commit=word_text(facts.get("commit"), 40),
             has_report=has_report,
-        )  # fmt: skip
+        )
 
     def _goes_on(self, name: str, stamp: str, facts: JsonObject) -> bool:
         """Return whether a run without a verdict is still running."""
@@ -195,25 +197,43 @@ class Catalogue:
         owner = ProcessIdentity.parse(data.text("owner"))
         planned, done = data.whole("planned"), len(data.array("runs"))
         return {
-            "name": name, "started": word_text(data.get("started_at"), 40), "planned": planned, "done": done,
-            "rows": rows, "failed": failed, "states": Counter(row.state for row in rows),
+            "name": name,
+            "started": word_text(data.get("started_at"), 40),
+            "planned": planned,
+            "done": done,
+            "rows": rows,
+            "failed": failed,
+            "states": Counter(row.state for row in rows),
             "goes_on": any(row.state == "running" for row in rows)
             or (owner is not None and owner.alive() and (planned is None or done < planned)),
             "anomalies": Counter(word for row in rows for word, _ in row.anomalies),
             "operations": sum(row.operations or 0 for row in rows),
             "command": command_line(data.get("argv")),
-        }  # fmt: skip
+        }
 
 
-def choose(rows: Iterable[RunRow], *, text: str = "", states: Iterable[str] = (), system: str = "", workload: str = "",
-           fault: str = "", campaign: str = "", sort: str = "-started") -> list[RunRow]:  # fmt: skip
+def choose(
+    rows: Iterable[RunRow],
+    *,
+    text: str = "",
+    states: Iterable[str] = (),
+    system: str = "",
+    workload: str = "",
+    fault: str = "",
+    campaign: str = "",
+    sort: str = "-started",
+) -> list[RunRow]:
     """Return the rows that match all filters and every word of `text`, sorted ("-name": descending)."""
     wanted, words = set(states), text.lower().split()
     matching = [
-        row for row in rows
-        if (not wanted or row.state in wanted) and (not system or row.system == system)
-        and (not workload or row.workload == workload) and (not fault or fault in row.faults)
-        and (not campaign or row.campaign == campaign) and all(word in row.words for word in words)
-    ]  # fmt: skip
+        row
+        for row in rows
+        if (not wanted or row.state in wanted)
+        and (not system or row.system == system)
+        and (not workload or row.workload == workload)
+        and (not fault or fault in row.faults)
+        and (not campaign or row.campaign == campaign)
+        and all(word in row.words for word in words)
+    ]
     key = SORTS.get(sort.removeprefix("-"), SORTS["started"])
     return sorted(matching, key=key, reverse=sort.startswith("-"))

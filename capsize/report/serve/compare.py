@@ -23,8 +23,8 @@ NOISE = frozenset(
     {"seed", "label", "owner", "started_at", "origin_ns", "argv", "repeat", "campaign", "version", "ports"}
 )
 """Keys that differ between any two runs."""
-MOST_ROWS = 300
-MOST_READ_BYTES = 256 << 20
+MAX_ROWS = 300
+MAX_READ_BYTES = 256 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,8 @@ def compare(catalogue: Catalogue, left: RunRow, right: RunRow) -> Comparison:
     histories = [_history(catalogue, row, notes) for row in (left, right)]
     seeds = Fact("seed", *("–" if row.seed is None else str(row.seed) for row in (left, right)))
     return Comparison(
-        left, right,
+        left,
+        right,
         axes=list(zip(axes_of(one.verdict), axes_of(other.verdict), strict=True)),
         setting=[seeds, *(replace(line, more="") for line in _lines(_flat(one.facts), _flat(other.facts)))],
         outcome=_measured(*histories),
@@ -71,12 +72,12 @@ def compare(catalogue: Catalogue, left: RunRow, right: RunRow) -> Comparison:
         faults=_aligned(*map(fault_rows, histories)),
         anomalies=_anomalies(one.verdict, other.verdict),
         notes=[*map(visible, one.problems + other.problems), *notes],
-    )  # fmt: skip
+    )
 
 
 def _history(catalogue: Catalogue, row: RunRow, notes: list[str]) -> History:
     mark = catalogue.store.mark(*row.path, HISTORY)
-    if mark[0] < 0 or mark[0] > MOST_READ_BYTES:
+    if mark[0] < 0 or mark[0] > MAX_READ_BYTES:
         notes.append(f"The history of {row.name}/{visible(row.stamp)} is {'missing' if mark[0] < 0 else 'too large'}.")
         return History.of([])
     return _read(catalogue.store, row.path, mark)
@@ -99,13 +100,13 @@ def _flat(data: Mapping[str, Any], before: str = "") -> dict[str, Any]:
             flat |= _flat(value, f"{word} · ")
         else:
             flat[word] = value
-        if len(flat) > MOST_ROWS:
+        if len(flat) > MAX_ROWS:
             break
     return flat
 
 
 def _lines(left: dict[str, Any], right: dict[str, Any]) -> list[Fact]:
-    words = list(dict.fromkeys([*left, *right]))[:MOST_ROWS]
+    words = list(dict.fromkeys([*left, *right]))[:MAX_ROWS]
     return [
         Fact(word, _shown(left, word), _shown(right, word), change(left.get(word), right.get(word))) for word in words
     ]

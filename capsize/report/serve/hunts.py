@@ -98,13 +98,20 @@ def _hunt(store: Confined, name: str) -> dict[str, Any] | None:
         return None
     owner = ProcessIdentity.parse(data.text("owner"))
     return {
-        "name": name, "about": visible(data.text("about"), 200), "started": data.text("started_at"),
-        "status": visible(data.text("status"), 400), "command": command_line(data.get("argv")),
-        "goes_on": owner is not None and owner.alive(), "findings": list(_findings(store, name)),
-        "points": data.get("curve", []), "faults": data.texts("faults"),
-        "ignored": data.get("ignored", {}), "verdicts": data.get("verdicts", {}),
-        "missing": visible(data.text("missing"), 400), "readable": True,
-    }  # fmt: skip
+        "name": name,
+        "about": visible(data.text("about"), 200),
+        "started": data.text("started_at"),
+        "status": visible(data.text("status"), 400),
+        "command": command_line(data.get("argv")),
+        "goes_on": owner is not None and owner.alive(),
+        "findings": list(_findings(store, name)),
+        "points": data.get("curve", []),
+        "faults": data.texts("faults"),
+        "ignored": data.get("ignored", {}),
+        "verdicts": data.get("verdicts", {}),
+        "missing": visible(data.text("missing"), 400),
+        "readable": True,
+    }
 
 
 def _findings(store: Confined, name: str) -> Iterable[dict[str, Any]]:
@@ -114,11 +121,15 @@ def _findings(store: Confined, name: str) -> Iterable[dict[str, Any]]:
             continue
         best, title = data["smallest"] or data["first"], anomaly_name(str(data["name"]))
         yield {
-            "name": visible(title, 100), "means": visible(str(data.get("sentence") or meaning_of_finding(title)), 300),
-            "status": visible(str(data["status"]), 100), "runs": int(data["runs"]), "open": bool(data["open"]),
-            "faults": len(best["trial"]["schedule"]["steps"]), "evidence": str(best["evidence"]) or folder,
+            "name": visible(title, 100),
+            "means": visible(str(data.get("sentence") or meaning_of_finding(title)), 300),
+            "status": visible(str(data["status"]), 100),
+            "runs": int(data["runs"]),
+            "open": bool(data["open"]),
+            "faults": len(best["trial"]["schedule"]["steps"]),
+            "evidence": str(best["evidence"]) or folder,
             "issue": store.read(name, FINDINGS, folder, ISSUE).decode("utf-8", "replace"),
-        }  # fmt: skip
+        }
 
 
 def _lines(store: Confined, *parts: str) -> Iterable[dict[str, Any]]:

@@ -10,7 +10,7 @@ from capsize.text.formatting import visible
 
 PAGE_BYTES = 48 << 10
 LONGEST_LINE = 2_000
-MOST_FOUND = 400
+MAX_FOUND = 400
 SEARCHED_BYTES = 64 << 20
 """Bytes searched in one request; the page has a link to search further."""
 CHUNK = 1 << 20
@@ -62,7 +62,7 @@ def _search(file: BinaryIO, size: int, at: int, find: str) -> Page:
     needle = find.encode("utf-8", "surrogateescape").lower()
     page = Page(size, at, at, find=find)
     position, rest = at, b""
-    while position - at < SEARCHED_BYTES and len(page.lines) < MOST_FOUND:
+    while position - at < SEARCHED_BYTES and len(page.lines) < MAX_FOUND:
         data = file.read(CHUNK)
         if not data:
             _take(page, position - len(rest), rest, needle)

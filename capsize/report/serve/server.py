@@ -78,7 +78,12 @@ def serve(root: Path, made: socket.socket, *, host: str) -> None:
     hosts = ["localhost", "127.0.0.1", "[::1]", "::1", host] if is_loopback(host) else None
     app = application(root, hosts=hosts)
     config = uvicorn.Config(
-        app, log_config=None, access_log=False, server_header=False, lifespan="off",
-        timeout_graceful_shutdown=LINGER_S, limit_concurrency=200,
-    )  # fmt: skip
+        app,
+        log_config=None,
+        access_log=False,
+        server_header=False,
+        lifespan="off",
+        timeout_graceful_shutdown=LINGER_S,
+        limit_concurrency=200,
+    )
     _Server(config, app.state.served.ending.set).run(sockets=[made])

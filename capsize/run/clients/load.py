@@ -39,10 +39,19 @@ class Load:
     """
 
     def __init__(
-        self, workload: Workload, nodes: Sequence[str], *, make: MakeClient, recorder: Recorder, clock: Clock,
-        rate: float, timeout_s: float, processes: Iterator[int], requests: Sequence[Iterator[Invocation]] = (),
+        self,
+        workload: Workload,
+        nodes: Sequence[str],
+        *,
+        make: MakeClient,
+        recorder: Recorder,
+        clock: Clock,
+        rate: float,
+        timeout_s: float,
+        processes: Iterator[int],
+        requests: Sequence[Iterator[Invocation]] = (),
         election_s: float = 0.0,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.workload = workload
         self.nodes = tuple(nodes)
         self._recorder = recorder
@@ -50,12 +59,16 @@ class Load:
         self._ending = threading.Event()
         self._workers = [
             Worker(
-                self.nodes[thread % len(self.nodes)], processes=processes, make=make, recorder=recorder,
-                reads=workload.reads, clock=clock,
+                self.nodes[thread % len(self.nodes)],
+                processes=processes,
+                make=make,
+                recorder=recorder,
+                reads=workload.reads,
+                clock=clock,
                 timeout_s=timeout_s + election_s if workload.is_patient(thread) else timeout_s,
             )
             for thread in range(workload.threads)
-        ]  # fmt: skip
+        ]
         self._requests = requests or [workload.requests(thread) for thread in range(workload.threads)]
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())
         self._running: dict[int, threading.Thread] = {}
@@ -105,9 +118,14 @@ class Load:
             worker.abandon_if_stuck()
 
     def read_finally(
-        self, keys: Iterable[Value], *, timeout_s: float, interrupted: threading.Event,
-        look: Callable[[str], object] = lambda missing: None, patient: bool = True,
-    ) -> int:  # fmt: skip
+        self,
+        keys: Iterable[Value],
+        *,
+        timeout_s: float,
+        interrupted: threading.Event,
+        look: Callable[[str], object] = lambda missing: None,
+        patient: bool = True,
+    ) -> int:
         """Read every key on every node until it answers, for at most `timeout_s`; return the number of missing answers.
 
         `look` is called a few times a second with what is still missing, such as "12 answers from n2".

@@ -31,9 +31,16 @@ class Worker:
     """
 
     def __init__(
-        self, node: str, *, processes: Iterator[int], make: MakeClient, recorder: Recorder, reads: Collection[str],
-        timeout_s: float, clock: Clock,
-    ) -> None:  # fmt: skip
+        self,
+        node: str,
+        *,
+        processes: Iterator[int],
+        make: MakeClient,
+        recorder: Recorder,
+        reads: Collection[str],
+        timeout_s: float,
+        clock: Clock,
+    ) -> None:
         self.node = node
         self.process = next(processes)
         self.outcome: Outcome | None = None

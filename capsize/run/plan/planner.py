@@ -235,11 +235,15 @@ def aimed(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> 
     if "status" in system.capabilities():
         return _outlasting_elections(schedule, system.election_s)
     free = {fault.word for fault in faults if not fault.needs_status()}
-    return replace(schedule, steps=tuple(
-        replace(step, fault=replace(step.fault, target="one"))
-        if step.kind in free and asks_for_status(step.fault.target) else step
-        for step in schedule.steps
-    ))  # fmt: skip
+    return replace(
+        schedule,
+        steps=tuple(
+            replace(step, fault=replace(step.fault, target="one"))
+            if step.kind in free and asks_for_status(step.fault.target)
+            else step
+            for step in schedule.steps
+        ),
+    )
 
 
 def _outlasting_elections(schedule: Schedule, election_s: float) -> Schedule:
@@ -259,7 +263,7 @@ def _outlasting_elections(schedule: Schedule, election_s: float) -> Schedule:
     return replace(schedule, steps=tuple(map(longer, schedule.steps)))
 
 
-def as_it_runs(plan: RunPlan) -> RunPlan:
+def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:
     """Return the plan for a cluster that is ready: some systems show only then whether they have a leader.
 
     Raises Refused if a fault that was named needs one, or each step of a schedule that was given.
@@ -273,9 +277,11 @@ def _without_leader(plan: RunPlan) -> RunPlan:
     """Return the plan with the steps that need no leader. They hit any node in its place."""
     kinds = {step.kind: FAULTS.get(step.kind, type(step.fault)) for step in plan.schedule.steps}
     free = {word for word, kind in kinds.items() if not kind.needs_status()}
-    steps = tuple(replace(step, until=None) if isinstance(step.until, BecomesLeader) else step
-                  for step in plan.schedule.steps
-                  if step.kind in free and not isinstance(step.when, BecomesLeader))  # fmt: skip
+    steps = tuple(
+        replace(step, until=None) if isinstance(step.until, BecomesLeader) else step
+        for step in plan.schedule.steps
+        if step.kind in free and not isinstance(step.when, BecomesLeader)
+    )
     if not steps:
         return plan
     why = why_without(plan.system, ["status"])

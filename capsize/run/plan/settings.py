@@ -11,10 +11,10 @@ from dataclasses import replace
 
 from capsize.cluster.loading.find import load
 from capsize.config import (
-    CALM_FAULTS,
-    CALM_PATTERN,
     DEFAULT_FAULTS,
     DEFAULT_RUNS,
+    INFREQUENT_FAULTS,
+    INFREQUENT_PATTERN,
     SLOW_FAULTS,
     SLOW_PATTERN,
     RunConfig,
@@ -31,7 +31,7 @@ USUAL_SIZES_EVERY = 3
 a snapshot every 20 entries, no follower ever repairs its log."""
 
 
-def draw_settings(config: RunConfig, possible: Possible) -> RunConfig:
+def generate_settings(config: RunConfig, possible: Possible) -> RunConfig:
     """Return `config` with drawn settings, the same for the same seed. Those that the user named stay as they are.
 
     `possible` tells whether the system still has the operations of the workload: some settings take some away.
@@ -54,8 +54,8 @@ def settings_of_default_run(config: RunConfig, possible: Possible) -> RunConfig:
         if usual == DEFAULT_FAULTS:
             has_time = config.time_limit_s >= BRISK_ELECTIONS * system.election_s > 0
             config = replace(config, pattern=run.brisk if run.brisk is not None and has_time else run.pattern)
-        elif usual == CALM_FAULTS:
-            config = replace(config, pattern=CALM_PATTERN)
+        elif usual == INFREQUENT_FAULTS:
+            config = replace(config, pattern=INFREQUENT_PATTERN)
         elif usual == SLOW_FAULTS:
             config = replace(config, pattern=SLOW_PATTERN)
     kept = {*config.options}

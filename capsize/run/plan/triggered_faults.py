@@ -46,10 +46,18 @@ def with_strikes(schedule: Schedule, system: System) -> Schedule:
         within_s = 0.0 if over_s is None else max(1.0, round(over_s - at_s, 3))
         when = LogMatches(rng.choice(DELAYS_MS), within_s, pattern)
         # `nth` is never 0, because the load would wait for the first fault of a kind.
-        strikes.append(Step(
-            at_s, round(step.duration_s / 2, 3), fault.word, len(schedule.steps) + place, fault, when,
-            quorum=step.quorum, optional=True,
-        ))  # fmt: skip
+        strikes.append(
+            Step(
+                at_s,
+                round(step.duration_s / 2, 3),
+                fault.word,
+                len(schedule.steps) + place,
+                fault,
+                when,
+                quorum=step.quorum,
+                optional=True,
+            )
+        )
     steps = sorted([*schedule.steps, *strikes], key=lambda step: (step.at_s, step.kind))
     return replace(schedule, steps=tuple(steps))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from capsize.simulator.drivers.core import Answer, Core, CoreDied, Driver, Event
-from capsize.simulator.run import NODES_MOST, Crash, Run
+from capsize.simulator.run import MAX_NODES, Crash, Run
 
 WIDTH = 16
 """Runs that share one line of the protocol."""
@@ -24,7 +24,7 @@ class SideBySide:
 
     def __init__(
         self, open_core: Callable[[], Core], *, width: int = WIDTH, meanwhile: Callable[[], None] = lambda: None
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._open, self.width, self._meanwhile = open_core, width, meanwhile
         self._start()
 
@@ -36,7 +36,7 @@ class SideBySide:
         self._asking = False
         """Whether the core owes answers: after an exception, they would be taken for those to later events."""
 
-    def carry_out(self, starts: Iterable[Start], width: int = 0) -> Iterator[Run]:
+    def execute(self, starts: Iterable[Start], width: int = 0) -> Iterator[Run]:
         """Yield the finished runs, in the order in which they end."""
         left, width = iter(starts), width or self.width
         self._meanwhile()
@@ -73,7 +73,7 @@ class SideBySide:
                     yield _ended(going[0][1], events[0], str(died))
                 else:
                     for start, _ in going:
-                        yield from self.carry_out([start], 1)
+                        yield from self.execute([start], 1)
                 going, events, answered = [], [], []
                 continue
             for place in reversed(ended):
@@ -82,7 +82,7 @@ class SideBySide:
                 yield run
 
     def _begin(self, start: Start) -> Run:
-        self._handle += NODES_MOST
+        self._handle += MAX_NODES
         return start(self._handle)
 
     def reopen(self) -> None:
@@ -93,7 +93,7 @@ class SideBySide:
 
 def _ended(run: Run, event: Event, words: str) -> Run:
     """End a run in which the core's whole process died while it answered `event`."""
-    node = run.nodes[event[0] % NODES_MOST]
+    node = run.nodes[event[0] % MAX_NODES]
     run.crashes.append(Crash(node.name, run.now, words))
     for request in list(run.clients.open.values()):
         run.clients.end(request, "info", None, "the run ended")

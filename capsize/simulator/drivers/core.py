@@ -39,7 +39,7 @@ START_S = 300.0
 ANSWER_S = 20.0
 """How long it may compute each later line."""
 LOOK_S = 0.5
-LAST_WORDS = 16_000
+MAX_CRASH_OUTPUT = 16_000
 """Bytes: enough for a report of AddressSanitizer."""
 READ_BYTES = 1 << 20
 
@@ -138,14 +138,14 @@ class Driver:
             while True:
                 part = os.read(self._out, READ_BYTES) if self._answers() else None
                 if part is None:
-                    raise CoreDied(f"it did not answer within {self._patience_s:g} s. {self._last_words()}")
+                    raise CoreDied(f"it did not answer within {self._patience_s:g} s. {self._crash_output()}")
                 if not part:
-                    raise CoreDied(self._last_words())
+                    raise CoreDied(self._crash_output())
                 parts.append(part)
                 if part.endswith(b"\n"):
                     break
         except BrokenPipeError:
-            raise CoreDied(self._last_words()) from None
+            raise CoreDied(self._crash_output()) from None
         answer = parts[0] if len(parts) == 1 else b"".join(parts)
         try:
             answers: Any = orjson.loads(answer)
@@ -163,18 +163,22 @@ class Driver:
             self.meanwhile()
         return False
 
-    def _last_words(self) -> str:
+    def _crash_output(self) -> str:
         """Return how the process ended, and the end of its stderr."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._process.wait(1)
         self.show_messages()
         code = self._process.returncode
         size = self._stderr.seek(0, os.SEEK_END)
-        self._stderr.seek(max(0, size - LAST_WORDS))
+        self._stderr.seek(max(0, size - MAX_CRASH_OUTPUT))
         words = self._stderr.read().decode(errors="replace").strip()
-        ended = "" if code is None else f"The process ended with exit code {code}. " if code >= 0 else (
-            f"The process was ended by signal {-code}. "
-        )  # fmt: skip
+        ended = (
+            ""
+            if code is None
+            else f"The process ended with exit code {code}. "
+            if code >= 0
+            else (f"The process was ended by signal {-code}. ")
+        )
         return f"{ended}{words or NOTHING}"
 
     def show_messages(self) -> None:
@@ -206,7 +210,7 @@ class Driver:
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.close()
 
 

@@ -11,12 +11,12 @@ from typing import Any
 
 from capsize.simulator.drivers.batch import Start
 from capsize.simulator.drivers.core import Answer, Core, CoreDied, Event
-from capsize.simulator.run import NODES_MOST, Run
+from capsize.simulator.run import MAX_NODES, Run
 
 Exchange = tuple[Event, Answer]
 
 
-def carry_out_twice(
+def execute_twice(
     open_core: Callable[[], Core], starts: Sequence[Start], say: Callable[[Run], object] = lambda run: None
 ) -> str:
     """Carry out these runs twice; return the first difference in words, or "". `say` gets each run once.
@@ -33,7 +33,7 @@ def carry_out_twice(
     second = open_core()
     try:
         for number, (start, journal) in enumerate(zip(starts, journals, strict=True), 1):
-            if difference := _compare(second, start(number * NODES_MOST), journal):
+            if difference := _compare(second, start(number * MAX_NODES), journal):
                 return difference
     except CoreDied:
         return ""
@@ -43,7 +43,7 @@ def carry_out_twice(
 
 
 def _side_by_side(core: Core, starts: Sequence[Start], say: Callable[[Run], object]) -> list[list[Exchange]]:
-    runs = [start(number * NODES_MOST) for number, start in enumerate(starts, 1)]
+    runs = [start(number * MAX_NODES) for number, start in enumerate(starts, 1)]
     journals: list[list[Exchange]] = [[] for _ in runs]
     going: list[Any] = []
     for run, journal in zip(runs, journals, strict=True):
@@ -71,7 +71,7 @@ def _compare(core: Core, run: Run, journal: Sequence[Exchange]) -> str:
         (answer,) = core.exchange([event])
         if answer != answered:
             return (
-                f"seed {run.seed} gives two different runs. At {event[1] / 1e6:.6f} s, n{event[0] % NODES_MOST} "
+                f"seed {run.seed} gives two different runs. At {event[1] / 1e6:.6f} s, n{event[0] % MAX_NODES} "
                 f"answered to {_short(event[2:])}\n  first   {_short(answered)}\n  then    {_short(answer)}"
             )
         try:

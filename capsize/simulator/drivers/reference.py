@@ -150,9 +150,11 @@ class _Node:
         self._classes = classes_with(options.pop("mutant", ""))
         self._files = SimulatedFiles(boot["disk"])
         self._storage = self._classes[2](
-            DATA, segment_bytes=options.pop("segment_bytes", SEGMENT_BYTES), files=self._files,
+            DATA,
+            segment_bytes=options.pop("segment_bytes", SEGMENT_BYTES),
+            files=self._files,
             failpoints=_Places(self._files),
-        )  # fmt: skip
+        )
         self._settings = settings_from(options)
         self._core: Any = None
         self._now = 0
@@ -177,7 +179,7 @@ class _Node:
             if word == "boot":
                 effects = self._start()
                 self._write(None, do)  # message ids have the number of the boot
-                stop = self._carry_out(effects, do)
+                stop = self._execute(effects, do)
             else:
                 stop = next(filter(None, (self._step(event, do) for event in self._events(word, arguments))), None)
                 stop = stop or self._change_members(do)
@@ -195,10 +197,13 @@ class _Node:
     def _start(self) -> Effects:
         boot, (make_core, make_machine, _) = self._boot, self._classes
         self._core = make_core(
-            f"n{boot['name']}", Configuration(tuple(f"n{number}" for number in boot["members"])), self._settings,
-            self._storage.recover(), rng=random.Random(boot["seed"]),
+            f"n{boot['name']}",
+            Configuration(tuple(f"n{number}" for number in boot["members"])),
+            self._settings,
+            self._storage.recover(),
+            rng=random.Random(boot["seed"]),
             state_machine=make_machine(self._settings.sessions_max),
-        )  # fmt: skip
+        )
         self._tracer = EventTracer(self._core.name, self._life, lambda: self._now * 1000, Shown())
         effects: Effects = self._core.start(self._now * 1000, self._tracer)
         return effects
@@ -232,12 +237,12 @@ class _Node:
         return (ClientRequest(rid, id, 1, f, key, value),)  # a session for each request: it is applied once
 
     def _step(self, event: Event, do: list[Any]) -> str | None:
-        return self._carry_out(self._core.step(event, self._now * 1000), do)
+        return self._execute(self._core.step(event, self._now * 1000), do)
 
-    def _carry_out(self, effects: Effects, do: list[Any]) -> str | None:
+    def _execute(self, effects: Effects, do: list[Any]) -> str | None:
         """Add the effects to `do`; return why the core stops, if it does."""
         if effects.writes:
-            self._storage.carry_out(effects.writes)
+            self._storage.execute(effects.writes)
             self._write(effects.writes[-1].write, do)
         for message in effects.sends:
             do.append(["send", int(message.to[1:]), message, NAMES[type(message)]])

@@ -11,7 +11,7 @@ from capsize.raft.messages import Message, describe
 from capsize.raft.runtime.trace import Tracer, seen_of, shown_entry, state_of
 from capsize.trace.events import NOTHING, OWN_CLOCK, NodeState, TraceEvent
 
-SHOWN_MOST = 4096
+MAX_SHOWN = 4096
 
 
 class Shown:
@@ -26,7 +26,7 @@ class Shown:
         known = self._messages.get(message.id)
         if known is not None and known[0] is message:
             return known[1]
-        if len(self._messages) >= SHOWN_MOST:
+        if len(self._messages) >= MAX_SHOWN:
             self._messages.clear()
         shown = describe(message)
         self._messages[message.id] = message, shown

@@ -32,9 +32,9 @@ ON = (*WITH_KEY, "members", "snapshot")
 """Requests: `on 2` sends them to a node."""
 WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "commit", "wait")
 SIZES = ("nodes", "voters")
-NODES_MOST = 15
+MAX_NODES = 15
 """As for `--nodes`."""
-TIMES_MOST = 1_000
+MAX_TIMES = 1_000
 ENDINGS = {"lead": "alone", "campaign": "late", "members": "done"}
 """How an action ends: the leader is cut off at once; the votes come with the next election; the change is complete."""
 _TIMES = re.compile(r"(\d+) times\b")
@@ -107,9 +107,9 @@ class Script:
                     named, asked = (tuple(numbers[number] for number in some) for some in (action.nodes, action.on))
                     actions.append(replace(action, nodes=named, on=asked))
                 lines.append(line._replace(actions=tuple(actions), times=1))
-        if nodes > NODES_MOST:
+        if nodes > MAX_NODES:
             raise UsageError(
-                f"{self.name}: needs {nodes} nodes, as this core lets no removed member return; at most {NODES_MOST}"
+                f"{self.name}: needs {nodes} nodes, as this core lets no removed member return; at most {MAX_NODES}"
             )
         return self if nodes == self.nodes else replace(self, lines=tuple(lines), nodes=nodes, voters=first)
 
@@ -155,11 +155,11 @@ def parse(text: str, name: str) -> Script:
         duration, repeated = _DURATION.search(plain), _TIMES.match(plain)
         words = plain[repeated.end() if repeated else 0 : duration.start() if duration else None].split()
         try:
-            times = _size([repeated[1]], TIMES_MOST) if repeated else 1
+            times = _size([repeated[1]], MAX_TIMES) if repeated else 1
             if repeated and not words:
                 raise ValueError(f"what to repeat: {times} times write a")
             if words[:1] and words[0] in SIZES and not lines and not repeated:
-                sizes[words[0]] = _size(words[1:], NODES_MOST if words[0] == "nodes" else sizes["nodes"])
+                sizes[words[0]] = _size(words[1:], MAX_NODES if words[0] == "nodes" else sizes["nodes"])
                 continue
             actions = [_action(part.split(), sizes["nodes"]) for part in " ".join(words).split("+") if words]
         except ValueError as problem:

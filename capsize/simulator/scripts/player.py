@@ -18,7 +18,7 @@ from capsize.diagnosis.elections import Candidacy
 from capsize.simulator.clients import Request
 from capsize.simulator.drivers.core import About, Answer, Event
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.run import NODES_MOST, TICK_LATE_US, Run, Settings
+from capsize.simulator.run import MAX_NODES, TICK_LATE_US, Run, Settings
 from capsize.simulator.scripts.parser import ON, Action, Line, Script
 from capsize.simulator.scripts.single_faults import (
     ANYWHERE,
@@ -55,8 +55,16 @@ class Scripted(Run):
 
     enough = 1
 
-    def __init__(self, settings: Settings, about: About, script: Script, faults: Mapping[int, int], *, handle: int = 0,
-                 record: bool = False) -> None:  # fmt: skip
+    def __init__(
+        self,
+        settings: Settings,
+        about: About,
+        script: Script,
+        faults: Mapping[int, int],
+        *,
+        handle: int = 0,
+        record: bool = False,
+    ) -> None:
         super().__init__(settings, about, handle=handle, record=record)
         self.nemesis = Crashes(self, settings.schedule)
         self.clients = ScriptedClients(self, settings.load)
@@ -162,7 +170,7 @@ class Scripted(Run):
             else:
                 if action.word in ON and not action.on:
                     yield from self.until(self.now + GOAL_US, lambda: self._leader() is not None)
-                self._carry_out(action)
+                self._execute(action)
         ways = [(number, lines) for number in self.nodes for lines in AWAY]
         if cut := self.decide("cut", "then", [f"n{number} is cut off for {lines} lines" for number, lines in ways]):
             number, lines = ways[cut - 1]
@@ -173,7 +181,7 @@ class Scripted(Run):
         yield from self.until(self.now + wait_us)
         self._waiting = self._copied = frozenset()
 
-    def _carry_out(self, action: Action) -> None:
+    def _execute(self, action: Action) -> None:
         """Let a client or an operator do something."""
         word, leader = action.word, self._leader()
         asked = [self.nodes[number] for number in action.on]
@@ -236,7 +244,7 @@ class Scripted(Run):
 
         while not done() and self.now < end_us:
             yield from self.until(end_us, lambda: bool(action.on) or self._leader() is not None)
-            self._carry_out(action)
+            self._execute(action)
             yield from self.until(self.now + AGAIN_US, done)
         if done():
             self._removed |= {*(self._majority_of or range(1, self._first_voters + 1))} - wanted
@@ -356,7 +364,7 @@ class Scripted(Run):
         for slot, letters in self._letters.items():  # what is on its way does not arrive either
             pairs = zip(letters[::2], letters[1::2], strict=True)
             letters[:] = chain.from_iterable(
-                pair for pair in pairs if not self.network.is_cut(pair[0], slot % NODES_MOST)
+                pair for pair in pairs if not self.network.is_cut(pair[0], slot % MAX_NODES)
             )
 
     def _join(self, number: int) -> None:

@@ -22,7 +22,7 @@ from capsize.history.active_faults import at
 from capsize.history.operation import Operation, Value
 from capsize.text.joining import joined
 
-MOST_STEPS = 40
+MAX_STEPS = 40
 """Operations described one by one."""
 
 Proof = tuple[tuple[Item, ...], Model[Any]]
@@ -76,9 +76,14 @@ class Case:
         return register_ledger(by_call(self.everything))
 
     def match(
-        self, name: str, summary: str, proof: Proof, *remarks: str, beside: Sequence[Operation] = (),
+        self,
+        name: str,
+        summary: str,
+        proof: Proof,
+        *remarks: str,
+        beside: Sequence[Operation] = (),
         wrong: Operation | None = None,
-    ) -> Match:  # fmt: skip
+    ) -> Match:
         """Return a match in the usual form: `summary`, all its operations and their order, then the `remarks`."""
         shown = {item.shown.identity: item for item in (*as_they_are(beside), *proof[0])}
         return Match(name, [summary, *self.account(shown.values()), *remarks], *proof, tuple(beside), wrong)
@@ -122,12 +127,12 @@ class Case:
         """Return a sentence for each operation of a proof, and then sentences about their order in time."""
         ordered = sorted(items, key=lambda item: item.judged.call)
         sentences: list[str] = []
-        for item in ordered[:MOST_STEPS]:
+        for item in ordered[:MAX_STEPS]:
             late = item.judged.ret is None and item.shown.ret is not None
             sentences.append(self.describe(item.shown) + ("; only its call matters." if late else "."))
-        if len(ordered) > MOST_STEPS:
-            sentences.append(f"And {counted(len(ordered) - MOST_STEPS, 'more operation')}.")
-        ops = [item.judged for item in ordered[:MOST_STEPS]]
+        if len(ordered) > MAX_STEPS:
+            sentences.append(f"And {counted(len(ordered) - MAX_STEPS, 'more operation')}.")
+        ops = [item.judged for item in ordered[:MAX_STEPS]]
         for first in ops:
             after = [op for op in ops if ends_before(first, op)]
             if nearest := [op for op in after if not any(ends_before(other, op) for other in after)]:

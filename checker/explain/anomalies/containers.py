@@ -21,7 +21,7 @@ from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation
 
-MOST_COMPARED = 20_000_000
+MAX_COMPARED = 20_000_000
 """Reads times elements up to which every element is followed through every read."""
 
 
@@ -139,10 +139,12 @@ class Container:
         # A read that lacks it may itself be older than the add.
         earlier = f"{VERBS[absence.f][1]} it" if is_taken else f"already found it missing{STALE}"
         return self.case.match(
-            "stale-read", f"{self.case.opening(read, f'found {value}')}, but {name(absence)} had {earlier}.",
-            self.proof([*puts, absence, read], entry), f"No client can have {self.added} {value} between the two.",
+            "stale-read",
+            f"{self.case.opening(read, f'found {value}')}, but {name(absence)} had {earlier}.",
+            self.proof([*puts, absence, read], entry),
+            f"No client can have {self.added} {value} between the two.",
             wrong=read if is_taken else None,
-        )  # fmt: skip
+        )
 
     def diverged(
         self, reads: Sequence[Operation], how: str, proof: Proof, rule: str, beside: Sequence[Operation] = ()

@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any
 
 from capsize.checker.explain.anomalies.case import Before, Case, Match, by_call, ends_before, may_lie_between
-from capsize.checker.explain.anomalies.containers import MOST_COMPARED, Container, contradicted
+from capsize.checker.explain.anomalies.containers import MAX_COMPARED, Container, contradicted
 from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger
 from capsize.checker.explain.anomalies.phrases import STALE, name, quoted, times
 from capsize.checker.explain.effects import READS
@@ -16,7 +16,7 @@ from capsize.checker.models import AppendOnlyList, Inconsistent, KeyValue, Model
 from capsize.checker.models.model import plain, same, typed
 from capsize.history.operation import Operation, Value
 
-MOST_ITEMS = 2_000_000
+MAX_ITEMS = 2_000_000
 """Items in all reads together up to which the reads are compared."""
 RESETS = frozenset({"put", "write", "delete"})
 """Operations of a map that replace all items by one item, or by none."""
@@ -100,11 +100,12 @@ def _disagreeing(items: Container) -> Match | None:
             if one is not other:
                 reads = [shorter.op, longer.op]
                 return items.diverged(
-                    reads, f"lists: at place {place} one has {quoted(one.value)}, the other {quoted(other.value)}",
+                    reads,
+                    f"lists: at place {place} one has {quoted(one.value)}, the other {quoted(other.value)}",
                     items.proof(reads, one, other, judge=OnlyGrows()),
                     "Nothing is ever removed from the list, so one of two reads must be the beginning of the other.",
                     beside=_only_appends(one, other),
-                )  # fmt: skip
+                )
     return None
 
 
@@ -115,7 +116,7 @@ def _only_appends(*entries: Entry) -> list[Operation]:
 
 def _skipped(items: Container) -> Match | None:
     """Match a read that shows an item without one whose append had returned before its own was called."""
-    if len(items.ledger.reads) * len(items.ledger) > MOST_COMPARED:
+    if len(items.ledger.reads) * len(items.ledger) > MAX_COMPARED:
         return None
     for read in sorted(items.ledger.reads, key=lambda read: -len(read.entries)):
         last = max((entry for entry in read.entries if entry.is_unique), key=lambda entry: entry.put.call, default=None)
@@ -142,7 +143,7 @@ def _as_list(case: Case, model: Model[Any]) -> Ledger | None:
     total = 0
     for op in reads:
         items = split(op.result)
-        if items is None or (total := total + len(items)) > MOST_ITEMS:
+        if items is None or (total := total + len(items)) > MAX_ITEMS:
             return None
         shown[op.identity] = items
     return Ledger(by_call([*puts, *reads]), lambda op: shown[op.identity])

@@ -185,9 +185,11 @@ def _reads_name_the_write(case: Case, accused: Operation) -> bool:
     revisions = [(entry, entry.puts[-1].meta.get("revision")) for entry in case.register if entry.puts]
     agree = [
         op.meta.get("revision") == revision
-        for entry, revision in revisions if entry is not old and revision is not None
-        for op in entry.seen if op.f in READS
-    ]  # fmt: skip
+        for entry, revision in revisions
+        if entry is not old and revision is not None
+        for op in entry.seen
+        if op.f in READS
+    ]
     return 2 * sum(agree) > len(agree)
 
 

@@ -22,7 +22,7 @@ STALE = ", so one of the two reads is stale"
 """The end of a sentence about two reads if the history does not prove which of them is wrong."""
 LONGEST = 80
 """Characters of a value in a sentence; the middle of a longer one is left out."""
-MOST_LISTED = 12
+MAX_LISTED = 12
 """Elements listed in one sentence."""
 
 
@@ -127,7 +127,7 @@ def where_it_differs(value: Value, other: Value) -> str:
 def listed(values: Sequence[Value]) -> str:
     """Return "7, 8 and 9"; of many the first few."""
     texts = list(map(quoted, values))
-    return joined(texts) if len(texts) <= MOST_LISTED else f"{', '.join(texts[:MOST_LISTED])} …"
+    return joined(texts) if len(texts) <= MAX_LISTED else f"{', '.join(texts[:MAX_LISTED])} …"
 
 
 def counted(number: int, noun: str, plural: str = "") -> str:

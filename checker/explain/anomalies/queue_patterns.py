@@ -23,11 +23,19 @@ def find(case: Case, model: Model[Any]) -> Match | None:
     if type(model) is AtLeastOnceQueue:  # it promises no order, and may deliver an element again
         return queue.from_nowhere(ledger) or _lost(queue, ledger.reads)
     return (
-        queue.from_nowhere(ledger) or queue.listed_too_often() or _taken_twice(queue) or _still_there(queue)
-        or _skipped(queue) or _came_back(queue, ledger.reads) or _lost(queue, ledger.reads)
-        or _overtaken(queue) or queue.out_of_order() or _disagreeing(queue)
-        or _came_back(queue, ledger.empty) or _lost(queue, ledger.empty)
-    )  # fmt: skip
+        queue.from_nowhere(ledger)
+        or queue.listed_too_often()
+        or _taken_twice(queue)
+        or _still_there(queue)
+        or _skipped(queue)
+        or _came_back(queue, ledger.reads)
+        or _lost(queue, ledger.reads)
+        or _overtaken(queue)
+        or queue.out_of_order()
+        or _disagreeing(queue)
+        or _came_back(queue, ledger.empty)
+        or _lost(queue, ledger.empty)
+    )
 
 
 def _takers(queue: Container, until: Operation) -> list[Operation]:
@@ -102,9 +110,10 @@ def _lost(queue: Container, reads: Sequence[Read]) -> Match | None:
         missing = {
             entry: known
             for entry in queue.unique
-            if read.lacks(entry) and not (entry.takes and entry.takes[0].call < returned(read.op))
+            if read.lacks(entry)
+            and not (entry.takes and entry.takes[0].call < returned(read.op))
             and (known := next((op for op in (entry.put, *entry.seen) if ends_before(op, read.op)), None))
-        }  # fmt: skip
+        }
         if len(missing) > len(_takers(queue, read.op)):
             return _explain_lost(queue, read.op, missing)
     return None
@@ -163,8 +172,9 @@ def _disagreeing(queue: Container) -> Match | None:
             if places[first] > places[second]:
                 one, other, reads = quoted(first.value), quoted(second.value), [read.op, next_read.op]
                 return queue.diverged(
-                    reads, f"queues: one has {one} ahead of {other}, the other {other} ahead of {one}",
+                    reads,
+                    f"queues: one has {one} ahead of {other}, the other {other} ahead of {one}",
                     queue.proof([first.put, second.put, *queue.ledger.pending, *reads], first, second),
                     "Elements of a queue never change places.",
-                )  # fmt: skip
+                )
     return None

@@ -26,7 +26,7 @@ from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation
 
-MOST_COMPARED = 200_000
+MAX_COMPARED = 200_000
 """Operations that are compared to find the order of overlapping writes; each pair takes a pass over the key."""
 
 Suspect = tuple[Operation, Operation, Entry]
@@ -112,7 +112,7 @@ def _overtaken(
             return settled(Evidence(case, model.init(), (read, shown)), read, before, after, shown)
         if shown is after or new is not initial:  # else `shown` may have found the key's first value
             overlapping.append((read, before, after, shown))
-    for read, before, after, shown in overlapping[: max(1, MOST_COMPARED // len(case.everything))]:
+    for read, before, after, shown in overlapping[: max(1, MAX_COMPARED // len(case.everything))]:
         order = order_of(Evidence(case, model.init(), (read, shown)), before, after)
         if order is not None and order.first is before:
             return Overtaken(read, before, after, None if shown is after else shown, order=order)

@@ -7,7 +7,7 @@ from math import inf
 from typing import Any
 
 from capsize.checker.explain.anomalies.case import Case, Match, by_call, ends_before, returned
-from capsize.checker.explain.anomalies.containers import MOST_COMPARED, Container, contradicted
+from capsize.checker.explain.anomalies.containers import MAX_COMPARED, Container, contradicted
 from capsize.checker.explain.anomalies.ledger import Entry, Ledger
 from capsize.checker.explain.anomalies.phrases import counted, listed, quoted
 from capsize.checker.models import Model, Set
@@ -21,7 +21,7 @@ def find(case: Case, model: Model[Any]) -> Match | None:
     ledger = Ledger(by_call(case.everything))
     elements = Container(case, ledger, model, "add")
     match = elements.listed_too_often()
-    if len(ledger) * len(ledger.reads) <= MOST_COMPARED:
+    if len(ledger) * len(ledger.reads) <= MAX_COMPARED:
         for entry in sorted(ledger, key=lambda entry: min((op.call for op in entry.puts + entry.takes), default=inf)):
             match = match or elements.from_nowhere([entry]) or _missing(elements, entry) or _back(elements, entry)
     return match or _disagreeing(elements)
@@ -77,8 +77,9 @@ def _disagreeing(elements: Container) -> Match | None:
             mine, theirs = next(filter(larger.lacks, smaller.entries)), next(filter(smaller.lacks, larger.entries))
             one, other, reads = quoted(mine.value), quoted(theirs.value), [smaller.op, larger.op]
             return elements.diverged(
-                reads, f"sets: one has {one} without {other}, the other {other} without {one}",
+                reads,
+                f"sets: one has {one} without {other}, the other {other} without {one}",
                 elements.proof([*mine.puts, *theirs.puts, *reads], mine, theirs),
                 "No element was ever removed, so one of two reads must contain the other.",
-            )  # fmt: skip
+            )
     return None

@@ -90,9 +90,14 @@ def _came_back(key: Translated, ops: Sequence[Operation]) -> Match | None:
 
 
 def _explain_came_back(
-    key: Translated, proof: Operation, read: Operation, register: Value, left: Value, value: Value,
+    key: Translated,
+    proof: Operation,
+    read: Operation,
+    register: Value,
+    left: Value,
+    value: Value,
     writers: Sequence[Operation],
-) -> Match:  # fmt: skip
+) -> Match:
     case, new, old = key.case, short(left), short(value)
     of = f" in {bare(register)}" if isinstance(key.model, MultiRegister) else ""
     changed = key.of(proof).changes
@@ -118,9 +123,13 @@ def _explain_came_back(
             anomaly, wrong = "lost-write", proof
             summary = f"{case.opening(proof)}, but no node kept that: {name(read)} {verb} {old}{of} afterwards."
     return case.match(
-        anomaly, summary, proof_by_transitions([proof, read], shown, known=False), *remarks,
-        beside=last if changed else [*last, *newer[-1:]], wrong=wrong,
-    )  # fmt: skip
+        anomaly,
+        summary,
+        proof_by_transitions([proof, read], shown, known=False),
+        *remarks,
+        beside=last if changed else [*last, *newer[-1:]],
+        wrong=wrong,
+    )
 
 
 def _two_at_once(key: Translated, ops: Sequence[Operation]) -> Match | None:

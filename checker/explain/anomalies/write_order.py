@@ -67,10 +67,12 @@ def order_of(evidence: Evidence, one: Operation, other: Operation) -> WriteOrder
         if ends_before(first, second):
             return WriteOrder(first, second, evidence.case.before(first, second), evident=True)
     one_way, other_way = (
-        _by_compare_and_set(evidence, *pair) or _by_origin(evidence, *pair) or _by_read(evidence, *pair)
+        _by_compare_and_set(evidence, *pair)
+        or _by_origin(evidence, *pair)
+        or _by_read(evidence, *pair)
         or _by_later_change(evidence, *pair)
         for pair in pairs
-    )  # fmt: skip
+    )
     return None if one_way and other_way else one_way or other_way
 
 

@@ -39,7 +39,7 @@ def cut(op: Operation) -> Operation:
     return replace(op, ret=None, return_ns=None, outcome="info", result=None)
 
 
-class Allowance:
+class SearchBudget:
     """The steps that all searches for one explanation share."""
 
     def __init__(self, steps: int) -> None:

@@ -23,25 +23,25 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from capsize.checker.explain.minimize.ddmin import Allowance, Item, cut, smallest
+from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, cut, smallest
 from capsize.checker.models import AppendOnlyList, AtLeastOnceQueue, Model, Queue
 from capsize.checker.models.model import typed
 from capsize.history.operation import Operation, Value
 
 CONTAINERS = (Queue, AtLeastOnceQueue, AppendOnlyList)
-MOST_OPERATIONS = 250
+MAX_OPERATIONS = 250
 """Longest history of any other model that is reduced: in a longer one, most operations would stay."""
 
 
 def narrowed(
-    everything: Sequence[Operation], model: Model[Any], until: int | None, allowance: Allowance
+    everything: Sequence[Operation], model: Model[Any], until: int | None, allowance: SearchBudget
 ) -> tuple[Item, ...] | None:
     """Return a small set of operations that is impossible by itself, by their calls; None if none is found.
 
     `everything` has the operations of one key; `until` is the position of the return that made the key impossible.
     """
     whole = [Item(op, op) for op in sorted(everything, key=lambda op: op.call) if op.outcome != "fail"]
-    if type(model) not in CONTAINERS and len(whole) > MOST_OPERATIONS:
+    if type(model) not in CONTAINERS and len(whole) > MAX_OPERATIONS:
         return None
 
     def impossible(some: Sequence[Item]) -> bool:

@@ -22,7 +22,7 @@ from itertools import accumulate
 from typing import Any
 
 from capsize.checker.explain.effects import as_write, written
-from capsize.checker.explain.minimize.ddmin import Allowance, Item, cut, smallest
+from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, cut, smallest
 from capsize.checker.explain.transitions import Transition, as_transitions, judged_as_transitions
 from capsize.checker.models.model import Model, typed
 from capsize.history.operation import Operation, Value
@@ -43,7 +43,7 @@ class Kept:
 
 
 def shrunk(
-    everything: Sequence[Operation], model: Model[Any], until: int | None, allowance: Allowance
+    everything: Sequence[Operation], model: Model[Any], until: int | None, allowance: SearchBudget
 ) -> tuple[Item, ...] | None:
     """Return a small set of operations that the oracle confirms to be impossible by itself; None if none is found.
 
@@ -78,7 +78,7 @@ def _item(kept: Kept, model: Model[Any]) -> Item:
 class _Shrinking:
     """Leaves out operations as long as the rest is impossible and the allowance lasts."""
 
-    def __init__(self, initial: Value, allowance: Allowance) -> None:
+    def __init__(self, initial: Value, allowance: SearchBudget) -> None:
         self.initial, self.allowance = initial, allowance
 
     def impossible(self, kept: Sequence[Kept], *, known: bool) -> bool:

@@ -246,8 +246,12 @@ def compile_in_background() -> None:
     _later.clear()
     try:
         subprocess.Popen(
-            argv, env={**os.environ, "PYTHONPATH": paths}, start_new_session=True,
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
+            argv,
+            env={**os.environ, "PYTHONPATH": paths},
+            start_new_session=True,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
     except OSError as error:
         log.info("the loops are not compiled: %s", error)

@@ -93,10 +93,14 @@ class Limits(NamedTuple):
 
 
 def group_events(
-    key: Any, call: Any, ret: Any, wanted: Any,  # the columns; which keys to lay out
+    key: Any,
+    call: Any,
+    ret: Any,
+    wanted: Any,  # the columns; which keys to lay out
     at: Any,  # per position: scratch, -1
-    start: Any, events: Any,  # per key + 1: where its events begin; operation * 2 + (1 for a return)
-) -> None:  # fmt: skip
+    start: Any,
+    events: Any,  # per key + 1: where its events begin; operation * 2 + (1 for a return)
+) -> None:
     """Sort the events of the wanted keys by key, and within a key by position."""
     for i in range(len(key)):
         k = key[i]
@@ -287,9 +291,16 @@ def goals_after(e: int, a: Any, events: Events, strings: bool) -> tuple[int, int
 
 
 def best_open(
-    x: int, state: int, idle: bool, goals: tuple[int, int, int], detour: int, tried: int, mode: int,
-    ops: Operations, appends: Appends,
-) -> tuple[int, int, int]:  # fmt: skip
+    x: int,
+    state: int,
+    idle: bool,
+    goals: tuple[int, int, int],
+    detour: int,
+    tried: int,
+    mode: int,
+    ops: Operations,
+    appends: Appends,
+) -> tuple[int, int, int]:
     """Rank the open operations at the return of `x`; all but `x` cost a `detour`.
 
     Returns the lowest rank above `tried`, its candidate (or NONE), and the state after it.
@@ -333,9 +344,19 @@ def best_open(
 
 
 def best_pending(
-    x: int, state: int, idle: bool, goal: int, detour: int, tried: int, so_far: tuple[int, int, int], any_will_do: bool,
-    classes: int, pending: Pending, ops: Operations, appends: Appends,
-) -> tuple[int, int, int]:  # fmt: skip
+    x: int,
+    state: int,
+    idle: bool,
+    goal: int,
+    detour: int,
+    tried: int,
+    so_far: tuple[int, int, int],
+    any_will_do: bool,
+    classes: int,
+    pending: Pending,
+    ops: Operations,
+    appends: Appends,
+) -> tuple[int, int, int]:
     """Return the best of the pending classes and of `so_far`, the answer of `best_open`."""
     _, _, kind, a, b, called, used = pending
     parent = appends.parent
@@ -420,9 +441,17 @@ def undo(height: int, low: int, trail: Any, status: Any, used: Any) -> int:
 
 
 def find_order(
-    key: int, initial: int, epoch: int, limits: Limits,
-    ops: Operations, events: Events, appends: Appends, pending: Pending, choices: Choices, failed: Failed,
-) -> tuple[bool, int, int]:  # fmt: skip
+    key: int,
+    initial: int,
+    epoch: int,
+    limits: Limits,
+    ops: Operations,
+    events: Events,
+    appends: Appends,
+    pending: Pending,
+    choices: Choices,
+    failed: Failed,
+) -> tuple[bool, int, int]:
     """Search one key. Returns whether it found an order, the steps spent, and the last epoch of `failed`."""
     kind, a, b, ret, status, before, behind = ops
     event, trail, end, strings = events.event, choices.trail, len(status), len(appends.parent) > 0
@@ -542,9 +571,18 @@ def find_order(
 
 
 def find_orders(
-    initial: Any, wanted: Any, found: Any, steps: Any, limits: Limits,
-    ops: Operations, events: Events, appends: Appends, pending: Pending, choices: Choices, failed: Failed,
-) -> None:  # fmt: skip
+    initial: Any,
+    wanted: Any,
+    found: Any,
+    steps: Any,
+    limits: Limits,
+    ops: Operations,
+    events: Events,
+    appends: Appends,
+    pending: Pending,
+    choices: Choices,
+    failed: Failed,
+) -> None:
     """Search every wanted key; note in `found` whether it has an order, and in `steps` what that took."""
     epoch = 0
     for key in range(len(wanted)):

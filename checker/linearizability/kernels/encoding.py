@@ -10,12 +10,27 @@ from capsize.history.operation import FAIL, INFO, OK
 
 
 def encode_rows(
-    kind_of: Any, deletes: Any,  # per f word
-    f: Any, outcome: Any, value: Any, result: Any, key: Any, call: Any, ret: Any,  # the history's columns
-    pairs: Any, false: int, true: int,  # the codes in each pair of a cas, two for each code; of False and True
-    out_key: Any, out_kind: Any, out_a: Any, out_b: Any, out_call: Any, out_ret: Any, out_row: Any,
+    kind_of: Any,
+    deletes: Any,  # per f word
+    f: Any,
+    outcome: Any,
+    value: Any,
+    result: Any,
+    key: Any,
+    call: Any,
+    ret: Any,  # the history's columns
+    pairs: Any,
+    false: int,
+    true: int,  # the codes in each pair of a cas, two for each code; of False and True
+    out_key: Any,
+    out_kind: Any,
+    out_a: Any,
+    out_b: Any,
+    out_call: Any,
+    out_ret: Any,
+    out_row: Any,
     number: Any,  # per key code: 0; afterwards one more than the number of the key
-) -> int:  # fmt: skip
+) -> int:
     """Fill the columns; returns how many rows there are, or -1 for what only the general engine can judge."""
     count = 0
     for i in range(len(f)):
@@ -74,11 +89,18 @@ def order_by_key(key: Any, order: Any, start: Any) -> None:
 
 
 def number_slots(
-    kind: Any, a: Any, b: Any, initial: Any,  # columns of value codes
-    order: Any, start: Any,  # the rows by key
-    owner: Any, slot_of: Any,  # per value code: -1; scratch
-    out_a: Any, out_b: Any, out_initial: Any,
-) -> int:  # fmt: skip
+    kind: Any,
+    a: Any,
+    b: Any,
+    initial: Any,  # columns of value codes
+    order: Any,
+    start: Any,  # the rows by key
+    owner: Any,
+    slot_of: Any,  # per value code: -1; scratch
+    out_a: Any,
+    out_b: Any,
+    out_initial: Any,
+) -> int:
     """Give every (key, value) its own slot; returns the number of slots."""
     keys = len(initial)
     slots = 0

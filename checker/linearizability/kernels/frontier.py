@@ -264,9 +264,18 @@ def absorb(rows: Any, at: int, words: int, now: Open) -> bool:
 
 
 def extend(
-    x: int, head: Any, frontier: Any, survivors: RowSet, queue: RowSet,
-    ops: Operations, groups: Groups, appends: Appends, now: Open, marks: Marks, rules: Rules,
-) -> tuple[int, int]:  # fmt: skip
+    x: int,
+    head: Any,
+    frontier: Any,
+    survivors: RowSet,
+    queue: RowSet,
+    ops: Operations,
+    groups: Groups,
+    appends: Appends,
+    now: Open,
+    marks: Marks,
+    rules: Rules,
+) -> tuple[int, int]:
     """Extend the frontier until `x` can return. Returns a status and the number of `survivors`."""
     words, width, beam, shallow, thrifty, relaxed, steps_max = rules
     kind, a, _, group, slot = ops
@@ -458,9 +467,19 @@ def keep_best(rows: Any, count: int, now: Open, marks: Marks, rules: Rules) -> N
 
 
 def advance(
-    events: Any, until: int, head: Any, frontier: Any, survivors: RowSet, queue: RowSet,
-    ops: Operations, groups: Groups, appends: Appends, now: Open, marks: Marks, rules: Rules,
-) -> int:  # fmt: skip
+    events: Any,
+    until: int,
+    head: Any,
+    frontier: Any,
+    survivors: RowSet,
+    queue: RowSet,
+    ops: Operations,
+    groups: Groups,
+    appends: Appends,
+    now: Open,
+    marks: Marks,
+    rules: Rules,
+) -> int:
     """Carry the frontier over the `events` (operation * 2 + 1 for a return) up to `until`, and return a status.
 
     Stops before the event that leaves nothing (DEAD_END), or that the budget does not allow.

@@ -58,17 +58,32 @@ def written_once(kind: Any, a: Any, order: Any, start: Any, owner: Any, fits: An
 
 
 def split_readings(
-    key: Any, kind: Any, a: Any, b: Any, initial: Any, fits: Any,  # columns of value codes; per key, in and out
-    order: Any, start: Any,  # per row; per key + 1: where its rows begin in `order`
-    text: Any, begin: Any, finish: Any, text_of: Any, code_of: Any,  # the strings; per code its string, and back
+    key: Any,
+    kind: Any,
+    a: Any,
+    b: Any,
+    initial: Any,
+    fits: Any,  # columns of value codes; per key, in and out
+    order: Any,
+    start: Any,  # per row; per key + 1: where its rows begin in `order`
+    text: Any,
+    begin: Any,
+    finish: Any,
+    text_of: Any,
+    code_of: Any,  # the strings; per code its string, and back
     table: Any,  # scratch, -1: a power of two above twice the strings
-    owner: Any, writer: Any,  # per string: -1; scratch
+    owner: Any,
+    writer: Any,  # per string: -1; scratch
     parts: Any,  # scratch: as long as the longest string
-    predecessor: Any, teller: Any,  # per row: -1; scratch
-    out_kind: Any, out_a: Any, out_b: Any,
-    one: Any, other: Any,  # per key: -1; two reads that disagree on what an item was appended to
+    predecessor: Any,
+    teller: Any,  # per row: -1; scratch
+    out_kind: Any,
+    out_a: Any,
+    out_b: Any,
+    one: Any,
+    other: Any,  # per key: -1; two reads that disagree on what an item was appended to
     nobody: int,  # the code of a value that no operation wrote
-) -> int:  # fmt: skip
+) -> int:
     """Rewrite the keys that fit: appends into compare-and-set, reads to their last item.
 
     Returns 1 if the items do not all end with the same character, which this method needs to separate them, else 0.

@@ -41,17 +41,41 @@ def lies_inside(end: int, latest: int) -> bool:
     return latest < end
 
 
-def judge_unique(
-    key: Any, kind: Any, a: Any, b: Any, call: Any, ret: Any, initial: Any,  # the columns
-    observed: Any, writer: Any, follower: Any, first_read: Any, last_read: Any,  # per slot
-    enter: Any, leave: Any, block_of: Any,  # per slot
-    took_effect: Any, chained: Any,  # per operation
-    block_key: Any, block_f: Any, block_s: Any, block_first: Any, block_last: Any, block_head: Any,  # per block
-    block_start: Any, block_next: Any,
+def check_unique(
+    key: Any,
+    kind: Any,
+    a: Any,
+    b: Any,
+    call: Any,
+    ret: Any,
+    initial: Any,  # the columns
+    observed: Any,
+    writer: Any,
+    follower: Any,
+    first_read: Any,
+    last_read: Any,  # per slot
+    enter: Any,
+    leave: Any,
+    block_of: Any,  # per slot
+    took_effect: Any,
+    chained: Any,  # per operation
+    block_key: Any,
+    block_f: Any,
+    block_s: Any,
+    block_first: Any,
+    block_last: Any,
+    block_head: Any,  # per block
+    block_start: Any,
+    block_next: Any,
     zone_at: Any,  # per position + 1: the block whose zone starts there
-    end: Any, holder: Any, previous: Any,  # per key
-    status: Any, why: Any, one: Any, other: Any,  # per key: the answer
-) -> int:  # fmt: skip
+    end: Any,
+    holder: Any,
+    previous: Any,  # per key
+    status: Any,
+    why: Any,
+    one: Any,
+    other: Any,  # per key: the answer
+) -> int:
     """Judge all keys; returns the number of blocks. `one` and `other` are operations, or blocks for rule 5."""
     count = len(key)
     keys = len(initial)
@@ -215,4 +239,4 @@ def judge_unique(
     return blocks
 
 
-JUDGE_UNIQUE = Kernel(judge_unique, ("returns_too_early", "zones_overlap", "lies_inside"))
+CHECK_UNIQUE = Kernel(check_unique, ("returns_too_early", "zones_overlap", "lies_inside"))

@@ -29,9 +29,11 @@ class FuseDisk(Disk):
     def __init__(self, place: str, system: Process, root: str, source: str) -> None:
         super().__init__(place, system)
         self.config = {
-            "place": place, "store": os.path.join(root, "store"), "source": source,
+            "place": place,
+            "store": os.path.join(root, "store"),
+            "source": source,
             "log": os.path.join(root, "log", "disk.jsonl"),
-        }  # fmt: skip
+        }
         self.helper: Helper | None = None
         self.filled = False
         self.intercepted: set[int] = set()

@@ -73,9 +73,11 @@ class Etcd(System):
     }
     moments = ("became leader at term", "finished scheduled compaction", '"added member"')
     drawn = {  # noqa: RUF012
-        "snapshot_count": ("10000", "40", "20"), "election_ms": ("1000", "500"), "refusals": ("off", "on"),
+        "snapshot_count": ("10000", "40", "20"),
+        "election_ms": ("1000", "500"),
+        "refusals": ("off", "on"),
         "rewrites": ("off", "on"),
-    }  # fmt: skip
+    }
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
@@ -159,21 +161,36 @@ class Etcd(System):
         client = _url(node.listen("client"))
         argv = [
             f"{node.install_dir}/etcd",
-            "--name", node.name,
-            "--data-dir", f"{node.data_dir}/etcd",
-            "--listen-peer-urls", _url(node.listen("peer")),
-            "--initial-advertise-peer-urls", _peer_url(node),
-            "--listen-client-urls", client,
-            "--advertise-client-urls", client,
-            "--initial-cluster", self._joining.get(node.name, ",".join(map(_member, self.nodes))),
-            "--initial-cluster-token", "capsize",
-            "--initial-cluster-state", "existing" if node.name in self._joining else "new",
-            "--heartbeat-interval", str(self.heartbeat_ms),
-            "--election-timeout", str(self.election_ms),
-            "--snapshot-count", str(self.snapshot_count), *self.catch_up_flag,
-            "--logger", "zap",
-            "--log-outputs", "stderr",
-        ]  # fmt: skip
+            "--name",
+            node.name,
+            "--data-dir",
+            f"{node.data_dir}/etcd",
+            "--listen-peer-urls",
+            _url(node.listen("peer")),
+            "--initial-advertise-peer-urls",
+            _peer_url(node),
+            "--listen-client-urls",
+            client,
+            "--advertise-client-urls",
+            client,
+            "--initial-cluster",
+            self._joining.get(node.name, ",".join(map(_member, self.nodes))),
+            "--initial-cluster-token",
+            "capsize",
+            "--initial-cluster-state",
+            "existing" if node.name in self._joining else "new",
+            "--heartbeat-interval",
+            str(self.heartbeat_ms),
+            "--election-timeout",
+            str(self.election_ms),
+            "--snapshot-count",
+            str(self.snapshot_count),
+            *self.catch_up_flag,
+            "--logger",
+            "zap",
+            "--log-outputs",
+            "stderr",
+        ]
         env = {"ETCD_UNSUPPORTED_ARCH": "arm64"} if is_before(self.version, 3, 5) else {}  # else it exits on arm64
         return Command(tuple(argv if self.fsync else [*argv, "--unsafe-no-fsync"]), env)
 

@@ -17,7 +17,7 @@ from typing import Any
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import FastHttpClient, HttpStatusError
-from capsize.cluster.protocols.revisions import TRIES, Versioned, carry_out, change, nothing_written_yet
+from capsize.cluster.protocols.revisions import TRIES, Versioned, change, execute, nothing_written_yet
 from capsize.cluster.systems.etcd.watch import EtcdWatch
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -58,9 +58,14 @@ class EtcdClient(Client):
     """Whether every second request that is a linearizable read or a plain write becomes a transaction."""
 
     def __init__(
-        self, node: Node, *, reads: str = "linearizable", refusals: bool = False, rewrites: bool = False,
+        self,
+        node: Node,
+        *,
+        reads: str = "linearizable",
+        refusals: bool = False,
+        rewrites: bool = False,
         turns: Iterator[int] | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Connect to `node`. `turns` counts the requests, also those of earlier clients of the same process."""
         self.node = node
         self.serializable = reads == "serializable"
@@ -104,7 +109,7 @@ class EtcdClient(Client):
             case "append" | "incr":
                 return change(self, op)
             case "txn":
-                return carry_out(self, op)
+                return execute(self, op)
             case "watch":
                 assert isinstance(op.value, int)
                 return self.watch.changes(op.value, self.timeout_s)

@@ -172,8 +172,13 @@ class EtcdLockClient(Client):
     def _holder(self, key: Value) -> Reply:
         """Return the token of the lock's holder: the client with the oldest key below the lock's name."""
         name = f"lock-{key}/".encode()
-        body = {"key": base64.b64encode(name).decode(), "range_end": base64.b64encode(_after(name)).decode(),
-                "sort_target": "CREATE", "sort_order": "ASCEND", "limit": "1"}  # fmt: skip
+        body = {
+            "key": base64.b64encode(name).decode(),
+            "range_end": base64.b64encode(_after(name)).decode(),
+            "sort_target": "CREATE",
+            "sort_order": "ASCEND",
+            "limit": "1",
+        }
         self.http.timeout_s = self.timeout_s
         answer = self.http.post("/v3/kv/range", body)
         token = int(answer["kvs"][0]["create_revision"]) if answer.get("kvs") else None

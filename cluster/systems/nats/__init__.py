@@ -66,9 +66,11 @@ class Nats(System):
         "otherwise each write adds data to the Raft log",
     }
     drawn = {  # noqa: RUF012
-        "snapshot_count": ("0", "1000000", "1000"), "history": ("1", "200"), "sync_interval": ("2m", "10s", "always"),
+        "snapshot_count": ("0", "1000000", "1000"),
+        "history": ("1", "200"),
+        "sync_interval": ("2m", "10s", "always"),
         "publish": ("repeated", "plain", "chained"),
-    }  # fmt: skip
+    }
     states = {  # noqa: RUF012
         "no replica was caught up after a snapshot": RareState(
             "Catchup for stream .* complete", {"snapshot_count": "300", "history": "1"}, ("kill",)

@@ -83,8 +83,16 @@ class NatsConnection:
         self.tcp = Stream(address, timeout_s)
         try:
             self.info: dict[str, Any] = json.loads(self.tcp.line().removeprefix(b"INFO "))
-            hello = {"verbose": False, "pedantic": False, "headers": True, "no_responders": True, "protocol": 1,
-                     "lang": "capsize", "version": "1", "name": "capsize"}  # fmt: skip
+            hello = {
+                "verbose": False,
+                "pedantic": False,
+                "headers": True,
+                "no_responders": True,
+                "protocol": 1,
+                "lang": "capsize",
+                "version": "1",
+                "name": "capsize",
+            }
             self.tcp.send(f"CONNECT {json.dumps(hello)}\r\nSUB {self.inbox}.* 1\r\n".encode())
         except (OSError, ValueError) as error:
             self.close()
@@ -196,9 +204,14 @@ class JetStreamClient(Client):
 
     stream = STREAM
     shape: Mapping[str, Any] = {
-        "subjects": [f"$KV.{BUCKET}.>"], "retention": "limits", "discard": "new", "max_msgs_per_subject": 1,
-        "allow_direct": True, "allow_rollup_hdrs": True, "deny_delete": True,
-    }  # fmt: skip
+        "subjects": [f"$KV.{BUCKET}.>"],
+        "retention": "limits",
+        "discard": "new",
+        "max_msgs_per_subject": 1,
+        "allow_direct": True,
+        "allow_rollup_hdrs": True,
+        "deny_delete": True,
+    }
     """The configuration that makes the stream a key-value bucket."""
     history = 1
     """How many values of each key the bucket keeps."""

@@ -179,9 +179,13 @@ class QueueClient(StreamClient):
             return
         name = _consumer(key)
         config = {
-            "durable_name": name, "filter_subject": self.subject(key), "ack_policy": "explicit",
-            "ack_wait": int(ACK_WAIT_S * 1e9), "deliver_policy": "all", "num_replicas": self.replicas,
-        }  # fmt: skip
+            "durable_name": name,
+            "filter_subject": self.subject(key),
+            "ack_policy": "explicit",
+            "ack_wait": int(ACK_WAIT_S * 1e9),
+            "deliver_policy": "all",
+            "num_replicas": self.replicas,
+        }
         body = json.dumps({"stream_name": self.stream, "config": config}).encode()
         self.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.{self.stream}.{name}", body)
         self._consumers.add(key)

@@ -26,8 +26,8 @@ def a_log(folder: Path, entries: int = 40, *, segment_bytes: int = 1 << 20) -> D
     draw = random.Random(entries)
     for index in range(1, entries + 1):
         payload = json.dumps({"f": "write", "key": f"k{index}", "value": "v" * draw.randrange(60)})
-        storage.carry_out([PersistMeta(1, 3, "n1")] if index == 1 else [])
-        storage.carry_out([AppendLog(index + 1, (Entry(index, 3, "cmd", payload),))])
+        storage.execute([PersistMeta(1, 3, "n1")] if index == 1 else [])
+        storage.execute([AppendLog(index + 1, (Entry(index, 3, "cmd", payload),))])
     storage.close()
     return storage
 

@@ -42,7 +42,7 @@ class FarProcess:
             while data := os.read(stdout.fileno(), 1 << 16):
                 yield data
 
-    def last_words(self) -> str:
+    def crash_output(self) -> str:
         return ""
 
     def close(self) -> None:

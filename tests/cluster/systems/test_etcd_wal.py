@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.checker.cluster.dumped import judge_logs
+from capsize.checker.cluster.dumped import check_dumped_logs
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.systems.etcd import Etcd, wal
@@ -172,7 +172,7 @@ def test_the_logs_of_real_members_are_read_and_match(version: str) -> None:
         cluster.stop()
     finally:
         backend.destroy()
-    verdict = judge_logs(logs)
+    verdict = check_dumped_logs(logs)
     assert verdict.valid is True, verdict
     for entries in logs.values():
         indexes = [item["index"] for item in entries]
@@ -181,4 +181,6 @@ def test_the_logs_of_real_members_are_read_and_match(version: str) -> None:
         assert {item["kind"] for item in entries} >= {"normal"}
     altered = [dict(item) for item in logs["n2"]]
     altered[len(altered) // 2]["digest"] = "0"
-    assert [anomaly.name for anomaly in judge_logs({**logs, "n2": altered}).anomalies] == ["logs-do-not-match"] * 2
+    assert [anomaly.name for anomaly in check_dumped_logs({**logs, "n2": altered}).anomalies] == [
+        "logs-do-not-match"
+    ] * 2

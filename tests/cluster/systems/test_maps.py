@@ -14,7 +14,7 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.cluster.protocols.revisions import Versioned, change, transact
-from capsize.cluster.systems.pysyncobj_server import carry_out
+from capsize.cluster.systems.pysyncobj_server import execute
 from capsize.errors import DefiniteError
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Operation, Value, freeze
@@ -70,7 +70,7 @@ def of_raft() -> Ask:
 
 def of_pysyncobj() -> Ask:
     data: dict[str, Any] = {}
-    return lambda op: freeze(carry_out(data, op.f, json.dumps(op.key), json.loads(json.dumps(op.value))))
+    return lambda op: freeze(execute(data, op.f, json.dumps(op.key), json.loads(json.dumps(op.value))))
 
 
 MAPS: dict[str, Callable[[], Ask]] = {"raft": of_raft, "pysyncobj": of_pysyncobj, "revisions": lambda: Revisions().ask}

@@ -38,7 +38,7 @@ LONG = pytest.mark.skipif(os.environ.get("CAPSIZE_LONG") != "1", reason="takes m
 SEEDS = (1, 2, 3)
 
 
-def carry_out(item: dict[str, Any], side: str, seed: int, store: Path, *more: str) -> dict[str, Any]:
+def execute(item: dict[str, Any], side: str, seed: int, store: Path, *more: str) -> dict[str, Any]:
     words = [str(word).replace("{here}", str(HERE)) for word in (*item["command"], *item[side], *more)]
     argv = [sys.executable, "-m", "capsize", "run", *words, "--seed", str(seed), "--store", str(store / side), "--json"]
     folder = HERE.parents[1] / item.get("folder", ".")
@@ -102,8 +102,8 @@ def check_pair(name: str, store: Path, *more: str, release: str | None = None) -
     item = COMMANDS[name] if release is None else with_release(COMMANDS[name], release)
     for seed in SEEDS:
         with ThreadPoolExecutor(2) as pool:
-            broken = pool.submit(carry_out, item, "broken", seed, store, *more)
-            sound = pool.submit(carry_out, item, "sound", seed, store, *more) if item["sound"] else None
+            broken = pool.submit(execute, item, "broken", seed, store, *more)
+            sound = pool.submit(execute, item, "sound", seed, store, *more) if item["sound"] else None
         if sound is not None:
             told = sound.result()
             assert not found(told), told["anomalies"]
@@ -142,7 +142,7 @@ def test_jetstream_loses_acknowledged_writes_with_the_default_sync_interval_and_
 def test_etcd_carries_out_what_it_refused(tmp_path: Path) -> None:
     item = with_release(COMMANDS["etcd-refused-writes"], "3.5.7")
     for seed in SEEDS:
-        told = carry_out(item, "broken", seed, tmp_path)
+        told = execute(item, "broken", seed, tmp_path)
         if "dirty-read" in found(told):
             assert argued_wrongly(Path(told["report"]).parent) == []
             return
@@ -160,7 +160,7 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
     command = ["--system", "etcd", "--workload", "watch", "--faults", "kill-leader,partition,snapshot", "--nodes", "3",
                "--time-limit", "15", "--recovery-timeout", "60", "--backend", "docker"]  # fmt: skip
     item = {"command": command, "sound": []}
-    told = carry_out(item, "sound", 1, tmp_path)
+    told = execute(item, "sound", 1, tmp_path)
     assert not found(told), told["anomalies"]
     assert told["valid"] is not False
     run = json.loads(Path(told["report"]).with_name("run.json").read_text())

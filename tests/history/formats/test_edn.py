@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import read_history
@@ -47,7 +47,7 @@ def read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Read:
 
 
 def word(history: History, model: str = "") -> str:
-    judged = judge_path(Path(history.source), model=model, format="edn")
+    judged = analyze_path(Path(history.source), model=model, format="edn")
     return judged.error or judged.word
 
 

@@ -16,7 +16,7 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal
 from capsize.checker.models import infer_model, model_named
-from capsize.cli.checking.path_result import judge_path
+from capsize.cli.checking.path_result import analyze_path
 from capsize.history.formats import read_history
 
 SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))
@@ -63,7 +63,7 @@ def test_the_checker_gives_the_known_verdict(name: str) -> None:
 @pytest.mark.parametrize(("name", "word"), [("bank", "VALID"), ("bank-tidb", "INVALID")])
 def test_transfers_are_held_to_their_total(name: str, word: str) -> None:
     path = DATA / "elle-cli" / f"{name}.edn"
-    assert judge_path(path).word == word
+    assert analyze_path(path).word == word
 
 
 NOT_JUDGED = {
@@ -79,6 +79,6 @@ NOT_JUDGED = {
 def test_what_cannot_be_judged_is_refused_or_unknown_and_never_invalid(name: str) -> None:
     if not (DATA / name).exists():
         pytest.skip(f"no {name} in {DATA}")
-    judged = judge_path(DATA / name)
+    judged = analyze_path(DATA / name)
     assert re.search(NOT_JUDGED[name], judged.error), judged
     assert judged.word == ("ERROR" if NOT_JUDGED[name] else "UNKNOWN")

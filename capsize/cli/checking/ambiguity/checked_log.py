@@ -13,7 +13,7 @@ from capsize.history.formats import read_history
 from capsize.history.formats.mapping.options import Chosen, parse_chosen
 
 if TYPE_CHECKING:
-    from capsize.analysis.consistency_model import Criterion
+    from capsize.analysis.consistency_model import ConsistencyModel
     from capsize.checker.budget import Budget
 
 
@@ -25,7 +25,7 @@ class CheckedLog:
     format: str
     chosen: Chosen
     history: History
-    criterion: Criterion
+    criterion: ConsistencyModel
     budget: Budget
     format_is_named: bool
     model_is_named: bool

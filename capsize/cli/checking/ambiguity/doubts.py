@@ -10,11 +10,11 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 
 if TYPE_CHECKING:
-    from capsize.analysis.consistency_model import Criterion
+    from capsize.analysis.consistency_model import ConsistencyModel
     from capsize.history.formats.mapping.options import Chosen
 
 
-def refuse_unordered(history: History, criterion: Criterion) -> None:
+def refuse_unordered(history: History, criterion: ConsistencyModel) -> None:
     """Raise HistoryError if a read was answered with a set or an object, where the criterion expects a list."""
     if not history.unordered_line:
         return
@@ -29,7 +29,7 @@ def refuse_unordered(history: History, criterion: Criterion) -> None:
         shapes.refuse_unordered(history, in_order=False)
 
 
-def refuse_other_shapes(history: History, criterion: Criterion) -> None:
+def refuse_other_shapes(history: History, criterion: ConsistencyModel) -> None:
     """Raise HistoryError if no answer can be right because of its shape; a user's own model may know any shape."""
     if criterion.model is None and criterion.options[:1] == ("--checker",):
         return
@@ -39,7 +39,7 @@ def refuse_other_shapes(history: History, criterion: Criterion) -> None:
         shapes.refuse_other_shapes(history)
 
 
-def refuse_initial_text(history: History, criterion: Criterion, chosen: Chosen | None) -> None:
+def refuse_initial_text(history: History, criterion: ConsistencyModel, chosen: Chosen | None) -> None:
     """Raise HistoryError if keys are read as one text before their first write: it may be a word for nothing."""
     from capsize.analysis.initial_value import first_value
     from capsize.history.formats.mapping.options import blank, open_word

@@ -22,8 +22,14 @@ META = frozenset({"^", "#^"})
 UNREAD = META | {"#_"}
 
 _WORDS: dict[str, Any] = {
-    "nil": None, "null": None, "true": True, "false": False, "##Inf": "##Inf", "##-Inf": "##-Inf", "##NaN": "##NaN"
-}  # fmt: skip
+    "nil": None,
+    "null": None,
+    "true": True,
+    "false": False,
+    "##Inf": "##Inf",
+    "##-Inf": "##-Inf",
+    "##NaN": "##NaN",
+}
 _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", "b": "\b", "f": "\f"}
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|[0-3]?[0-7]{1,2}|.)", re.DOTALL)
 _CHARACTERS = {"newline": "\n", "space": " ", "tab": "\t", "return": "\r", "backspace": "\b", "formfeed": "\f"}

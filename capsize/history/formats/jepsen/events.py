@@ -45,10 +45,20 @@ def events_of_columns(lines: Sequence[int], columns: Mapping[str, list[Any]]) ->
     """Return the events whose maps have these values for each of the `KEYS`."""
     nothing = [None] * len(lines)
     return Events(
-        lines, process=columns["process"], type=columns["type"], f=columns["f"], word=list(columns["f"]),
-        time_ns=columns["time"], key=columns["key"], value=columns["value"], result=nothing, error=columns["error"],
-        node=nothing, meta=nothing, final=columns["final?"],
-    )  # fmt: skip
+        lines,
+        process=columns["process"],
+        type=columns["type"],
+        f=columns["f"],
+        word=list(columns["f"]),
+        time_ns=columns["time"],
+        key=columns["key"],
+        value=columns["value"],
+        result=nothing,
+        error=columns["error"],
+        node=nothing,
+        meta=nothing,
+        final=columns["final?"],
+    )
 
 
 def events_of_maps(maps: Sequence[tuple[int, Mapping[str, Any]]]) -> Events:

@@ -49,9 +49,11 @@ _CUTS = re.compile(r"[^\w{]*(?:isolated|cut off)", re.IGNORECASE)
 
 def in_our_words(history: History) -> History:
     """Return `history` with its nemesis events in the form of `history.jsonl`, sorted by time; absurd times go."""
-    lines = _timed(history.faults) if not history.timed else [
-        line for line in history.faults if 0 <= int(line["time_ns"]) <= TIME_LIMIT
-    ]  # fmt: skip
+    lines = (
+        _timed(history.faults)
+        if not history.timed
+        else [line for line in history.faults if 0 <= int(line["time_ns"]) <= TIME_LIMIT]
+    )
     actions = _actions(lines)
     words = {word for word, _ in actions}
     events: list[Line] = []

@@ -15,7 +15,7 @@ _UNIT = rf"({'|'.join(UNITS)})?$"
 _TIMES: dict[Part, re.Pattern[str]] = {
     part: re.compile(rf"(?:time|ts|t)?(?:{'|'.join(map(plain, FIELDS[part]))})(?:time|timestamp|ts|at)?{_UNIT}")
     for part in ("start", "end", "duration")
-}  # fmt: skip
+}
 RESPONSE = re.compile(rf"(?:time|ts|t)?response(?:time|timestamp|ts|at)?{_UNIT}")
 _LAST_WORD = re.compile(r"([a-zµ]+|[A-Z]+)\W*$")
 _OUTPUT: dict[str, Part] = {"value": "result", "ok": "outcome", "success": "outcome"}

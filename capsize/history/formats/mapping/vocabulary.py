@@ -12,9 +12,23 @@ from typing import Any, Literal
 from capsize.history.operation import FAIL, INFO, OK
 
 Part = Literal[
-    "client", "op", "key", "old", "value", "result", "start", "end", "duration", "outcome", "error", "node", "found",
-    "previous", "scope", "ignore",
-]  # fmt: skip
+    "client",
+    "op",
+    "key",
+    "old",
+    "value",
+    "result",
+    "start",
+    "end",
+    "duration",
+    "outcome",
+    "error",
+    "node",
+    "found",
+    "previous",
+    "scope",
+    "ignore",
+]
 
 FIELDS: dict[Part, tuple[str, ...]] = {
     "client": ("client", "process", "worker", "thread", "goroutine", "session"),
@@ -45,20 +59,63 @@ FIELDS: dict[Part, tuple[str, ...]] = {
 
 WORDS: dict[str, tuple[str, ...]] = {
     "ok": (
-        "ok", "true", "yes", "1", "success", "succeeded", "successful", "done", "completed", "committed",
-        "acknowledged", "acked", "200", "201", "204",
+        "ok",
+        "true",
+        "yes",
+        "1",
+        "success",
+        "succeeded",
+        "successful",
+        "done",
+        "completed",
+        "committed",
+        "acknowledged",
+        "acked",
+        "200",
+        "201",
+        "204",
     ),
     "fail": ("fail",),
     "info": (
-        "info", "unknown", "false", "no", "0", "error", "err", "failed", "failure", "timeout", "timed out", "pending",
-        "aborted", "canceled", "cancelled", "rejected", "500", "502", "503", "504",
+        "info",
+        "unknown",
+        "false",
+        "no",
+        "0",
+        "error",
+        "err",
+        "failed",
+        "failure",
+        "timeout",
+        "timed out",
+        "pending",
+        "aborted",
+        "canceled",
+        "cancelled",
+        "rejected",
+        "500",
+        "502",
+        "503",
+        "504",
     ),
     "no error": ("none", "null", "nil", "no error", "n/a", "false", "no", "0"),
     "nothing": (
-        "nothing", "not found", "key not found", "no such key", "no key", "err no key", "err not found", "missing",
-        "absent", "undefined", "does not exist", "key does not exist", "empty", "404",
+        "nothing",
+        "not found",
+        "key not found",
+        "no such key",
+        "no key",
+        "err no key",
+        "err not found",
+        "missing",
+        "absent",
+        "undefined",
+        "does not exist",
+        "key does not exist",
+        "empty",
+        "404",
     ),
-}  # fmt: skip
+}
 """Words for outcomes, for no error (also those for `ok`), and for the answer of an empty object.
 
 Only `fail` promises that an operation did not happen: people write `error` and `false` after a timeout, too.
@@ -86,7 +143,7 @@ def plain(word: Any) -> str:
 PARTS: dict[str, Part] = {plain(name): part for part, names in FIELDS.items() for name in names}
 OUTCOMES = {
     plain(word): code for kind, code in (("info", INFO), ("fail", FAIL), ("ok", OK)) for word in WORDS[kind]
-} | {"": INFO}  # fmt: skip
+} | {"": INFO}
 NO_ERROR = frozenset(map(plain, (*NULLS, *WORDS["no error"], *WORDS["ok"]))) - {"1", "true", "yes"}
 NOTHING = frozenset(map(plain, WORDS["nothing"]))
 UNANSWERED = frozenset({

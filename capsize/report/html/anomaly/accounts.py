@@ -25,9 +25,9 @@ from capsize.text.formatting import middle_out, visible, word_text
 
 REACH = 2_000
 """Operations before and after the wrong read that are looked at."""
-MOST_OPEN = 12
+MAX_OPEN = 12
 """Transfers that are tried in every combination."""
-MOST_ACCOUNTS, MOST_LISTED = 10, 4
+MAX_ACCOUNTS, MAX_LISTED = 10, 4
 
 
 class Half(NamedTuple):
@@ -123,10 +123,13 @@ def _during(wrong: Read, before: Read | None, transfers: Sequence[Transfer], leg
     """Return the transfers, other than those of `legs`, that ran during the read and touch an account that changed."""
     changed = {name for name, amount in wrong.held.items() if not before or before.held.get(name) != amount}
     return [
-        transfer for transfer in transfers
-        if not ends_before(transfer.op, wrong.op) and not ends_before(wrong.op, transfer.op)
-        and changed & {transfer.giver, transfer.taker} and all(leg.transfer is not transfer for leg in legs)
-    ][:MOST_LISTED]  # fmt: skip
+        transfer
+        for transfer in transfers
+        if not ends_before(transfer.op, wrong.op)
+        and not ends_before(wrong.op, transfer.op)
+        and changed & {transfer.giver, transfer.taker}
+        and all(leg.transfer is not transfer for leg in legs)
+    ][:MAX_LISTED]
 
 
 def _in_part(transfer: Transfer, names: Sequence[str], legs: Sequence[Leg]) -> tuple[str, list[Cell]]:
@@ -199,7 +202,7 @@ def _half(wrong: Read, total: Amount, before: Read | None, transfers: Sequence[T
     """Return a half of a transfer that explains every balance of the wrong read, or at least its total."""
     excess = sum(wrong.held.values()) - total
     known = [t for t in transfers if {t.giver, t.taker} <= wrong.held.keys() and not ends_before(wrong.op, t.op)]
-    open_ = [t for t in known if not (before and ends_before(t.op, before.op))][-MOST_OPEN:]
+    open_ = [t for t in known if not (before and ends_before(t.op, before.op))][-MAX_OPEN:]
     fitting = [Half(t, name, None) for t in open_ for name, change in changes_of(t).items() if change == excess]
     fitting.sort(key=lambda half: ends_before(half.transfer.op, wrong.op))
     for half in fitting[:3] if before else ():
@@ -224,7 +227,7 @@ def _telling(reads: Sequence[Balances], half: Half | None) -> list[str]:
     """Return the accounts to show: those of the half transfer first, then those that change."""
     moved = changes_of(half.transfer) if half else {}
     ranked = sorted(reads[0], key=lambda name: (name not in moved, len({read.get(name) for read in reads}) == 1))
-    return [name for name in reads[0] if name in ranked[:MOST_ACCOUNTS]]
+    return [name for name in reads[0] if name in ranked[:MAX_ACCOUNTS]]
 
 
 def _balances(label: str, read: Read, names: Sequence[str], marked: Iterable[str] = ()) -> tuple[str, list[Cell]]:
@@ -251,9 +254,11 @@ def _explained(half: Half, wrong: Read, before: Read | None) -> str:
             f"Transfer #{transfer.row} moved {amount} from {giver} to {taker} at the same time, and the total is wrong "
             f"by just that amount: #{wrong.row} may have seen only one half of it."
         )
-    seen = f"left {giver}, but not reached {taker}" if half.account == transfer.giver else (
-        f"reached {taker}, but not left {giver}"
-    )  # fmt: skip
+    seen = (
+        f"left {giver}, but not reached {taker}"
+        if half.account == transfer.giver
+        else (f"reached {taker}, but not left {giver}")
+    )
     return f"Every balance of #{wrong.row} fits if it saw half of transfer #{transfer.row}: the {amount} had {seen}."
 
 

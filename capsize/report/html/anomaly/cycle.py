@@ -26,7 +26,7 @@ from capsize.history.operation import Operation, Value
 from capsize.report.html.anomaly.witness import Bar, transaction_parts
 from capsize.text.formatting import middle_out, visible
 
-MOST_OPERATIONS = 60
+MAX_OPERATIONS = 60
 TIME, READ, OVER = "time", "read-from", "overwrite"
 START = -1
 """The place of the initial value, which comes before all operations."""
@@ -50,7 +50,7 @@ def shortest_cycle(
     `names` are the operations' names in sentences, such as "#93". `others` are further operations of the history: a
     value that one of them may have written does not say which write was read.
     """
-    if len(operations) > MOST_OPERATIONS:
+    if len(operations) > MAX_OPERATIONS:
         return []
     graph = _Arrows(operations, names, others)
     graph.close()
@@ -132,8 +132,9 @@ class _Arrows:
             return False
         return write.ret is None or not any(
             op.ret is not None and write.ret < op.call and op.ret < reader.call and same(where, cell)
-            for op, wrote in zip(self.operations, self.writes, strict=True) for where, _ in wrote
-        )  # fmt: skip
+            for op, wrote in zip(self.operations, self.writes, strict=True)
+            for where, _ in wrote
+        )
 
     def add(self, before: int, after: int, kind: str, why: str) -> bool:
         if before == after or self.graph.has_edge(before, after):

@@ -17,7 +17,7 @@ from capsize.text.formatting import middle_out, visible
 
 AROUND = 4
 """Elements shown on each side of the one that matters."""
-MOST_KEYS = 6
+MAX_KEYS = 6
 READS, ADDS = ("r", "read", "get"), ("add", "append", "enqueue")
 IN_ANY_ORDER = frozenset({"add"})
 
@@ -113,8 +113,9 @@ def _elements(reads: Sequence[_Read], bars: Sequence[Bar], *, is_set: bool) -> D
         return None
     rows = [
         (_label(read), _around(_sorted(read.elements) if is_set else read.elements, value, by_value=is_set))
-        for value in values for read in reads[:3]
-    ]  # fmt: skip
+        for value in values
+        for read in reads[:3]
+    ]
     by = {value: f" (added by {bar.name})" for value, bar in added}
     named = " and ".join(f"{_text(value)}{by.get(value, '')}" for value in values)
     return Difference(f"What the answers hold around {named}{', sorted' * is_set}.", [], rows)
@@ -171,12 +172,14 @@ def _transactions(anomaly: ShownAnomaly) -> Difference | None:
                 mark = "wrong" if lacks else mark or ("right" if has else "")
         return Cell("; ".join(texts), mark)
 
-    keys = keys[:MOST_KEYS]
+    keys = keys[:MAX_KEYS]
     rows = [
-        (bar.name + {"ok": "", "fail": ", failed"}.get(bar.op.outcome, ", outcome unknown"),
-         [cell(bar, its, key) for key in keys])
+        (
+            bar.name + {"ok": "", "fail": ", failed"}.get(bar.op.outcome, ", outcome unknown"),
+            [cell(bar, its, key) for key in keys],
+        )
         for bar, its in parts
-    ]  # fmt: skip
+    ]
     heads = ["", *(f"key {visible(short_key(key))}" for key in keys)]
     return Difference("What each transaction read and wrote.", heads, rows) if keys else None
 

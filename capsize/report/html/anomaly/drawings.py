@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from capsize.report.html.anomaly.cycle import Arrow
 
 log = logging.getLogger(__name__)
-MOST_PICTURES = 6
+MAX_PICTURES = 6
 """Anomalies with a drawing of messages: those explained in full, then the first of each other name."""
 T = TypeVar("T")
 
@@ -80,9 +80,13 @@ class Drawings:
 
 
 def draw(
-    anomalies: Sequence[Anomaly], shown: Sequence[ShownAnomaly], opened: Collection[int], model: str, traces: Traces,
+    anomalies: Sequence[Anomaly],
+    shown: Sequence[ShownAnomaly],
+    opened: Collection[int],
+    model: str,
+    traces: Traces,
     notes: list[str],
-) -> list[Drawings]:  # fmt: skip
+) -> list[Drawings]:
     """Return one `Drawings` for each anomaly. `opened` are the places of those that are shown in full."""
     drawn = [Drawings() for _ in anomalies]
     pictures: list[str] = []
@@ -94,7 +98,7 @@ def draw(
             tried(partial(_draw_orders, made, anomaly, bars, model), notes, f"{name}: no order drawn")
         if proven or anomaly.details.get("cycle"):
             tried(partial(_draw_cycle, made, anomaly, bars, traces.history), notes, f"{name}: no cycle drawn")
-        if traces.files and len(pictures) < MOST_PICTURES and (place in opened or name not in pictures):
+        if traces.files and len(pictures) < MAX_PICTURES and (place in opened or name not in pictures):
             messages = partial(_draw_messages, made, anomaly, bars, traces, f"tip{place}")
             tried(messages, notes, f"{name}: no messages drawn")
             pictures += [name] if made.messages else []

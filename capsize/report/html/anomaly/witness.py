@@ -21,7 +21,7 @@ from capsize.text.formatting import answer_text, middle_out, seconds, several_li
 from capsize.trace.recording import Traces
 from capsize.trace.sequence import Event
 
-MOST_DRAWN = 40
+MAX_DRAWN = 40
 WRITES = frozenset({"write", "put", "append", "enqueue"})
 """Their argument is a value, even if it is nil."""
 SILENT = WRITES | {"acquire", "release", "delete"}
@@ -175,7 +175,7 @@ def shown_anomalies(anomalies: Sequence[Anomaly], history: History, traces: Trac
 
 
 def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces) -> ShownAnomaly:
-    operations = sorted(anomaly.operations, key=lambda op: op.call_ns)[:MOST_DRAWN]
+    operations = sorted(anomaly.operations, key=lambda op: op.call_ns)[:MAX_DRAWN]
     bars = [Bar(number, rows.get((op.process, op.call_ns)), op) for number, op in enumerate(operations, 1)]
     details = JsonObject(with_references(anomaly.details))
     accused = details.child("wrong").text("row")

@@ -15,9 +15,9 @@ from capsize.trace.sequence import Mark
 
 CAUSE, WAY, SCENE, FILLER = 1, 2, 3, 4
 """Ranks: what led to the anomaly; how its entries travelled; what else changed; other traffic."""
-MOST_STEPS = {CAUSE: 20, WAY: 20, SCENE: 13, FILLER: 8}
+MAX_STEPS = {CAUSE: 20, WAY: 20, SCENE: 13, FILLER: 8}
 """Steps of a rank are added until the diagram has so many."""
-MOST_MARKS, MOST_OUTAGES, MOST_LANES, COLUMNS = 120, 4, 7, 9
+MAX_MARKS, MAX_OUTAGES, MAX_LANES, COLUMNS = 120, 4, 7, 9
 
 
 def diagram_of(traces: Traces, marks: Sequence[Mark], indices: Collection[int]) -> Diagram | None:
@@ -32,19 +32,19 @@ def diagram_of(traces: Traces, marks: Sequence[Mark], indices: Collection[int]) 
         near_ns = min(abs(mark.at_ns - at_ns) for at_ns in anchors)
         return mark.rank, near_ns + min(abs(mark.at_ns - at_ns) for at_ns in centres) // 4
 
-    likely = sorted(marks, key=importance)[: len(anchors) + MOST_MARKS]
+    likely = sorted(marks, key=importance)[: len(anchors) + MAX_MARKS]
     steps = steps_of(in_order(_with_senders(traces, likely)))
     kept: set[int] = set()
     ranked = (min(importance(mark) for mark in step.marks if mark.kind != ARRIVAL) for step in steps)
     for (rank, _), number in sorted(zip(ranked, count())):
-        if not rank or len(kept) < MOST_STEPS[rank]:
+        if not rank or len(kept) < MAX_STEPS[rank]:
             kept.add(number)
     steps = _with_outages([steps[number] for number in sorted(kept)], traces.outages, centres[-1])
     shown = [mark for step in steps for mark in step.marks]
     firsts = [traces.other_end(mark) for mark in shown if mark.kind == "send"]
     connect(steps, [*filter(None, firsts), *(mark for mark in shown if mark.kind == "recv")])
     involved = {node for mark in shown for node in (mark.node, mark.peer)}
-    nodes = [node for node in traces.files if node in involved or len(traces.files) <= MOST_LANES]
+    nodes = [node for node in traces.files if node in involved or len(traces.files) <= MAX_LANES]
     diagram = Diagram(nodes, steps, tuple(sorted(indices)[-3:]))
     _add_knowledge(diagram, traces)
     _add_terms(steps)
@@ -100,7 +100,7 @@ def _with_outages(steps: list[Step], outages: Sequence[Outage], centre_ns: int) 
             node = parts[0][1] if len(parts) == 1 else ""
             mark = Mark(at_ns, "", OUTAGE, "; ".join(text for text, _ in parts), peer=node)
             changes.append((at_ns, side, Step([mark], outage=outage)))
-    changes = sorted(changes, key=lambda change: abs(change[0] - centre_ns))[:MOST_OUTAGES]
+    changes = sorted(changes, key=lambda change: abs(change[0] - centre_ns))[:MAX_OUTAGES]
     return [step for *_, step in sorted([*changes, *((s.at_ns, 0, s) for s in steps)], key=lambda row: row[:2])]
 
 
@@ -111,9 +111,10 @@ def _breaks(before: Outage, after: Outage) -> bool:
 def _changes(before: Outage, after: Outage, involved: Collection[str]) -> Iterator[tuple[str, str]]:
     """Yield what changed in words, each with its node if it is only one. A start is an event of the node's own."""
     for nodes, one, several in (
-        (after.down - before.down, "goes down", "go down"), (after.paused - before.paused, "is paused", "are paused"),
+        (after.down - before.down, "goes down", "go down"),
+        (after.paused - before.paused, "is paused", "are paused"),
         (before.paused - after.paused - after.down, "runs again", "run again"),
-    ):  # fmt: skip
+    ):
         if not nodes.isdisjoint(involved):
             yield (f"{listed(nodes)} {several}", "") if len(nodes) > 1 else (f"{listed(nodes)} {one}", min(nodes))
     if after.cut != before.cut:

@@ -26,7 +26,7 @@ NEAR_NS = 60_000_000
 """All events are read this long before and after one of the anomaly's own, or twice as long before a broken rule."""
 SCENE_NS = 1_000_000_000
 """How long before a broken rule changes of roles and restarts are of interest."""
-MOST_ACCUSED = 4
+MAX_ACCUSED = 4
 LANDMARKS = frozenset({*STARTS, "truncate", "snapshot_installed", "config"})
 VOTING = frozenset({"become_leader", "become_candidate", "vote_granted", "term_changed"})
 VOTES = frozenset({"RV", "RVR", "PV", "PVR", "TN"})
@@ -153,7 +153,7 @@ def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]], index:
     `index` is the log entry that the broken rule names.
     """
     known = [Event.of(event, at_ns) for event in accused if (at_ns := traces.time_ns(event)) is not None]
-    known = sorted(known, key=lambda event: event.at_ns)[-MOST_ACCUSED:]
+    known = sorted(known, key=lambda event: event.at_ns)[-MAX_ACCUSED:]
     if not known:
         return None
     topic, until_ns = _topic(known, index), known[-1].at_ns

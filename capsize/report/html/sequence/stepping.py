@@ -61,9 +61,16 @@ def _state(step: Step, node: str, hashes: Mapping[tuple[int, int], list[str]]) -
     known, role = step.known[node], step.role(node)
     cells = (_cell(known, *column, hashes) for column in zip(step.columns, step.entries[node], strict=True))
     return (
-        role if role in ("down", "paused") else "", ROLES.get(known.role) or visible(known.role, 12), known.term,
-        visible(known.vote, 16), known.commit, known.applied, known.last, known.durable, ",".join(cells),
-    )  # fmt: skip
+        role if role in ("down", "paused") else "",
+        ROLES.get(known.role) or visible(known.role, 12),
+        known.term,
+        visible(known.vote, 16),
+        known.commit,
+        known.applied,
+        known.last,
+        known.durable,
+        ",".join(cells),
+    )
 
 
 def _cell(known: Known, index: int, entry: Entry | None, hashes: Mapping[tuple[int, int], list[str]]) -> str:

@@ -28,9 +28,11 @@ PAUSE_NS = 100_000_000
 WHOLE, RIGHTWARDS, LEFTWARDS, PARTLY = "whole", "rightwards", "leftwards", "partly"
 STYLES = {"send": "small", "recv": "small", "client": "client", OUTAGE: "outage"}
 WALLS = {
-    WHOLE: "thick wall: the links across it are cut", RIGHTWARDS: "thin wall: they are cut in one direction",
-    LEFTWARDS: "thin wall: they are cut in one direction", PARTLY: "dashed wall: some links across it are cut",
-}  # fmt: skip
+    WHOLE: "thick wall: the links across it are cut",
+    RIGHTWARDS: "thin wall: they are cut in one direction",
+    LEFTWARDS: "thin wall: they are cut in one direction",
+    PARTLY: "dashed wall: some links across it are cut",
+}
 
 
 def as_svg(diagram: Diagram, title: str, texts: Sequence[str] = (), name: str = "tip") -> str:
@@ -47,13 +49,17 @@ def as_svg(diagram: Diagram, title: str, texts: Sequence[str] = (), name: str = 
             parts.append(f'<g{_classes(step)} data-from="{number + 1}">{arrows}</g>')
     parts += [lanes.words(number) for number in range(len(steps))]
     parts += [part for node in diagram.nodes for part in lanes.roles(node)]
-    return "".join([
-        f'<svg class="messages" width="100%" height="{lanes.y(len(steps) + 0.1):g}" overflow="visible" role="img">',
-        f"<title>{escape(title)}</title>",
-        f'<marker id="{name}" viewBox="0 0 8 8" refX="10" refY="4" markerWidth="8" markerHeight="8" '
-        'markerUnits="userSpaceOnUse" orient="auto"><path d="M0 0 8 4 0 8z" class="tip"/></marker>',
-        *(_plate(f"{name}-{plate}", colour) for plate, colour in PLATES.items()), *parts, "</svg>",
-    ])  # fmt: skip
+    return "".join(
+        [
+            f'<svg class="messages" width="100%" height="{lanes.y(len(steps) + 0.1):g}" overflow="visible" role="img">',
+            f"<title>{escape(title)}</title>",
+            f'<marker id="{name}" viewBox="0 0 8 8" refX="10" refY="4" markerWidth="8" markerHeight="8" '
+            'markerUnits="userSpaceOnUse" orient="auto"><path d="M0 0 8 4 0 8z" class="tip"/></marker>',
+            *(_plate(f"{name}-{plate}", colour) for plate, colour in PLATES.items()),
+            *parts,
+            "</svg>",
+        ]
+    )
 
 
 def lanes_key(diagram: Diagram) -> str:

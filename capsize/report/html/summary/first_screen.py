@@ -34,7 +34,7 @@ SAME_EVENT = "In the same step"
 SEEN_LATER = "Seen later, perhaps from the same bug"
 SUFFERED = "What a client suffered"
 NOTHING_SEEN = "No wrong answer was found in this run; only the nodes' own events show the bug."
-MOST_OTHERS = 2
+MAX_OTHERS = 2
 """Other problems of the run that are named under the verdict."""
 
 
@@ -44,9 +44,12 @@ class Line(NamedTuple):
 
 
 def what_the_traces_add(
-    run: StoredRun, opened: Sequence[ShownAnomaly], nodes: Sequence[NodeLane], faults: Sequence[FaultRow],
+    run: StoredRun,
+    opened: Sequence[ShownAnomaly],
+    nodes: Sequence[NodeLane],
+    faults: Sequence[FaultRow],
     traces: Traces,
-) -> list[tuple[str, str]]:  # fmt: skip
+) -> list[tuple[str, str]]:
     """Return the circumstances of the first cause, and what is stuck if the system did not serve again."""
     lines: list[tuple[str, str]] = []
     for chapter in run.story.chapters[:1]:
@@ -62,9 +65,12 @@ def what_the_traces_add(
 
 
 def lines_under_the_headline(
-    run: StoredRun, history: History, anomalies: Sequence[ShownAnomaly], added: Sequence[tuple[str, str]],
+    run: StoredRun,
+    history: History,
+    anomalies: Sequence[ShownAnomaly],
+    added: Sequence[tuple[str, str]],
     traces: Traces,
-) -> list[Line]:  # fmt: skip
+) -> list[Line]:
     """Return the cause or the effect that the headline lacks, the run's other problems, and reasons for doubt."""
     story = run.story
     if not story.chapters:
@@ -75,10 +81,14 @@ def lines_under_the_headline(
     common = JsonObject.of((story.effect or first.seen or first.lead).details.get("in_common"))
     lines.append(("In common", common.text("sentence")))
     others = [chapter for chapter in story.chapters[1:] if all(chapter.sentence != s for _, s in lines)]
-    lines += [_also(chapter, story.chapters[0]) for chapter in others[:MOST_OTHERS]]
+    lines += [_also(chapter, story.chapters[0]) for chapter in others[:MAX_OTHERS]]
     if run.word != "invalid":
-        doubts = [why for axis, its in run.verdict.axes.items() if its.valid is not True
-                  for why in reasons_of(run.verdict, Axis(axis))[:1]]  # fmt: skip
+        doubts = [
+            why
+            for axis, its in run.verdict.axes.items()
+            if its.valid is not True
+            for why in reasons_of(run.verdict, Axis(axis))[:1]
+        ]
         lines = [("Seen", story.sentence), *(("Why unknown", why) for why in doubts[:1] if run.word == "unknown")]
     lines.append(("Note", suspect_client(run.verdict, run.facts)))
     texts = [(label, in_file_times(visible(sentence, 600), history, anomalies)) for label, sentence in lines]
@@ -140,16 +150,20 @@ def difference_of(anomaly: ShownAnomaly, history: History) -> Difference | None:
 
 
 def small_timeline(
-    opened: Sequence[tuple[Anomaly, ShownAnomaly]], nodes: Sequence[NodeLane], faults: Sequence[FaultRow],
-    traces: Traces, last_us: int,
-) -> tuple[list[Lane], str]:  # fmt: skip
+    opened: Sequence[tuple[Anomaly, ShownAnomaly]],
+    nodes: Sequence[NodeLane],
+    faults: Sequence[FaultRow],
+    traces: Traces,
+    last_us: int,
+) -> tuple[list[Lane], str]:
     """Return the lanes of these anomalies together, and what happened to messages meanwhile."""
     steps = [step for anomaly, shown in opened for step in steps_of(anomaly, shown, nodes, traces)]
     times = [step.at_ns // 1000 for step in steps if step.kind == "breach"]
     network = (
-        str(band["text"]) for band in bands(faults, last_us)
+        str(band["text"])
+        for band in bands(faults, last_us)
         if band["name"] == "network" and any(band["start"] <= at <= band["end"] for at in times)
-    )  # fmt: skip
+    )
     meanwhile = next(network, "")
     if meanwhile and any(outage.exact for outage in traces.outages):
         meanwhile += "; the simulator can also replay much older messages"

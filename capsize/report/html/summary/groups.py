@@ -15,7 +15,7 @@ Fold = list[tuple[str, list[int]]]
 
 
 @dataclass(slots=True)
-class ShownChapter:
+class ShownGroup:
     """One thing that went wrong. Anomalies are given by their places.
 
     `open` stand by themselves, in the first chapter in full; `again` show the same once more, and `folded` are the
@@ -28,13 +28,13 @@ class ShownChapter:
     folded: Fold
 
 
-def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list[ShownChapter]:
+def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list[ShownGroup]:
     """Return the chapters for the first `most` anomalies, which are in the order of the story.
 
     A chapter opens with its first anomaly, and the first of its consequences that a client saw. If the story is about
     a consequence, that comes before both.
     """
-    shown: list[ShownChapter] = []
+    shown: list[ShownGroup] = []
     places = iter(range(most))
     for number, chapter in enumerate(story.chapters):
         again, follow = (list(islice(places, len(group))) for group in (chapter.shown_by, chapter.follow))
@@ -44,7 +44,7 @@ def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list
         effect = follow[:1] if story.effect is not None and not number else []
         opened = list(dict.fromkeys([*effect, again.pop(0), *seen]))
         folded = [place for place in follow if place not in opened]
-        shown.append(ShownChapter(chapter.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
+        shown.append(ShownGroup(chapter.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
     return shown
 
 

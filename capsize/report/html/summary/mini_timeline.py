@@ -20,7 +20,7 @@ FIRST, LAST = 10.0, 64.0
 """Where steps may stand: roles need room before the first one, and words need room after the last one."""
 WIDEST = 6.0
 """Percent for a short gap, at most: a few steps stand at the left, and leave room for their words."""
-MOST_STEPS, MOST_LANES, MOST_FAULT_ROWS = 14, 7, 2
+MAX_STEPS, MAX_LANES, MAX_FAULT_ROWS = 14, 7, 2
 KINDS = ("breach", "proof", "context")
 
 
@@ -41,9 +41,12 @@ class Lane:
 
 
 def scene(
-    steps: Iterable[Step], nodes: Sequence[NodeLane], faults: Sequence[FaultRow], outages: Sequence[Outage],
+    steps: Iterable[Step],
+    nodes: Sequence[NodeLane],
+    faults: Sequence[FaultRow],
+    outages: Sequence[Outage],
     last_us: int,
-) -> list[Lane]:  # fmt: skip
+) -> list[Lane]:
     """Return the lanes; none if no step has a node, or if no role or fault of any node is known."""
     known = [node.name for node in nodes]
     chosen = _most_telling(step for step in steps if step.node in known)
@@ -63,7 +66,7 @@ def scene(
                 [*outages_of_node(node.name, known, outages, last_us), *faults_of(hits, its, stated, last_us)],
             )
         )
-        if its or len(nodes) <= MOST_LANES or any(band.kind == "leader" for band in roles):
+        if its or len(nodes) <= MAX_LANES or any(band.kind == "leader" for band in roles):
             lanes.append(Lane(node.name, roles, _in_rows(bands), [Placed(step, 0, 0) for step in its]))
     every = [band for lane in lanes for row in (lane.roles, *lane.faults) for band in row]
     if not every:
@@ -84,12 +87,12 @@ def _most_telling(steps: Iterable[Step]) -> list[Step]:
     once: dict[object, Step] = {}
     for step in sorted(steps, key=lambda step: KINDS.index(step.kind)):
         once.setdefault((step.node, step.at_ns, step.place, step.text), step)
-    kept = list(once.values())[:MOST_STEPS]
+    kept = list(once.values())[:MAX_STEPS]
     return sorted(kept, key=lambda step: (step.at_ns, step.place == (0, 0), step.place))
 
 
 def _in_rows(bands: Iterable[Band]) -> list[list[Band]]:
-    rows: list[list[Band]] = [[] for _ in range(MOST_FAULT_ROWS)]
+    rows: list[list[Band]] = [[] for _ in range(MAX_FAULT_ROWS)]
     for band in bands:
         free = (row for row in rows if all(band.end_us <= o.start_us or o.end_us <= band.start_us for o in row))
         next(free, list[Band]()).append(band)

@@ -20,7 +20,7 @@ from capsize.trace.outages import outage_at
 from capsize.trace.recording import Traces
 from capsize.trace.trail import Trail, place_of
 
-MOST_OPERATIONS, MOST_EVENTS, MOST_VOTES = 6, 4, 4
+MAX_OPERATIONS, MAX_EVENTS, MAX_VOTES = 6, 4, 4
 LATEST = 1 << 60
 """A boot after all others: to search from a time, not from an event."""
 LATE_NS = 20_000_000
@@ -56,9 +56,9 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeLane], t
     steps = [*_operations(shown), *_named_marks(anomaly, nodes)]
     events = [JsonObject({**event, "at": at}) for event in anomaly.events if (at := traces.time_ns(event)) is not None]
     if events:
-        steps += _of_a_rule(anomaly, events[-MOST_EVENTS:], trail)
+        steps += _of_a_rule(anomaly, events[-MAX_EVENTS:], trail)
     elif timed := [event for event in shown.events if event.at_s is not None]:  # what polls have seen
-        steps += [Step(e.node, int((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MOST_EVENTS:]]
+        steps += [Step(e.node, int((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MAX_EVENTS:]]
     elif anomaly.name == "crashed":
         steps += _crash(anomaly, trail)
     if "stall" in anomaly.details:
@@ -73,7 +73,7 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeLane], t
 
 def _operations(shown: ShownAnomaly) -> Iterator[Step]:
     bars = shown.bars[:2] if shown.name in STOPPED else shown.bars
-    for bar in sorted(bars, key=lambda bar: not bar.wrong)[:MOST_OPERATIONS]:
+    for bar in sorted(bars, key=lambda bar: not bar.wrong)[:MAX_OPERATIONS]:
         node = bar.op.node or bar.op.meta.get("served_by") or ""
         facts = f"p{bar.op.process} · {bar.evidence}"
         text = bar.short + ", later lost" * (bar.wrong and shown.name in LOST and not bar.reads)
@@ -249,11 +249,13 @@ def _election(won: JsonObject, trail: Trail) -> list[JsonObject | None]:
     began = trail.before(won, lambda event: event["ev"] in ("become_candidate", *STARTS))
     since = trail.of(won.text("node"), began["at"], won["at"]) if began else []
     votes = [
-        event for event in since
-        if event["ev"] == "recv" and event.child("msg").get("type") in ("RVR", "PVR")
+        event
+        for event in since
+        if event["ev"] == "recv"
+        and event.child("msg").get("type") in ("RVR", "PVR")
         and place_of(began or won) < place_of(event) < place_of(won)
-    ]  # fmt: skip
-    return [began, *votes[-MOST_VOTES:]]
+    ]
+    return [began, *votes[-MAX_VOTES:]]
 
 
 def _effect(applied: JsonObject, trail: Trail) -> Iterator[str]:

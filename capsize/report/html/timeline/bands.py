@@ -53,9 +53,14 @@ def _band(group: Sequence[FaultRow], last_us: int) -> dict[str, Any]:
     # What lasts for most of the run is no event: its shade would hide those of the others.
     quiet = _disturbs_messages(first) and 2 * (end_us - first.start_us) > last_us
     return {
-        "name": name, "text": text, "start": first.start_us, "end": end_us, "landed": first.landed,
-        "shades": first.landed and not quiet, "targets": sorted({node for fault in group for node in fault.targets}),
-    }  # fmt: skip
+        "name": name,
+        "text": text,
+        "start": first.start_us,
+        "end": end_us,
+        "landed": first.landed,
+        "shades": first.landed and not quiet,
+        "targets": sorted({node for fault in group for node in fault.targets}),
+    }
 
 
 def _disturbances(plans: Sequence[JsonObject]) -> str:

@@ -55,10 +55,15 @@ def _row(fault: RecordedFault) -> FaultRow:
     healed_us = fault.last["heal"].time_ns // 1000 if "heal" in fault.last else None
     details = [(visible(str(value["phase"])), value["detail"]) for _, _, value in fault.lines if value.get("detail")]
     return FaultRow(
-        visible(fault.name), [visible(target) for target in fault.targets], _state(fault),
-        fault.landed or fault.recorded, fault.start_ns // 1000, healed_us, fault.plan,
+        visible(fault.name),
+        [visible(target) for target in fault.targets],
+        _state(fault),
+        fault.landed or fault.recorded,
+        fault.start_ns // 1000,
+        healed_us,
+        fault.plan,
         details,
-    )  # fmt: skip
+    )
 
 
 def _state(fault: RecordedFault) -> str:

@@ -16,11 +16,11 @@ from capsize.history.columns import INFO, History
 from capsize.report.html.timeline.nodes import natural
 from capsize.text.formatting import visible
 
-MOST_OWN_LANES = 25
+MAX_OWN_LANES = 25
 """With more lanes than this, operations share them."""
-MOST_SHARED_LANES = 100
+MAX_SHARED_LANES = 100
 """Lanes of one node. Further operations at the same time hide each other."""
-MOST_NODES = 24
+MAX_NODES = 24
 """With more nodes than this, the lanes are not grouped."""
 
 
@@ -36,7 +36,7 @@ class Lanes:
 def lay_out(history: History, nodes: Iterable[str], proof: Collection[int] = ()) -> Lanes:
     """Return the lanes; those of `nodes` come first, in their order. The rows in `proof` get the top shared lanes."""
     columns = history.columns
-    names = [visible(str(node)) if len(history.nodes) <= MOST_NODES else "" for node in history.nodes] + [""]
+    names = [visible(str(node)) if len(history.nodes) <= MAX_NODES else "" for node in history.nodes] + [""]
     node_of_row = [names[code] for code in columns.node.tolist()]
     calls: list[int] = columns.call_ns.tolist()
     ends: list[int] = np.maximum(columns.call_ns, columns.return_ns).tolist()
@@ -78,7 +78,7 @@ def _own_lanes(history: History, nodes: Sequence[str], calls: Sequence[int], end
         )
         lane = lane_of[process] = next(free, len(lanes))
         lanes[lane : lane + 1] = [last[process]]
-        if sum(map(len, lanes_of.values())) > MOST_OWN_LANES:
+        if sum(map(len, lanes_of.values())) > MAX_OWN_LANES:
             return None
     return [lane_of[process] for process in processes]
 
@@ -89,13 +89,13 @@ def _shared_lanes(nodes: Sequence[str], calls: Sequence[int], ends: Sequence[int
     lane_of_row = [0] * len(nodes)
     for row in dict.fromkeys([*sorted(proof), *range(len(nodes))]):
         lanes = lanes_of.setdefault(nodes[row], [])
-        for number in range(MOST_SHARED_LANES):
+        for number in range(MAX_SHARED_LANES):
             if number == len(lanes):
                 lanes.append([])
             lane = lanes[number]
             at = bisect(lane, row)
             free = (not at or ends[lane[at - 1]] < calls[row]) and (at == len(lane) or ends[row] < calls[lane[at]])
-            if free or number == MOST_SHARED_LANES - 1:
+            if free or number == MAX_SHARED_LANES - 1:
                 lane.insert(at, row)
                 lane_of_row[row] = number
                 break

@@ -22,8 +22,8 @@ from capsize.trace.origin import one_clock
 from capsize.trace.reader import host_shifts, origin_ns, read_changes, trace_files
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
-MOST_EVENTS = 3_000_000
-MOST_POINTS = 4_000
+MAX_EVENTS = 3_000_000
+MAX_POINTS = 4_000
 TURN_US = 1_000
 SILENT_US = 1_500_000
 """A node whose trace ends this long before the run's end was down from then on."""
@@ -125,8 +125,8 @@ def _read_trace(
     opened: tuple[int, str, int] | None = None
     lane.source = "trace"
     for number, event in enumerate(read_changes(paths, *MARKS)):
-        if number >= MOST_EVENTS:
-            notes.append(f"nodes/{lane.name}: only the first {MOST_EVENTS:,} events of its trace are shown.")
+        if number >= MAX_EVENTS:
+            notes.append(f"nodes/{lane.name}: only the first {MAX_EVENTS:,} events of its trace are shown.")
             break
         if not event:
             broken += 1
@@ -163,9 +163,9 @@ def _read_trace(
         lane.spans.append((opened[0], max(ended, now), opened[1], opened[2]))
         if ended != last_us:
             lane.spans.append((ended, last_us, "down", opened[2]))
-    if len(lane.commits) > MOST_POINTS:
-        step = len(lane.commits) / MOST_POINTS
-        lane.commits = [lane.commits[int(i * step)] for i in range(MOST_POINTS)] + lane.commits[-1:]
+    if len(lane.commits) > MAX_POINTS:
+        step = len(lane.commits) / MAX_POINTS
+        lane.commits = [lane.commits[int(i * step)] for i in range(MAX_POINTS)] + lane.commits[-1:]
     if broken:
         notes.append(f"nodes/{lane.name}/trace.jsonl: {count(broken, 'line')} could not be read.")
     if opened is None:

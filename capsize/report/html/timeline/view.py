@@ -14,13 +14,18 @@ from capsize.text.formatting import visible, word_text
 FEWEST_PLOTTED = 30
 """With fewer operations, the timeline shows all that the plots could."""
 STATES = {
-    "healed": "✓ landed, healed", "landed": "✓ landed", "heal not proven": "✓ landed, ✗ heal not proven",
-    "skipped": "– skipped", RECORDED: "recorded, not proven",
-}  # fmt: skip
+    "healed": "✓ landed, healed",
+    "landed": "✓ landed",
+    "heal not proven": "✓ landed, ✗ heal not proven",
+    "skipped": "– skipped",
+    RECORDED: "recorded, not proven",
+}
 EFFECTS = {
-    "silence_us": "longest gap without ok", "leader_after_us": "new leader after", "recovery_us": "first ok after heal",
+    "silence_us": "longest gap without ok",
+    "leader_after_us": "new leader after",
+    "recovery_us": "first ok after heal",
     "target_recovery_us": "… on these nodes",
-}  # fmt: skip
+}
 
 
 @dataclass(frozen=True, slots=True)

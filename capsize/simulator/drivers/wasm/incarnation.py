@@ -16,7 +16,7 @@ import orjson
 import wasmtime
 from wasmtime import Config, Engine, Func, FuncType, ImportType, Instance, Module, Store, Trap, TrapCode, ValType
 
-from capsize.simulator.drivers.core import LAST_WORDS
+from capsize.simulator.drivers.core import MAX_CRASH_OUTPUT
 from capsize.simulator.drivers.wasm.file_calls import CALLS, FileCalls, Memory
 
 EXPORTS = frozenset({"_initialize", "memory", "room", "step"})
@@ -151,7 +151,7 @@ class Life:
 
     def _print(self, text: bytes) -> None:
         """Keep what the node prints, and copy whole lines to stderr with its name and time."""
-        self._words = self._words[-16 * LAST_WORDS :] + text
+        self._words = self._words[-16 * MAX_CRASH_OUTPUT :] + text
         *lines, self._line = (self._line + text).split(b"\n")
         begin = f"{self._now_us / 1e6:7.3f} s {self._name}: ".encode()
         sys.stderr.buffer.write(b"".join(begin + line + b"\n" for line in lines))
@@ -171,10 +171,10 @@ class Life:
             )
         words = self._words.decode(errors="replace")
         if panic := PANIC.search(words):
-            words = words[panic.start() :][:LAST_WORDS].strip()
+            words = words[panic.start() :][:MAX_CRASH_OUTPUT].strip()
         else:
             how = str(error) if self._exit_code is None else f"The program ended with exit code {self._exit_code}."
-            words = f"{words[-LAST_WORDS // 2 :].strip()}\n{how}".strip()
+            words = f"{words[-MAX_CRASH_OUTPUT // 2 :].strip()}\n{how}".strip()
         return Ended(words, "stopped" if self._failed or self._exit_code == 0 else "died")
 
 

@@ -10,12 +10,12 @@ from collections import Counter
 from collections.abc import Iterable
 
 from capsize.raft.messages import AppendEntries, Message
-from capsize.raft.runtime.network_conditions import Weather
+from capsize.raft.runtime.network_conditions import NetworkConditions
 from directed.manual import Asked, ManualSimulation
 from directed.scenario import NewSimulation, scenario
 from directed.timed import LIVELY, all_read_what_was_told, converges, leader_of
 
-UNRELIABLE = Weather(loss=0.1, late=0.3, late_ms=(50, 400))
+UNRELIABLE = NetworkConditions(loss=0.1, late=0.3, late_ms=(50, 400))
 """A tenth of the messages lost, many late enough to be overtaken."""
 
 
@@ -297,7 +297,7 @@ def churn(new: NewSimulation) -> None:
     """ReliableChurn and UnreliableChurn: three clients write while servers are cut off, killed and started at random.
     In the end every log has all answered values.
     """
-    for number, weather in enumerate((Weather(), UNRELIABLE)):
+    for number, weather in enumerate((NetworkConditions(), UNRELIABLE)):
         sim = new(5, **LIVELY)
         sim.flow()
         sim.disturb(weather)
@@ -326,7 +326,7 @@ def snapshots_reach_whoever_was_away(new: NewSimulation) -> None:
     others keep, and returns. Logs stay short all the time.
     """
     for crash in (False, True):
-        for weather in (Weather(), UNRELIABLE):
+        for weather in (NetworkConditions(), UNRELIABLE):
             sim = new(3, **LIVELY, snapshot_every=6)
             sim.flow()
             sim.disturb(weather)

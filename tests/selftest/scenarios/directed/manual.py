@@ -25,7 +25,7 @@ from capsize.history.operation import Operation, Outcome, Value, freeze
 from capsize.history.verdict import Anomaly, Verdict, merge
 from capsize.raft.core import Core
 from capsize.raft.messages import NAMES, Message
-from capsize.raft.runtime.network_conditions import Weather
+from capsize.raft.runtime.network_conditions import NetworkConditions
 from capsize.simulator.clients import Clients, Load, Request
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.network import Trouble
@@ -252,7 +252,7 @@ class ManualSimulation(Run):
         """Undo all cuts."""
         self.network.heal(CUT)
 
-    def disturb(self, weather: Weather) -> None:
+    def disturb(self, weather: NetworkConditions) -> None:
         """Lose, delay and double messages that time delivers."""
         self.network.disturb(WEATHER, Trouble(weather))
 

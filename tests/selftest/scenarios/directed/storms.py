@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from capsize.raft.runtime.network_conditions import Weather
+from capsize.raft.runtime.network_conditions import NetworkConditions
 from directed.manual import Asked
 from directed.scenario import NewSimulation, scenario
 from directed.timed import LIVELY, all_read_what_was_told, converges
@@ -35,7 +35,7 @@ def everything_holds_after_a_storm(new: NewSimulation) -> None:
         elif strike < 0.36:
             sim.heal()
         elif strike < 0.5:
-            sim.disturb(rng.choice((Weather(), Weather(loss=0.1, doubled=0.1, late=0.2))))
+            sim.disturb(rng.choice((NetworkConditions(), NetworkConditions(loss=0.1, doubled=0.1, late=0.2))))
         elif strike < 0.8:
             sim.start(*(name for name in sim.names if name not in sim.up))
     converges(sim)

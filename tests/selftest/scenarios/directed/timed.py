@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from capsize.raft.runtime.network_conditions import Weather
+from capsize.raft.runtime.network_conditions import NetworkConditions
 from directed.manual import Asked, ManualSimulation
 from directed.scenario import NewSimulation, scenario
 
@@ -62,7 +62,7 @@ def figure_8_at_random(new: NewSimulation) -> None:
     sim = new(5, **LIVELY)
     sim.flow()
     rng = random.Random(8)
-    sim.disturb(Weather(loss=0.1, doubled=0.05, late=0.3))
+    sim.disturb(NetworkConditions(loss=0.1, doubled=0.05, late=0.3))
     asked: list[tuple[int, Asked]] = []
     for number in range(60):
         leader = sim.leader
