@@ -53,12 +53,66 @@ class BugReference:
 
 
 @dataclass(frozen=True, slots=True)
+class Facts:
+    """What a checker knows about an anomaly, as data. Later stages read this and never the checker's sentences.
+
+    A field is None or empty if it does not apply, or if the checker does not know it.
+    """
+
+    kind: str | None = None
+    """The kind of violation, a stable identifier: "vote-for-two-candidates", "crashed"."""
+    after: str | None = None
+    """The kind of event that came before the violation and may have caused it."""
+    nodes: tuple[str, ...] = ()
+    """The offending nodes."""
+    term: int | None = None
+    index: int | None = None
+    time_ns: int | None = None
+    """When it happened, on the history's clock; for a crash, when the process ended."""
+    summary: str | None = None
+    """The first reason, fit for a headline: without the invariant's number, request ids and hashes."""
+    hashes: tuple[str, ...] = ()
+    """The hashes of entries or states that `summary` calls A, B, C …"""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fields that are set."""
+        values = {name: value for name, value in asdict(self).items() if value not in (None, ())}
+        return {name: list(value) if name in ("nodes", "hashes") else value for name, value in values.items()}
+
+    @classmethod
+    def from_json(cls, stored: JsonObject) -> Facts:
+        return cls(
+            kind=stored.text("kind") or None,
+            after=stored.text("after") or None,
+            nodes=tuple(stored.texts("nodes")),
+            term=stored.whole("term"),
+            index=stored.whole("index"),
+            time_ns=stored.whole("time_ns"),
+            summary=stored.text("summary") or None,
+            hashes=tuple(stored.texts("hashes")),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """One labelled sentence about why a run failed. The terminal, `issue.md` and the page all show it.
+
+    `kind` is a stable identifier, such as "lost-on-disk". The wording of `label` and `text` may change.
+    """
+
+    kind: str
+    label: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
 class Anomaly:
     """One contradiction, with the operations or node events that prove it, and its explanation in sentences.
 
     `name` is a term of the field: lost-write, stale-read, dirty-read, not-linearizable, split-brain …
     `operations` is a witness: these operations alone are impossible. `events` come from the nodes' traces.
     `details` has the reasons as JSON values, for the report. `known_bug` is the known bug that it matches.
+    `facts` is None in verdicts of earlier releases, and if the checker has only `operations` and `details` to give.
     """
 
     name: str
@@ -68,6 +122,7 @@ class Anomaly:
     key: Any = None
     details: Mapping[str, Any] = field(default_factory=dict[str, Any])
     known_bug: BugReference | None = None
+    facts: Facts | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +131,17 @@ class Verdict:
 
     `axes` has only the axes that the checker judges. `figures` are JSON values: operations judged, the engine of each
     key, steps, bytes, latency …
+
+    Checkers leave `cause` and `diagnosis` empty, and `merge` drops them. `capsize.diagnosis` fills them in the final
+    verdict: `cause` is the root cause in one sentence, `diagnosis` is what the recording adds to it.
     """
 
     checker: str
     axes: Mapping[Axis, Finding]
     anomalies: tuple[Anomaly, ...] = ()
     figures: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    cause: str | None = None
+    diagnosis: tuple[Diagnosis, ...] = ()
 
     def __bool__(self) -> bool:
         raise TypeError("a Verdict has no truth value: compare verdict.valid with True, False or 'unknown'")
@@ -139,10 +199,13 @@ class Verdict:
                     "events": [dict(event) for event in anomaly.events],
                     "details": dict(anomaly.details),
                     **({} if anomaly.known_bug is None else {"known_bug": asdict(anomaly.known_bug)}),
+                    **({} if anomaly.facts is None else {"facts": anomaly.facts.to_json()}),
                 }
                 for anomaly in self.anomalies
             ],
             "figures": dict(self.figures),
+            **({} if self.cause is None else {"cause": self.cause}),
+            **({"diagnosis": [asdict(line) for line in self.diagnosis]} if self.diagnosis else {}),
         }
 
     @classmethod
@@ -155,6 +218,12 @@ class Verdict:
             axes={Axis(name): _finding(axes.child(name)) for name in axes if name in tuple(Axis)},
             anomalies=tuple(map(_anomaly, stored.children("anomalies"))),
             figures=stored.child("figures"),
+            cause=stored.text("cause") or None,
+            diagnosis=tuple(
+                Diagnosis(line.text("kind"), line.text("label"), line.text("text"))
+                for line in stored.children("diagnosis")
+                if line.text("text")
+            ),
         )
 
 
@@ -173,6 +242,7 @@ def _anomaly(stored: JsonObject) -> Anomaly:
         stored.get("key"),
         stored.child("details"),
         _bug_reference(stored.child("known_bug")),
+        Facts.from_json(stored.child("facts")) if "facts" in stored else None,
     )
 
 

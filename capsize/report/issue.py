@@ -86,6 +86,10 @@ def _problems(system: str, stored: StoredRun) -> list[str]:
         if number:
             lines += ["", f"## Also seen: {visible(chapter.sentence, 300).rstrip('.')}"]
         lines += _evidence(chapter)
+        if number == 0:
+            lines += _diagnosis(stored.verdict)
+    if not story.chapters:
+        lines += _diagnosis(stored.verdict)
     if len(story.chapters) > 1:
         more = len(story.chapters) - MAX_GROUPS
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
@@ -141,6 +145,12 @@ def _evidence(chapter: Chapter) -> Iterator[str]:
         yield from ("", f"It can explain what came later: {counted_names(chapter.follow)}.")
     if chapter.seen:
         yield from ("", "What clients saw of it:", *proof(chapter.seen))
+
+
+def _diagnosis(verdict: Verdict) -> Iterator[str]:
+    """Yield a paragraph for each sentence of the diagnosis."""
+    for line in verdict.diagnosis:
+        yield from ("", f"**{visible(line.label, 100)}:** {visible(line.text, 600)}")
 
 
 def proof(anomaly: Anomaly) -> Iterator[str]:

@@ -15,6 +15,7 @@ from capsize.text.formatting import count, visible
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
+DIAGNOSES_SHOWN = 3
 MAX_KEYS = 50
 """Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
 LOW_RATE = 0.5
@@ -124,6 +125,7 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
             because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
     story = _story_lines(verdict, in_full, rest) if verdict.anomalies else []
+    story += [visible(f"{line.label}: {line.text}", 600) for line in verdict.diagnosis[:DIAGNOSES_SHOWN]]
     story += _known_lines(verdict)
     # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
     return story + reasons if verdict.valid is False else reasons + story

@@ -161,8 +161,10 @@ def first_sentence(anomaly: Anomaly) -> str:
 
 
 def in_order(verdict: Verdict) -> Verdict:
-    """Return `verdict` with its anomalies in the order of its story."""
-    return verdict if len(verdict.anomalies) < 2 else replace(verdict, anomalies=tell(verdict).order)
+    """Return `verdict` with its anomalies in the order of its story, and with the story's sentence as `cause`."""
+    story = tell(verdict)
+    anomalies = story.order if len(verdict.anomalies) > 1 else verdict.anomalies
+    return replace(verdict, anomalies=anomalies, cause=story.sentence or None)
 
 
 def _by_deed(verdict: Verdict) -> list[tuple[tuple[str, str], list[int]]]:
