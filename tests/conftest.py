@@ -59,6 +59,10 @@ def missing(need: str) -> str:
     return "" if shutil.which(need) else f"no {need} on this machine"
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.import_plugin("retry")
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     needs = [need for need in ("docker", "root", "fuse", "browser", "download") if item.get_closest_marker(need)]
     needs += [program for marker in item.iter_markers("program") for program in marker.args]
