@@ -1,6 +1,6 @@
 """Builds the drivers of Raft libraries, which simulate a system's library alone (docs/simulate.md).
 
-An adapter returns one from `System.library`. The sources are those of examples/cores, which are installed with capsize.
+An adapter returns one from `System.library`. The sources are in systems/drivers/.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-import capsize
 from capsize.cluster.fetch.cache import fetch, once
 from capsize.cluster.fetch.debian import libraries_from_debian
 from capsize.cluster.fetch.platforms import fetching_for_this_machine
@@ -22,11 +21,9 @@ from capsize.cluster.fetch.toolchains import BUILD_TIMEOUT_S, go_command, go_env
 from capsize.cluster.fetch.versions import is_release
 from capsize.errors import AdapterError
 
-_PACKAGE = Path(capsize.__file__).parent
-CORES = next((path for path in (_PACKAGE / "cores", _PACKAGE.parent / "examples" / "cores") if path.is_dir()), _PACKAGE)
-"""The drivers' sources. In a checkout without links they are only in examples/."""
+DRIVERS = Path(__file__).parent / "systems" / "drivers"
 ETCD_RAFT = re.compile(r"^\tdep\tgo\.etcd\.io/(?:etcd/)?raft/v3\tv(\S+).*(?:\n\t=>\t([^\t\n]+)\t(\S*))?", re.MULTILINE)
-"""A line of `go version -m`, perhaps with the module that replaces it."""
+"""A line of `go version -m`, perhaps with the module that revariables it."""
 
 
 def etcd_raft(server: Path, *, instead: str = "", released: bool = False) -> str:
@@ -65,17 +62,19 @@ def _source(folder: str, server: Path) -> Path:
 
 
 def _etcd_raft(release: str, other: str) -> str:
-    """Build the driver for a release of the library; `other` replaces its code: a folder, or module@version."""
+    """Build the driver for a release of the library; `other` revariables its code: a folder, or module@version."""
 
     def build(work: Path) -> None:
         go = Path(shutil.which(go_command()) or go_command()).parent
         env = {**go_environment(go / "go"), "PATH": f"{go}{os.pathsep}{os.environ.get('PATH', '')}"}
-        script = CORES / "etcd-raft-releases" / "make"
+        script = DRIVERS / "etcd-raft-releases" / "make"
         argv: list[str | Path] = ["sh", script, release, work / "driver", *([other] if other else [])]
         fetch(argv, f"etcd's raft {release}", env=env, timeout_s=BUILD_TIMEOUT_S)
 
-    folders = [CORES / "etcd-raft", CORES / "etcd-raft-releases", *([Path(other)] if Path(other).is_absolute() else [])]
-    return shlex.quote(str(once(f"go/etcd-raft-{release}-{_content(folders)}", build) / "driver"))
+    folders = [DRIVERS / "etcd-raft", DRIVERS / "etcd-raft-releases"]
+    if Path(other).is_absolute():
+        folders.append(Path(other))
+    return shlex.quote(str(once(f"go/etcd-raft-{release}-{_fingerprint(folders)}", build) / "driver"))
 
 
 def canonical_raft() -> str:
@@ -85,17 +84,19 @@ def canonical_raft() -> str:
         for program in ("cc", "make", "apt-get", "dpkg"):
             if shutil.which(program) is None:
                 raise AdapterError(f"cannot build dqlite's libraft: this machine has no {program}")
-        places = [f"LIBRARY={work / 'library'}", f"DRIVER={work / 'driver'}"]
-        fetch(["make", "-s", "-C", CORES / "canonical-raft", *places], "dqlite's libraft", timeout_s=BUILD_TIMEOUT_S)
+        variables = [f"LIBRARY={work / 'library'}", f"DRIVER={work / 'driver'}"]
+        fetch(
+            ["make", "-s", "-C", DRIVERS / "canonical-raft", *variables], "dqlite's libraft", timeout_s=BUILD_TIMEOUT_S
+        )
 
-    folder = once(f"debian/libraft-{_content([CORES / 'canonical-raft'])}", build)
+    folder = once(f"debian/libraft-{_fingerprint([DRIVERS / 'canonical-raft'])}", build)
     with fetching_for_this_machine():
         libraries = f"LD_LIBRARY_PATH={libraries_from_debian('go-dqlite')}"
     return shlex.join(["env", libraries, str(folder / "driver")])
 
 
-def _content(folders: Iterable[Path]) -> str:
-    """Return a word for the sources in these folders, so that a changed one is built anew."""
+def _fingerprint(folders: Iterable[Path]) -> str:
+    """Return a hash of the sources in these folders, so that a changed driver is built again."""
     digest = hashlib.sha256()
     for folder in folders:
         for path in sorted(folder.rglob("*")):

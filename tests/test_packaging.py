@@ -12,24 +12,21 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
-
-
-ROOMS = ("checker", "cluster", "nemesis", "raft", "workloads")
-LINKS = {**{room: room for room in ROOMS}, "cores": "examples/cores"}
-"""Link in capsize/ -> the folder that it stands for."""
+LINKS = ("checker", "cluster", "nemesis", "raft", "workloads")
+"""The folders at the top to which capsize/ has links."""
 
 
 @pytest.fixture
 def without_links(tmp_path: Path) -> Path:
     """Return a copy of the sources as GitHub's ZIP and checkouts on Windows have them: the links are text files."""
     tree = tmp_path / "tree"
-    for folder in ("capsize", *LINKS.values()):
+    for folder in ("capsize", *LINKS):
         shutil.copytree(ROOT / folder, tree / folder, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, tree)
-    for link, folder in LINKS.items():
+    for link in LINKS:
         (tree / "capsize" / link).unlink()
-        (tree / "capsize" / link).write_text(f"../{folder}")
+        (tree / "capsize" / link).write_text(f"../{link}")
     return tree
 
 
@@ -45,6 +42,7 @@ def test_a_wheel_holds_every_file_also_when_built_without_the_links(without_link
         if not folder.endswith("__pycache__")
     }
     assert held == files
+    assert "capsize/cluster/systems/drivers/etcd-raft/main.go" in held
 
 
 def test_capsize_is_imported_from_a_checkout_without_the_links(without_links: Path) -> None:
@@ -54,9 +52,9 @@ def test_capsize_is_imported_from_a_checkout_without_the_links(without_links: Pa
     assert done.stdout.strip() == str(without_links / "raft" / "core.py"), done.stderr
 
 
-def test_each_room_beside_it_is_linked() -> None:
-    for link, folder in LINKS.items():
-        assert (ROOT / "capsize" / link).resolve() == ROOT / folder
+def test_each_package_at_the_top_is_linked() -> None:
+    for link in LINKS:
+        assert (ROOT / "capsize" / link).resolve() == ROOT / link
 
 
 def test_nodes_start_beside_a_folder_named_capsize_which_python_takes_for_the_package(tmp_path: Path) -> None:

@@ -12,8 +12,8 @@ from capsize.cli.scaffold.driver import CORES, TEMPLATES
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "cores"
 SHARED = {
-    "go/protocol.go": "etcd-raft/protocol.go",
-    "c/protocol.h": "canonical-raft/protocol.h",
+    "go/protocol.go": "../../cluster/systems/drivers/etcd-raft/protocol.go",
+    "c/protocol.h": "../../cluster/systems/drivers/canonical-raft/protocol.h",
     "java/Protocol.java": "microraft/src/main/java/Protocol.java",
     "rust/src/protocol.rs": "raft-rs/src/protocol.rs",
 }

@@ -1,4 +1,4 @@
-"""The drivers of examples/cores are built, and their libraries are valid in virtual time."""
+"""The drivers of capsize and of examples/cores are built, and their libraries are valid in virtual time."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
+from capsize.cluster.simulated_libraries import DRIVERS
 
 CORES = Path(__file__).resolve().parents[2] / "examples" / "cores"
 BUILT = {
@@ -21,8 +22,12 @@ BUILT = {
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1000), pytest.mark.download]
 
 
+def folder_of(name: str) -> Path:
+    return DRIVERS / name if (DRIVERS / name).is_dir() else CORES / name
+
+
 def build(name: str, command: str, to: Path) -> None:
-    subprocess.run(command.format(to=to), shell=True, cwd=CORES / name, check=True, timeout=900)
+    subprocess.run(command.format(to=to), shell=True, cwd=folder_of(name), check=True, timeout=900)
 
 
 @pytest.mark.parametrize(
@@ -33,7 +38,7 @@ def test_a_core_repeats_its_runs_and_is_valid(
 ) -> None:
     _, command, start = BUILT[name]
     build(name, command, tmp_path)
-    monkeypatch.chdir(CORES / name)
+    monkeypatch.chdir(folder_of(name))
     assert invoke(["simulate", "--core", start.format(to=tmp_path), "--seed", "1", "--runs", "2"]) == 0
     assert "all valid" in capsys.readouterr().out
 
@@ -53,7 +58,7 @@ def test_a_published_bug_is_found_again(
 ) -> None:
     faults = json.loads((CORES.parent / "rediscoveries" / "commands.json").read_text(encoding="utf-8"))
     (fault,) = [fault for fault in faults if fault["name"] == name]
-    monkeypatch.chdir(CORES)
+    monkeypatch.chdir(DRIVERS)
     assert invoke(["simulate", *fault["command"], *fault["broken"], "--seed", "1", "--runs", "120"]) == 1
     assert any(kind in capsys.readouterr().out for kind in fault["finds"])
     assert invoke(["simulate", *fault["command"], *fault["sound"], "--seed", "1", "--runs", "20"]) == 0
