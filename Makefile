@@ -28,7 +28,7 @@ lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode for Linux 
 	$(BIN)/ruff check .
 	$(BIN)/mypy --platform linux
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
-	$(BIN)/mypy examples/rediscoveries/*.py examples/cores/student/*.py examples/servers/*/*.py
+	$(BIN)/mypy findings/*/*.py examples/cores/student/*.py examples/servers/*/*.py
 	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings --pythonplatform Linux
 	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings --pythonplatform Darwin
 	$(BIN)/lint-imports --no-cache

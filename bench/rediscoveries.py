@@ -5,7 +5,7 @@
     python bench/rediscoveries.py --only antietcd-loses-writes --runs 3    # measures it; the others keep their figures
     python bench/rediscoveries.py --runs 0                                 # only writes the pages
 
-The commands are in examples/rediscoveries/commands.json, the figures in figures.json beside it. They go to
+The commands are in findings/commands.json, the figures in figures.json beside it. They go to
 docs/findings.md; the pages in docs/findings/ name the options of each fault. A run shows the fault if it reports one
 of the anomalies in `finds`. Runs that could not start are counted apart. A fault with `"program": "simulate"` is one of
 a library, and each of its runs is a hundred in virtual time, or as many as `runs` says. `build` is a command that
@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
-HERE = ROOT / "examples" / "rediscoveries"
+HERE = ROOT / "findings"
 FIGURES = HERE / "figures.json"
 PAGES = ROOT / "docs" / "findings"
 SIMULATED = 100
@@ -62,7 +62,7 @@ The maintainers have not been informed yet, unless a row says so. Until then the
 """
 SEARCHED = """
 Issues, pull requests and commit logs were searched in stored copies, by symptom and by cause. In
-[commands.json](../examples/rediscoveries/commands.json), `searched` has the words and the date of the newest thread
+[commands.json](../findings/commands.json), `searched` has the words and the date of the newest thread
 or commit seen, and `reported` the nearest public reports.
 """
 
@@ -188,7 +188,7 @@ def _options(item: Mapping[str, Any]) -> str:
     if not item["sound"]:
         return ""
     sides = (" ".join(map(str, item[side])) for side in ("broken", "sound"))
-    faulty, control = (re.sub(r"--[a-z-]+ |\{here\}/", "", side) for side in sides)
+    faulty, control = (re.sub(r"--[a-z-]+ |[^ ]*/(?=[\w-]+\.json)", "", side) for side in sides)
     return f"  # {faulty}; control: {control}"
 
 

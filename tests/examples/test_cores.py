@@ -11,7 +11,9 @@ import pytest
 from capsize.cli import invoke
 from capsize.cluster.simulated_libraries import DRIVERS
 
-CORES = Path(__file__).resolve().parents[2] / "examples" / "cores"
+ROOT = Path(__file__).resolve().parents[2]
+CORES = ROOT / "examples" / "cores"
+FINDINGS = ROOT / "findings"
 BUILT = {
     "etcd-raft": ("go", "go build -o {to}/driver .", "{to}/driver"),
     "raft-rs": ("cargo", "cargo build --release --target-dir {to}", "{to}/release/driver"),
@@ -56,7 +58,7 @@ def test_mistakes_in_using_etcds_raft_are_found(tmp_path: Path, capsys: pytest.C
 def test_a_published_bug_is_found_again(
     name: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    faults = json.loads((CORES.parent / "rediscoveries" / "commands.json").read_text(encoding="utf-8"))
+    faults = json.loads((FINDINGS / "commands.json").read_text(encoding="utf-8"))
     (fault,) = [fault for fault in faults if fault["name"] == name]
     monkeypatch.chdir(DRIVERS)
     assert invoke(["simulate", *fault["command"], *fault["broken"], "--seed", "1", "--runs", "120"]) == 1
@@ -83,7 +85,7 @@ def test_openraft_repeats_its_runs_and_is_valid(openraft: str, capsys: pytest.Ca
 def test_a_fault_of_openraft_is_found_again_and_its_control_is_valid(
     name: str, runs: int, openraft: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    here = CORES.parent / "rediscoveries"
+    here = FINDINGS
     faults = json.loads((here / "commands.json").read_text(encoding="utf-8"))
     (fault,) = [fault for fault in faults if fault["name"] == name]
     options = [word.format(here=here) for word in fault["command"][2:]]  # all but its own --core
@@ -114,7 +116,7 @@ def test_hashicorps_raft_repeats_its_runs_and_is_valid(hashicorp: str, capsys: p
 def test_a_fault_of_hashicorps_raft_is_found_again_and_its_control_is_valid(
     name: str, runs: int, hashicorp: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    faults = json.loads((CORES.parent / "rediscoveries" / "commands.json").read_text(encoding="utf-8"))
+    faults = json.loads((FINDINGS / "commands.json").read_text(encoding="utf-8"))
     (fault,) = [fault for fault in faults if fault["name"] == f"hashicorp-raft-{name}"]
     monkeypatch.chdir(CORES / "hashicorp-raft")
     words = ["simulate", "--core", hashicorp, *fault["command"][2:], "--seed", "10", "--json"]

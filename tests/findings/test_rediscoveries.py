@@ -1,6 +1,6 @@
 """One command finds each known fault of a released version, and its control stays valid.
 
-The commands are in examples/rediscoveries/commands.json, the results in docs/findings.md. Both sides run at the same
+The commands are in findings/commands.json, the results in docs/findings.md. Both sides run at the same
 time. Pairs of half a minute or more run only if CAPSIZE_LONG=1.
 """
 
@@ -31,7 +31,8 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.workloads.framework import loading
 
-HERE = Path(__file__).parents[3] / "examples" / "rediscoveries"
+ROOT = Path(__file__).resolve().parents[2]
+HERE = ROOT / "findings"
 FINDINGS: list[dict[str, Any]] = json.loads((HERE / "commands.json").read_text())
 COMMANDS = {item["name"]: item for item in FINDINGS if not item.get("withheld")}
 LONG = pytest.mark.skipif(os.environ.get("CAPSIZE_LONG") != "1", reason="takes minutes: CAPSIZE_LONG=1 runs it")
@@ -41,7 +42,7 @@ SEEDS = (1, 2, 3)
 def execute(item: dict[str, Any], side: str, seed: int, store: Path, *more: str) -> dict[str, Any]:
     words = [str(word).replace("{here}", str(HERE)) for word in (*item["command"], *item[side], *more)]
     argv = [sys.executable, "-m", "capsize", "run", *words, "--seed", str(seed), "--store", str(store / side), "--json"]
-    folder = HERE.parents[1] / item.get("folder", ".")
+    folder = ROOT / item.get("folder", ".")
     done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=240, check=False)
     if done.returncode == 255 and "cannot fetch" in done.stderr:
         pytest.skip(done.stderr.strip().splitlines()[-1])
@@ -187,7 +188,7 @@ def test_every_command_names_its_sides_and_what_it_finds() -> None:
 
 
 def test_the_status_of_a_fault_is_a_link_to_a_public_report_or_two_searches_with_a_date() -> None:
-    linked = runpy.run_path(str(HERE.parents[1] / "bench" / "rediscoveries.py"))["linked"]
+    linked = runpy.run_path(str(ROOT / "bench" / "rediscoveries.py"))["linked"]
     for item in FINDINGS:
         if "searched" in item:
             assert len(item["searched"]) == 3
@@ -203,23 +204,23 @@ def test_a_withheld_fault_has_no_command() -> None:
 
 
 def test_the_pages_of_findings_show_the_measured_figures_and_commands() -> None:
-    write_pages = runpy.run_path(str(HERE.parents[1] / "bench" / "rediscoveries.py"))["write_pages"]
+    write_pages = runpy.run_path(str(ROOT / "bench" / "rediscoveries.py"))["write_pages"]
     for page, text in write_pages(FINDINGS).items():
         assert page.read_text() == text, f"{page}: run python bench/rediscoveries.py --runs 0"
 
 
 def test_a_page_shows_no_command_of_a_withheld_fault() -> None:
-    pages = [*(HERE.parents[1] / "docs").rglob("*.md")]
+    pages = [*(ROOT / "docs").rglob("*.md")]
     shown = {name for page in pages for name in re.findall(r"rediscoveries\.py --only ([\w-]+)", page.read_text())}
     assert shown
     assert shown <= set(COMMANDS)
 
 
 def test_a_fault_is_repeated_by_its_name_and_the_plain_commands_are_printed() -> None:
-    script = HERE.parents[1] / "bench" / "rediscoveries.py"
+    script = ROOT / "bench" / "rediscoveries.py"
     argv = [sys.executable, str(script), "--runs", "0", "--only", "etcd-two-majorities"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True)
     faulty, control = done.stdout.splitlines()
-    assert faulty.startswith("cd examples/servers/grown-etcd; capsize run --system grown_etcd:GrownEtcd ")
+    assert faulty.startswith("cd findings/etcd; capsize run --system grown_etcd:GrownEtcd ")
     assert faulty.endswith(" --opt snapshot_count=100")
     assert control.endswith(" --opt snapshot_count=10000")
