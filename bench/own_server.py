@@ -24,7 +24,7 @@ from capsize.campaign.matrix import matrix
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.run.provenance import commit
 
-PLANTED = Path(__file__).resolve().parent.parent / "examples" / "planted"
+PLANTED = Path(__file__).resolve().parent.parent / "bench" / "planted"
 SERVERS = ("raftkv", "hashikv")
 SEEDS = (1, 2, 3)
 NO_BUG = "none"

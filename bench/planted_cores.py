@@ -4,12 +4,12 @@
     python bench/planted_cores.py --library etcd-raft --seed 2
     python bench/planted_cores.py --only etcd-raft-figure-8 --build    # only builds the driver and prints its command
 
-The recipes are in examples/planted/cores/, one file a library:
+The recipes are in bench/planted/cores/, one file a library:
 
     folder     its driver, which is copied
     module     the Go module of the library; or `git` and `tag`. A copy of it is the folder `library` beside the driver
     build      a shell command that builds the driver there; `core` starts it, and `{}` in it stands for that folder
-    mistakes   each has a `name`, `says`, and `edits`: lines as in planted.py (`file`, `find`, `replace`, `after`).
+    mistakes   each has a `name`, `says`, and `edits`: as in planted_servers.py (`file`, `find`, `replace`, `after`).
                It may have a `core` and `known` of its own
     known      names of findings that the unchanged library shows in some runs; they are never counted
 
@@ -34,7 +34,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
-from planted import HERE, Mistake
+from planted_servers import HERE, Mistake
 from rediscoveries import ROOT
 
 CAPSIZE = (sys.executable, "-m", "capsize")
@@ -142,7 +142,7 @@ def main() -> int:
         if chosen.library in (None, library["name"]) and (not wanted or mistake["name"] in wanted)
     ]
     if not planted or wanted - {mistake["name"] for _, mistake in planted}:
-        parser.error("unknown library or mistake; examples/planted/cores/ lists the names")
+        parser.error("unknown library or mistake; bench/planted/cores/ lists the names")
     missed = False
     for library, mistake in planted:
         name, command = mistake["name"], mistake.get("core", library["core"])

@@ -1,4 +1,4 @@
-"""The recipes of planted mistakes are complete, and `bench/planted.py` changes and counts what they mean."""
+"""The recipes of planted mistakes are complete, and `bench/planted_servers.py` changes and counts what they mean."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-BENCH = Path(__file__).parents[3] / "bench"
+BENCH = Path(__file__).parents[2] / "bench"
 GO = "func a() {\n\tsync()\n}\nfunc b() {\n\tsync()\n\tsend()\n}\n"
 
 
 @pytest.fixture
 def planted(monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.syspath_prepend(str(BENCH))  # it imports its neighbour
-    spec = importlib.util.spec_from_file_location("bench_planted", BENCH / "planted.py")  # `planted` is a fake system
+    spec = importlib.util.spec_from_file_location("bench_planted", BENCH / "planted_servers.py")
     assert spec is not None
     assert spec.loader is not None
     module = importlib.util.module_from_spec(spec)
@@ -114,7 +114,7 @@ def test_the_page_says_which_evidence_is_weaker(planted: Any) -> None:
 
 def test_the_published_page_is_the_page_of_the_recorded_figures(planted: Any) -> None:
     page = planted.page(list(planted.recipes()), planted.recorded())
-    assert planted.PAGE.read_text(encoding="utf-8") == page, "run python bench/planted.py --page"
+    assert planted.PAGE.read_text(encoding="utf-8") == page, "run python bench/planted_servers.py --page"
 
 
 def test_the_recorded_figures_hold_only_runs_that_the_program_makes(planted: Any) -> None:

@@ -1,19 +1,19 @@
 """Plant known mistakes in released servers, one at a time, and measure whether capsize finds them.
 
-    python bench/planted.py --only etcd-commits-old-terms              # up to three default runs; recorded
-    python bench/planted.py --only etcd-commits-old-terms --campaign   # one default campaign, too
-    python bench/planted.py --only etcd-commits-old-terms --smoke      # ten seconds without faults, which must be valid
-    python bench/planted.py --only etcd-commits-old-terms --build      # only builds the server and prints its path
-    python bench/planted.py --system etcd --jobs 2                  # all mistakes of etcd, two at the same time
-    python bench/planted.py --system etcd --control                 # the unchanged server instead
-    python bench/planted.py --page                                  # only writes the page from the recorded figures
+    python bench/planted_servers.py --only NAME                # up to three default runs; recorded
+    python bench/planted_servers.py --only NAME --campaign     # one default campaign, too
+    python bench/planted_servers.py --only NAME --smoke        # ten seconds without faults, which must be valid
+    python bench/planted_servers.py --only NAME --build        # only builds the server and prints its path
+    python bench/planted_servers.py --system etcd --jobs 2     # all bugs of etcd, two at the same time
+    python bench/planted_servers.py --system etcd --control    # the unchanged server instead
+    python bench/planted_servers.py --page                     # only writes the page from the recorded figures
 
-The recipes are in examples/planted/, one file a system. A recipe names one line of a Go module (`module`, or else the
+The recipes are in bench/planted/, one file a system. A recipe names one line of a Go module (`module`, or else the
 server's own) and its replacement: `find` is the whole line without its indentation and must occur once. If it occurs
 more often, `after` is a unique line above it. `replace` may have several lines, or none. `known` lists anomalies
 that the unchanged server has shown in campaigns outside this program; a campaign's later runs never count them.
 
-The figures are written after each mistake, to examples/planted/figures/ and docs/track-record-servers.md. With
+The figures are written after each mistake, to bench/planted/figures/ and docs/track-record-servers.md. With
 `--figures FILE` they go to that file alone. Only this program writes those files.
 """
 
@@ -44,7 +44,7 @@ from capsize.cluster.fetch.toolchains import GO_ENVIRONMENT, build_go, go_comman
 from capsize.config import DEFAULT_RUNS, RunConfig
 from capsize.errors import AdapterError
 
-HERE = ROOT / "examples" / "planted"
+HERE = ROOT / "bench" / "planted"
 FIGURES = HERE / "figures"
 PAGE = ROOT / "docs" / "track-record-servers.md"
 SEEDS = (1, 2, 3)
@@ -61,14 +61,14 @@ is to find yours. For that, see [the bugs that it was not tuned on](results.md#b
   own, which so far only the NATS adapter uses.
 
 ```
-$ python bench/planted.py --only {example} --campaign
+$ python bench/planted_servers.py --only {example} --campaign
 ```
 This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and up
 to five runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
 anomaly that the unchanged server did not show in the same kind of run: default runs, or the later runs of a campaign.
 The table names the anomalies, and the seconds until then. `library-…` is an anomaly of the server's Raft library in the
 simulator, not of the running servers. Runs that share the machine with others find less. The recipes are in
-[examples/planted](../examples/planted).
+[bench/planted](../bench/planted).
 """
 
 
@@ -388,9 +388,9 @@ def main() -> int:
     systems = list(recipes())
     wanted = {name for name in chosen.only.split(",") if name}
     if unknown := wanted - {item.name for _, mistakes in systems for item in mistakes}:
-        parser.error(f"--only: unknown mistake {', '.join(sorted(unknown))}; examples/planted/ lists the names")
+        parser.error(f"--only: unknown mistake {', '.join(sorted(unknown))}; bench/planted/ lists the names")
     if chosen.system and chosen.system not in {server.system for server, _ in systems}:
-        parser.error(f"--system: no mistakes for {chosen.system!r}; examples/planted/ has a file for each system")
+        parser.error(f"--system: no mistakes for {chosen.system!r}; bench/planted/ has a file for each system")
     work: list[tuple[Server, Mistake | None]] = []
     for server, mistakes in systems:
         some = [item for item in mistakes if not wanted or item.name in wanted]
