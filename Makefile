@@ -41,7 +41,7 @@ measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transac
 	$(BIN)/python bench/measure.py $(ARGS)
 
 siege: $(VENV)/.dev          ## disturb capsize itself for five minutes (ARGS='--minutes 60'), and list what went wrong
-	$(BIN)/python bench/siege.py $(ARGS)
+	$(BIN)/python tests/soak/siege.py $(ARGS)
 
 image-base:                  ## build debian:bookworm-slim from Debian packages, where no image registry can be reached
 	sh cluster/backends/image/base.sh

@@ -1,7 +1,7 @@
 """Disturb capsize itself for some minutes, and list what went wrong.
 
     make siege ARGS='--minutes 60'
-    python bench/siege.py [--minutes 5] [--seed 1] [--backends local,docker] [--only moments,clumsy,trouble]
+    python tests/soak/siege.py [--minutes 5] [--seed 1] [--backends local,docker] [--only moments,clumsy,trouble]
 
 `moments`   a signal, or several, at a random moment of run, campaign, replay, doctor and pytest
 `clumsy`    adapters and servers with an error (`clumsy.py`): each kind of error in each method

@@ -3,7 +3,7 @@
     capsize run --system clumsy:Clumsy --opt where=close --opt how=hang
 
 Its data is a dictionary of this process, guarded by a lock, and all its answers are correct. So capsize must never
-accuse the system. `python bench/siege.py` tries all pairs.
+accuse the system. `python tests/soak/siege.py` tries all pairs.
 """
 
 from __future__ import annotations

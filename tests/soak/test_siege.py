@@ -1,18 +1,18 @@
-"""A part of the siege (`make siege`); it takes long and runs only with CAPSIZE_LONG=1."""
+"""A part of the siege (`make siege`)."""
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-SIEGE = Path(__file__).resolve().parents[2] / "bench" / "siege.py"
+SIEGE = Path(__file__).with_name("siege.py")
 
 
-@pytest.mark.skipif(os.environ.get("CAPSIZE_LONG") != "1", reason="takes ten minutes: CAPSIZE_LONG=1")
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
 def test_ten_minutes_of_siege_hold(tmp_path: Path) -> None:
