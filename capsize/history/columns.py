@@ -1,4 +1,4 @@
-"""The immutable history of a run, stored in columns so that a million operations fit into memory.
+"""`History`: the operations of a run, stored in columns so that a million of them fit into memory.
 
 A `History` is a sequence of `Operation`s, which are built on access. Fast checkers read its `Columns` and the value
 table instead.
@@ -6,8 +6,7 @@ table instead.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import pairwise
 from typing import Any, overload
@@ -17,118 +16,21 @@ import numpy.typing as npt
 
 from capsize.errors import HistoryError
 from capsize.history.extras import Extras
-from capsize.history.file_times import FileTimes
 from capsize.history.interning import ValueTable
 from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES, OUTCOMES, Operation, Value
+from capsize.history.recording import Columns, Ints, Recording
 
-__all__ = ["FAIL", "INFO", "OK", "Columns", "History"]
+__all__ = ["FAIL", "INFO", "OK", "Columns", "History", "Ints"]
 
-Ints = npt.NDArray[np.int64]
-Codes = npt.NDArray[np.int32]
-
-_NARROW = {"f": "int32", "key": "int32", "value": "int32", "result": "int32", "node": "int32", "outcome": "int8"}
-"""The types of the columns; others are int64."""
 _ROWS_AT_ONCE = 256
-"""Iteration converts so many rows to Python's integers at once."""
+"""Iteration converts this many rows to Python's integers at once."""
 
 
-@dataclass(frozen=True, slots=True)
-class Columns:
-    """One row per operation, in the order of their calls. The arrays are read-only.
-
-    `call` and `ret` are positions in the order of all events; `ret` and `return_ns` are -1 if the operation never
-    returned. Intervals are closed: at equal times, calls come before returns.
-    `row` is the number of the operation in the whole history; `f`, `node` (-1 none) index `words` and `nodes`;
-    `key`, `value` and `result` are codes of the value table.
-    """
-
-    row: Ints
-    process: Ints
-    f: Codes
-    key: Codes
-    value: Codes
-    result: Codes
-    outcome: npt.NDArray[np.int8]
-    call: Ints
-    ret: Ints
-    call_ns: Ints
-    return_ns: Ints
-    node: Codes
-
-    def __post_init__(self) -> None:
-        for column in self:
-            column.setflags(write=False)
-
-    def __iter__(self) -> Iterator[npt.NDArray[Any]]:
-        return (getattr(self, name) for name in self.__slots__)
-
-    @classmethod
-    def of(cls, **columns: npt.ArrayLike) -> Columns:
-        """Return the columns of a whole history from all of them but `row`. Raises OverflowError."""
-        arrays = {name: np.asarray(column, dtype=_NARROW.get(name, "int64")) for name, column in columns.items()}
-        return cls(row=np.arange(len(arrays["call"])), **arrays)
-
-    def take(self, rows: npt.NDArray[Any]) -> Columns:
-        """Return the columns of `rows` (indices or a mask)."""
-        return Columns(*(column[rows] for column in self))
-
-
-@dataclass(eq=False, repr=False)
-class History(Sequence[Operation]):
+class History(Recording, Sequence[Operation]):
     """An immutable sequence of operations, in the order of their calls.
 
-    columns     numpy columns, one row per operation
-    words       the f words that `columns.f` points into
-    nodes       the node names that `columns.node` points into
-    table       the values that `columns.key`, `.value` and `.result` point into; code 0 is None
-    extras      the errors and the meta data, by row
-    faults      the events of the nemesis; those of other tools are translated to capsize's form
-    truncated   the file ends in an incomplete line, because the run was killed
-    timed       False if the recording has no times, or only one; then times are made from the order of its events
-    backwards   number of events at which the clock went back (docs/history-format.md)
-    tied        some events share a nanosecond, so that operations of one process may seem to overlap (`own_order`)
-    gave_up     row of an `info` operation -> when its client stopped waiting (ns); checkers ignore it
-    source      the file it came from, or ""
-    first_lines, last_lines  the line of each operation's call and last event; both are its first line if the file has
-                one record for it. Empty or 0 without lines
-    files       the file of each operation, if the history is made of several files
-    file_times  how the file writes its times
-    reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
-    answer_field, unread    the names of the file's field with the answers, and of those that were not read
-    own_fields  row -> the fields of an imported operation that capsize does not read, for the report
-    unordered_line  the first line on which a read was answered with a set or an object; 0 without one
-    lines, clients  for tables: the line of each operation, and the clients of processes with another name
-    assumed_unit    for tables: the unit of times that name none, as "ms"
-    options     the command-line words that the file was read with, as `--field key=reg`
-    sessions_only   only the order within each process is known, not between processes
+    `Recording` describes its fields.
     """
-
-    columns: Columns
-    words: tuple[str, ...]
-    nodes: tuple[str, ...]
-    table: ValueTable
-    extras: Extras = field(default_factory=Extras)
-    faults: tuple[Mapping[str, Any], ...] = ()
-    truncated: bool = False
-    timed: bool = True
-    backwards: int = 0
-    tied: bool = False
-    gave_up: Mapping[int, int] = field(default_factory=dict[int, int])
-    source: str = ""
-    last_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
-    reading: tuple[str, ...] = ()
-    answer_field: str = "result"
-    unread: tuple[str, ...] = ()
-    lines: Sequence[int] = ()
-    clients: Mapping[int, str] = field(default_factory=dict[int, str])
-    assumed_unit: str = ""
-    options: tuple[str, ...] = ()
-    sessions_only: bool = False
-    first_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
-    files: Sequence[str] = ()
-    file_times: FileTimes = field(default_factory=FileTimes)
-    own_fields: Callable[[int], Mapping[str, Any]] | None = None
-    unordered_line: int = 0
 
     # --- constructors ---
 
@@ -150,12 +52,12 @@ class History(Sequence[Operation]):
 
         Raises HistoryError with the number of the wrong event, counted from 0.
         """
-        from capsize.history.assembly.own_events import add_events  # both import this module
+        from capsize.history.assembly.own_events import add_events  # here: few commands need them
         from capsize.history.assembly.pairing import Pairing
 
         pairing, objects = Pairing(), list(map(dict, events))
         add_events(pairing, range(len(objects)), objects)
-        return pairing.finish()
+        return pairing.finish(cls)
 
     # --- a sequence of operations ---
 
@@ -224,15 +126,6 @@ class History(Sequence[Operation]):
         )
 
     # --- parts ---
-
-    def take(self, rows: npt.NDArray[Any] | list[int] | range) -> History:
-        """Return the history of some rows (indices or a mask); values, nodes and faults are shared."""
-        columns = self.columns.take(np.asarray(rows, dtype=np.int64) if isinstance(rows, list | range) else rows)
-        return replace(self, columns=columns)
-
-    def with_columns(self, **columns: Any) -> History:
-        """Return a copy in which these columns are replaced."""
-        return replace(self, columns=replace(self.columns, **columns))
 
     def has_f(self, words: Collection[str]) -> npt.NDArray[np.bool_]:
         """Return the mask of the operations whose f is one of `words`."""

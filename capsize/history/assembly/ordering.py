@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import numpy as np
 
-from capsize.history.columns import Columns, History, Ints
 from capsize.history.operation import FAIL
+from capsize.history.recording import AnyRecording, Columns, Ints, Recording
 
 UNTIMED_NS = 1_000_000
 """Distance between the events of a recording without times, so that the report can draw them."""
@@ -15,7 +15,7 @@ TIME_LIMIT = 1 << 62
 """Times must be nearer to 0 than this: a century."""
 
 
-def in_order(history: History, *, may_sort: bool) -> History:
+def in_order(history: AnyRecording, *, may_sort: bool) -> AnyRecording:
     """Return `history` with times that never decrease, and with positions such that intervals are closed.
 
     Before, `call` and `ret` number the events as they were recorded. They keep this order, except that at equal times
@@ -41,7 +41,7 @@ def in_order(history: History, *, may_sort: bool) -> History:
     return replace(history, timed=timed, backwards=backwards, tied=tied, gave_up=history.gave_up if timed else {})
 
 
-def rearranged(history: History, rows: Ints) -> History:
+def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
     """Return a recording with all its rows in the order `rows`. Of a repeated row, the first copy keeps the extras."""
     numbers = np.arange(len(rows))
     new_row = np.empty_like(history.columns.row)
@@ -65,7 +65,7 @@ def _by_event(columns: Columns, of_calls: Ints, of_returns: Ints) -> Ints:
     return items
 
 
-def _moved(history: History, times: Ints, order: Ints) -> History:
+def _moved(history: AnyRecording, times: Ints, order: Ints) -> AnyRecording:
     """Return `history` with a new time for each event, and with its events in this order."""
     positions = np.empty_like(order)
     positions[order] = np.arange(len(order))
@@ -111,7 +111,7 @@ def without_steps_back(times: Ints, processes: Ints) -> Ints:
     return np.array(mended) if latest < TIME_LIMIT else np.arange(len(times))  # else nonsense: use only the order
 
 
-def _times_to_sort_by(history: History, times: Ints) -> Ints | None:
+def _times_to_sort_by(history: Recording, times: Ints) -> Ints | None:
     """Return the time of each event if a file must be sorted by time, because its lines are not in order.
 
     That is so for whole logs of different processes, joined one after the other: the time runs back only where one log

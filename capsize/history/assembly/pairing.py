@@ -17,10 +17,10 @@ import numpy as np
 
 from capsize.errors import HistoryError
 from capsize.history.assembly.ordering import TIME_LIMIT, in_order
-from capsize.history.columns import Columns, History
 from capsize.history.extras import Extras
 from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO, OK, OUTCOME_CODES
+from capsize.history.recording import AnyRecording, Columns
 
 _CALL = 3
 _KINDS = {"invoke": _CALL, **OUTCOME_CODES}
@@ -186,8 +186,11 @@ class Pairing:
                 given: dict[str, Any] = meta if isinstance(meta, dict) else {}
                 self._extras.set(row, error, given | {"final": True} if row in self._finals else given)
 
-    def finish(self, *, timed: bool = True, truncated: bool = False) -> History:
-        """Return the history. Operations without a completion are `info`. Unless `timed`, only the order counts."""
+    def finish(self, into: type[AnyRecording], *, timed: bool = True, truncated: bool = False) -> AnyRecording:
+        """Return the history as an instance of `into`, usually `History`.
+
+        Operations without a completion are `info`. Unless `timed`, only the order of the events counts.
+        """
         kinds, rows, times, lines = (np.asarray(each) for each in (self._kind, self._row, self._time, self._line))
         calls, infos = kinds == _CALL, kinds == INFO
         returns = ~calls & ~infos
@@ -211,7 +214,7 @@ class Pairing:
             return_ns=by_row(returns, times[returns], -1),
             node=np.asarray(self._node) - 1,
         )
-        recorded = History(
+        recorded = into(
             columns,
             words=tuple(self.words),
             nodes=tuple(node for node in self._nodes if node is not None),

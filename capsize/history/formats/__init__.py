@@ -44,17 +44,7 @@ LINES = "lines"
 WITH_FIELDS = frozenset({"json", "operations", "edn", "jepsen-text"})
 """The formats in which `--field` can name other fields."""
 
-ONE_LINE = "one line for each operation, in JSON or in a table, with client, op, value, result, start and end"
-TWO_LINES = (
-    'two lines for each operation, {"process":0,"type":"invoke","f":"write","value":1} for the call, and the same with '
-    '"ok" for the answer'
-)
-"""What to write if a program records histories itself: either of them."""
-
 _HEAD_BYTES = 4096
-_TITLES = rb'(?:(?:#|//|[-=*`]{2}|[A-Za-z](?=[^\n{}"]*\n))[^\n]*\n\s*){0,10}?'
-JSON_OBJECTS = re.compile(rb"\s*" + _TITLES + rb'[\s\[]*\{\s*"[^"\\]*"\s*:')
-"""Matches the beginning of JSON objects, also inside arrays and below a few titles."""
 _ETCD = re.compile(rb'\s*\{\s*"ClientI[dD]"\s*:')
 _ETCD_INPUT = re.compile(rb'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(?:range|txn|lease|compact|defrag)')
 _STARTS = re.compile(rb'"(?:start|call|invoke|beg[ia]n)\w*"\s*:', re.IGNORECASE)
@@ -98,7 +88,7 @@ def read_history(
 
 def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
     from capsize.history.formats.mapping.records import kind_of
-    from capsize.history.formats.mapping.user_function import read_converted
+    from capsize.history.formats.table.user_function import read_converted
 
     return read_converted(path, "lines" if format == LINES else kind_of(path, chosen), chosen)
 
@@ -140,7 +130,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     Tables may have names that capsize does not know: then their reader says how to name them. With `known_names`, they
     are no histories.
     """
-    from capsize.history.formats.blocks import ONLY_RETURNS, open_text
+    from capsize.history.formats.blocks import JSON_OBJECTS, ONLY_RETURNS, open_text
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
     with open_text(path) as file:

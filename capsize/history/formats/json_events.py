@@ -17,7 +17,6 @@ from capsize.errors import HistoryError
 from capsize.history.assembly.own_events import Event, add_events
 from capsize.history.assembly.pairing import Pairing
 from capsize.history.columns import History
-from capsize.history.formats import ONE_LINE, TWO_LINES
 from capsize.history.formats.blocks import in_blocks
 from capsize.history.formats.jepsen.edn_values import MICRO
 from capsize.history.formats.jepsen.events import events_of_maps, read_jepsen_events
@@ -31,6 +30,12 @@ from capsize.history.formats.mapping.unread import with_omissions
 from capsize.history.operation import Unordered
 
 _NEEDED = ("type", "f", "process")
+ONE_LINE = "one line for each operation, in JSON or in a table, with client, op, value, result, start and end"
+TWO_LINES = (
+    'two lines for each operation, {"process":0,"type":"invoke","f":"write","value":1} for the call, and the same with '
+    '"ok" for the answer'
+)
+"""What to write if a program records histories itself: either of them."""
 _EXPECTED = f"expected events with type, f and process: {TWO_LINES}; or {ONE_LINE}"
 PEEKED = 20
 """The number of records that decide which kind of events a file has."""
@@ -44,7 +49,7 @@ def read_json_events(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
         pairing, omitted = Pairing(str(path)), Omissions()
         for block in in_blocks(_own_events(path, chosen, omitted)):
             add_events(pairing, *zip(*block, strict=True))
-        history = pairing.finish()
+        history = pairing.finish(History)
     else:
         history, omitted = read_jepsen_events(
             path, chosen, lambda omitted: map(events_of_maps, in_blocks(_jepsen_maps(path, chosen, omitted)))

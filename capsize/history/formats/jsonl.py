@@ -43,7 +43,7 @@ def load_history(path: str | Path, *, strict: bool = True) -> History:
         add_events(pairing, *_parse_block(pairing, first_line, block))
     if empty:
         raise HistoryError("the file is empty; expected the header line of a history", where=f"{path}:1")
-    return pairing.finish(truncated=truncated)
+    return pairing.finish(History, truncated=truncated)
 
 
 read_jsonl = load_history
@@ -95,7 +95,7 @@ def salvage_jsonl(path: Path, problems: list[str]) -> History:
     except OSError as error:
         problems.append(f"{path.name} cannot be read: {error.strerror}")
     problems += [problem for _, problem in sorted(pairing.problems, key=itemgetter(0))]
-    return replace(pairing.finish(), source=str(path))
+    return replace(pairing.finish(History), source=str(path))
 
 
 class _Salvage(Pairing):

@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from capsize.errors import HistoryError
-from capsize.history.assembly.drains import without_drains
 from capsize.history.assembly.pairing import Events, Pairing
 from capsize.history.columns import History
 from capsize.history.formats.jepsen.clients import NO_PROCESS, Clients
+from capsize.history.formats.jepsen.drains import without_drains
 from capsize.history.formats.jepsen.edn_answers import KeyAnswered, in_edn, with_answers_separated
 from capsize.history.formats.jepsen.edn_text import KEYS
 from capsize.history.formats.jepsen.edn_values import (
@@ -96,7 +96,7 @@ def _read(path: Path, blocks: Iterable[Events], form: Form, chosen: Chosen, omit
     if empty:
         raise HistoryError("no operation; expected maps with :process, :type, :f and :value", where=f"{path}:1")
     clients.refuse_onlookers()
-    history = pairing.finish(timed=clients.timed)
+    history = pairing.finish(History, timed=clients.timed)
     if not form.independent and names_keys(history):
         raise OtherForm(replace(form, independent=True))
     try:

@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from capsize.errors import HistoryError
-from capsize.history.formats import JSON_OBJECTS
-from capsize.history.formats.blocks import blocks_of_lines, open_text
+from capsize.history.formats.blocks import JSON_OBJECTS, blocks_of_lines, open_text
 from capsize.history.formats.jepsen.edn_text import EdnError, EdnReader
 from capsize.history.formats.json_text import json_blocks
 from capsize.history.formats.mapping.omissions import Omissions

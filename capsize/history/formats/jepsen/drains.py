@@ -11,9 +11,10 @@ from dataclasses import replace
 import numpy as np
 
 from capsize.history.assembly.ordering import rearranged
-from capsize.history.columns import Codes, History, Ints
+from capsize.history.columns import History
 from capsize.history.interning import NONE
 from capsize.history.operation import FAIL, INFO, OK
+from capsize.history.recording import Codes, Ints
 
 DRAIN, DEQUEUE, READ = "drain", "dequeue", "read"
 
