@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import NamedTuple
 
-from .runtime.json_text import json_text
+from .log import json_text
 
 
 class Configuration(NamedTuple):

@@ -26,8 +26,8 @@ from .events import (
     WriteFailed,
 )
 from .messages import NAMES, Message
-from .runtime.trace import Tracer
 from .server import CANDIDATE, LEADER, MS, ROLE_NAMES
+from .trace import Tracer
 
 
 class Core(Election):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 from zlib import crc32
@@ -9,6 +10,9 @@ from zlib import crc32
 COMMAND = "cmd"
 NOOP = "noop"
 CONFIGURATION = "cfg"
+
+json_text = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+"""Encodes entries and all other JSON without spaces. `json.dumps` would build an encoder for each call."""
 
 
 class Entry(NamedTuple):

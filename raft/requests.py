@@ -11,10 +11,9 @@ from typing import Any, NamedTuple
 
 from .applying import Pending
 from .events import ClientRequest, Undeliverable
-from .log import COMMAND, Entry
+from .log import COMMAND, Entry, json_text
 from .messages import Forward, ForwardReply, ReadIndexRequest
 from .reading import Reading
-from .runtime.json_text import json_text
 from .server import LEADER, MS
 from .state_machine import READS, WRITES
 

@@ -27,9 +27,9 @@ from .configuration import Configuration, ConfigurationHistory
 from .events import AppendLog, CompactLog, Effects, PersistMeta, Recovered, SaveSnapshot, Snapshot, TruncateLog, Write
 from .log import Entry, Log, Position
 from .messages import Message
-from .runtime.trace import Tracer
 from .settings import Settings
 from .state_machine import StateMachine
+from .trace import Tracer
 
 FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = "F", "P", "C", "L"
 ROLE_NAMES = {FOLLOWER: "follower", PRE_CANDIDATE: "pre-candidate", CANDIDATE: "candidate", LEADER: "leader"}

@@ -11,10 +11,9 @@ from typing import Any
 
 from .configuration import Configuration
 from .events import Snapshot
-from .log import CONFIGURATION, Entry, Position
+from .log import CONFIGURATION, Entry, Position, json_text
 from .messages import InstallSnapshot, SnapshotReply
 from .replication import Progress, Replication
-from .runtime.json_text import json_text
 from .server import LEADER
 
 

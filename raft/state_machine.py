@@ -10,8 +10,7 @@ import hashlib
 import json
 from typing import Any, NamedTuple
 
-from .log import COMMAND, Entry
-from .runtime.json_text import json_text
+from .log import COMMAND, Entry, json_text
 
 READS = frozenset({"get", "read"})
 WRITES = frozenset({"put", "write", "delete", "cas", "append", "incr", "txn"})

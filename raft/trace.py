@@ -1,6 +1,6 @@
 """The trace: a record of what each server does, for the checks of Raft's invariants.
 
-The core calls the methods of its `Tracer` for each event. A real node writes lines into a file (`trace_lines`), and the
+The core calls the methods of its `Tracer` for each event. A real node writes lines into a file (`runtime`), and the
 simulator keeps objects. A test compares the lines with dictionaries.
 """
 
@@ -8,16 +8,30 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
-from ..log import COMMAND, Entry, Position, payload_hash
-from ..messages import Message
-
-if TYPE_CHECKING:
-    from ..server import Server
+from .configuration import Configuration, ConfigurationHistory
+from .log import COMMAND, Entry, Log, Position, payload_hash
+from .messages import Message
 
 SHOWN_MAX = 40
 """The trace omits longer texts."""
+
+
+class Traced(Protocol):
+    """What the trace reads of a `Server`."""
+
+    term: int
+    vote: str | None
+    role: str
+    commit_index: int
+    applied_index: int
+    durable_index: int
+    log: Log
+    configurations: ConfigurationHistory
+
+    @property
+    def configuration(self) -> Configuration: ...
 
 
 class State(NamedTuple):
@@ -35,7 +49,7 @@ class State(NamedTuple):
     learners: tuple[str, ...]
 
 
-def seen_of(server: Server) -> tuple[Any, ...]:
+def seen_of(server: Traced) -> tuple[Any, ...]:
     """Return a tuple that is cheap to compare: if it has not changed, neither has the `State`."""
     return (
         server.term,
@@ -49,7 +63,7 @@ def seen_of(server: Server) -> tuple[Any, ...]:
     )
 
 
-def state_of(server: Server) -> State:
+def state_of(server: Traced) -> State:
     """Return the server's current state."""
     log, members = server.log, server.configuration
     durable = server.durable_index
@@ -119,13 +133,13 @@ class Tracer(ABC):
     Entries that are applied together become one event.
     """
 
-    server: Server
+    server: Traced
 
     def __init__(self) -> None:
         self._applied: list[Entry] = []
         self._hashes: list[str] = []
 
-    def attach(self, server: Server) -> None:
+    def attach(self, server: Traced) -> None:
         """Record the events of `server` from now on."""
         self.server = server
 

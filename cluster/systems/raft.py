@@ -49,7 +49,7 @@ FAILPOINTS = {
     "before_compact": "before the log is truncated up to a snapshot",
     "after_compact": "after the log is truncated up to a snapshot",
 }
-"""The failpoints of `capsize.raft.runtime.failpoints`."""
+"""The failpoints of `capsize.raft.persistence.failpoints`."""
 SETTINGS_PER_NODE = (
     "election_timeout_ms", "heartbeat_ms", "append_max", "snapshot_every", "disk_stall_ms", "apply_delay_ms",
     "lease_reads", "pre_vote", "protect_leader", "check_quorum", "parallel_append",

@@ -7,8 +7,8 @@ from ..events import Effects
 from ..log import Entry
 from ..messages import AppendEntries, AppendReply, Forward
 from ..replication import Progress
-from ..runtime.trace import Tracer
 from ..server import LEADER, MS
+from ..trace import Tracer
 from . import mutant
 
 

@@ -20,8 +20,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ..log import Entry
-from ..runtime.json_text import json_text
+from ..log import Entry, json_text
 from .files import Files
 
 HEADER = struct.Struct(">III")

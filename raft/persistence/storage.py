@@ -17,9 +17,8 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from ..events import AppendLog, CompactLog, PersistMeta, Recovered, SaveSnapshot, Snapshot, TruncateLog, Write
-from ..log import Entry, Position
-from ..runtime.failpoints import Failpoints
-from ..runtime.json_text import json_text
+from ..log import Entry, Position, json_text
+from .failpoints import Failpoints
 from .files import Files
 from .segments import SEGMENT_BYTES, Corrupt, SegmentedLog
 

@@ -18,7 +18,7 @@ import time
 from types import TracebackType
 from typing import Any
 
-from .json_text import json_text
+from ..log import json_text
 
 _LENGTH = struct.Struct(">I")
 Meta = dict[str, Any]

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from ..persistence.failpoints import Failpoints
 from ..settings import Settings
-from .failpoints import Failpoints
 from .network_conditions import NetworkConditions
 
 Address = tuple[str, int]

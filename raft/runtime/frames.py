@@ -9,7 +9,7 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from .json_text import json_text
+from ..log import json_text
 
 LENGTH = struct.Struct(">I")
 FRAME_MAX = 64 << 20

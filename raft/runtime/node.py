@@ -32,10 +32,10 @@ from ..events import (
 )
 from ..messages import Forward, Message, ReadIndexRequest
 from ..mutants import core_class, state_machine_class, storage_class
+from ..persistence.failpoints import Failpoints
 from ..server import ROLE_NAMES
 from .config import Config
 from .disk import DiskThread
-from .failpoints import Failpoints
 from .frames import BadFrame, Frame, FrameProtocol, frame_text, pack_frame
 from .network_conditions import RoughLinks, Sender
 from .trace_lines import LineTracer

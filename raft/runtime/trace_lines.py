@@ -19,10 +19,9 @@ from json.encoder import encode_basestring_ascii as quoted
 from pathlib import Path
 from typing import Any
 
-from ..log import COMMAND, START, Entry, Position, payload_hash
+from ..log import COMMAND, START, Entry, Position, json_text, payload_hash
 from ..messages import Message
-from .json_text import json_text
-from .trace import State, Tracer, is_short, state_changes, state_of
+from ..trace import State, Tracer, is_short, state_changes, state_of
 from .wire import head, head_of
 
 VERSION = 1

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from ..log import Entry
+from ..log import Entry, json_text
 from ..messages import (
     NAMES,
     AppendEntries,
@@ -33,7 +33,6 @@ from ..messages import (
     TimeoutNow,
     VoteReply,
 )
-from .json_text import json_text
 
 MARK = ',"payload":'
 

@@ -29,8 +29,8 @@ from capsize.raft.events import (
 )
 from capsize.raft.log import COMMAND, Entry
 from capsize.raft.messages import NAMES, Message, describe
-from capsize.raft.runtime.trace import State, Tracer, shown_entry, state_changes, state_of
 from capsize.raft.settings import Settings
+from capsize.raft.trace import State, Tracer, shown_entry, state_changes, state_of
 
 MS = 1_000_000
 PLAIN = Settings(pre_vote=False, protect_leader=False, check_quorum=False, snapshot_every=0)

@@ -15,10 +15,10 @@ from capsize.raft.events import (
     TruncateLog,
 )
 from capsize.raft.log import COMMAND, Entry, Position
+from capsize.raft.persistence.failpoints import Failpoints
 from capsize.raft.persistence.files import Files
 from capsize.raft.persistence.segments import Corrupt, SegmentedLog, pack
 from capsize.raft.persistence.storage import DiskStorage
-from capsize.raft.runtime.failpoints import Failpoints
 
 
 def entries(first, last, term=1):

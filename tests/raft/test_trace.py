@@ -34,9 +34,9 @@ from capsize.raft.messages import (
     describe,
 )
 from capsize.raft.runtime import trace_lines, wire
-from capsize.raft.runtime.trace import Tracer, state_changes, state_of
 from capsize.raft.runtime.trace_lines import LineTracer
 from capsize.raft.settings import Settings
+from capsize.raft.trace import Tracer, state_changes, state_of
 from capsize.trace.events import events_of, parse_trace
 
 ODD = 'n"1\\é\n'
