@@ -34,6 +34,7 @@ FAMILIES = (
     "clock",
     "pressure",
     "membership",
+    "admin_requests",
     "scenarios.failed_transfer",
     "scenarios.snapshot_kill",
     "scenarios.lead_after_restart",

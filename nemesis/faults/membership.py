@@ -1,7 +1,7 @@
-"""Requests of an operator: membership changes, leadership transfers and snapshots.
+"""Membership changes: remove members and add them back, with or without their data.
 
-All of them use optional hooks of the adapter, and the probe reads the system's status. If the system refuses a request,
-the fault is skipped.
+These faults use optional hooks of the adapter, and the probe reads the system's status. If the system refuses a
+request, the fault is skipped.
 
 A member may be wiped only in this order: remove it while it runs; wait until the removal is committed; stop it and wipe
 it; add it again as a new member, which catches up before it votes. A voter that is wiped in place forgets its votes and
@@ -21,7 +21,7 @@ from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.admin import MemberRefused
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_until, preset
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_until, preset
 from capsize.nemesis.faults.process import look, look_gone
 
 REPORTED_WITHIN_S = 3.0
@@ -39,8 +39,6 @@ class MembershipNotes:
     """Removed nodes that were started with an empty disk, and do not vote yet."""
     refused: dict[str, str] = field(default_factory=dict[str, str])
     """Removed nodes that the system did not take back at the end although it had a leader -> its last answer."""
-    bases: dict[str, int | None] = field(default_factory=dict[str, int | None])
-    """Node -> where its log began before the last snapshot that a fault asked for."""
 
 
 def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WITHIN_S) -> None:
@@ -244,117 +242,3 @@ class WipeAndRejoin(RemoveMember):
         out = super().heal_probe(plan, active)
         up = look(plan.targets, active, lambda state: state.alive, wait_s=2.0)
         return Probe(out.holds and up.holds, {**out.seen, "processes": dict(up.seen)})
-
-
-@dataclass(frozen=True)
-class Moment(Fault):
-    """Base of requests that are over at once and need no heal."""
-
-    impairs = False
-    does = frozenset()
-
-    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return {}
-
-    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return Probe(True, {})
-
-
-@dataclass(frozen=True)
-class TransferLeadership(Moment):
-    """Ask the leader to transfer leadership to a follower."""
-
-    target: tuple[str, ...] | str = "follower"
-
-    word = "transfer-leader"
-    hits = ("follower",)
-    phase = 0.28
-    beside_s = 0.5
-    hooks = frozenset({"status", "transfer_leadership"})
-
-    @property
-    def least_nodes(self) -> int:
-        return 2
-
-    def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
-        if situation.leader is None:
-            return Skip("the cluster has no leader now", passing=True)
-        able = [name for name in situation.nodes if not active.excused(name) and not active.held("paused", name)]
-        plan = super().plan(replace(situation, nodes=tuple(able)), rng, active)
-        if isinstance(plan, Skip):
-            return plan
-        heirs = [name for name in plan.targets if name != situation.leader and name in able]
-        if not heirs:
-            return Skip(f"{', '.join(plan.targets)} is already the leader, or another fault holds it", passing=True)
-        return Plan((situation.leader, heirs[0]))
-
-    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        leader, heir = plan.targets
-        try:
-            active.admin.transfer(leader, heir)
-        except Exception as error:  # a client call: a timeout may still have worked
-            if active.admin.leader()[0] != heir:
-                raise Declined(f"{leader} did not transfer leadership to {heir}: {error}") from error
-        return {}
-
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        """Probe whether the old leader has stepped down, or another node leads."""
-        old = plan.targets[0]
-        gave_up = False
-
-        def look() -> Probe:
-            nonlocal gave_up
-            leader, term = active.admin.leader()
-            status = active.admin.statuses().get(old)
-            gave_up = status is not None and status.role not in (None, "leader")
-            seen = {"leader": leader, "term": term, "old_leader_is": status.role if status is not None else None}
-            return Probe(leader not in (None, old), seen)
-
-        probe = look_until(look, REPORTED_WITHIN_S)
-        return Probe(probe.holds or gave_up, probe.seen)
-
-
-@dataclass(frozen=True)
-class TakeSnapshot(Moment):
-    """Make nodes take a snapshot and compact their log."""
-
-    word = "snapshot"
-    hits = ("leader", "one", "all")
-    phase = 0.3
-    beside_s = 2.5
-    hooks = frozenset({"status", "snapshot"})
-
-    def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
-        plan = super().plan(situation, rng, active)
-        if isinstance(plan, Skip):
-            return plan
-        statuses = active.admin.statuses()
-        answered = {name: statuses[name] for name in plan.targets if name in statuses}
-        able = tuple(
-            name
-            for name, status in answered.items()
-            if status.base_index is None or status.applied_index != status.base_index
-        )
-        if not able:
-            return Skip(f"{', '.join(plan.targets)} does not respond, or has nothing new to snapshot", passing=True)
-        active.notes(MembershipNotes).bases.update({name: statuses[name].base_index for name in able})
-        return Plan(able)
-
-    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        refused = active.on_each(plan.targets, lambda name: active.admin.snapshot(name))
-        if len(refused) == len(plan.targets):
-            raise Declined(f"the system refused the snapshot: {'; '.join(refused.values())}")
-        return {}
-
-    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        """Probe whether at least one log now begins later; if no node reports that, the accepted request must do."""
-        before = {name: active.notes(MembershipNotes).bases.get(name) for name in plan.targets}
-
-        def look() -> Probe:
-            statuses = active.admin.statuses()
-            after = {name: statuses[name].base_index if name in statuses else None for name in plan.targets}
-            unknown = all(base is None for base in (*before.values(), *after.values()))
-            later = any((after[name] or 0) > (before[name] or 0) for name in plan.targets)
-            return Probe(unknown or later, {"base_before": before, "base_after": after, "verified": later})
-
-        return look_until(look, REPORTED_WITHIN_S)
