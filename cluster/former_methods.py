@@ -6,17 +6,14 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from capsize.cluster.node import Node
+from typing import Any
 
 
-def _damage(node: Node, how: str, *, traces: Sequence[str] = (), **named: Any) -> Any:
+def _damage(node: Any, how: str, *, traces: Sequence[str] = (), **named: Any) -> Any:
     return node.agent.damage(how, traces=[f"{node.log_dir}/{name}" for name in traces], **named)
 
 
-def _power_on(node: Node) -> Sequence[str]:
+def _power_on(node: Any) -> Sequence[str]:
     node.disk.mount()
     return ("mounted",)
 
@@ -44,8 +41,8 @@ METHODS: Mapping[str, Callable[..., Any]] = {
 }
 
 
-def former_method(node: Node, name: str) -> Callable[..., Any]:
-    """Return the method of this name; raises AttributeError if `Node` never had one."""
+def former_method(node: Any, name: str) -> Callable[..., Any]:
+    """Return the method `name` of the `Node`; raises AttributeError if `Node` never had one."""
     if name not in METHODS:
         raise AttributeError(f"{type(node).__name__!r} object has no attribute {name!r}")
     warnings.warn(f"Node.{name} has moved to node.disk or node.agent", DeprecationWarning, stacklevel=2)

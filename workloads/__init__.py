@@ -16,7 +16,7 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.workloads.framework.workload import Workload
 
 if TYPE_CHECKING:
-    from capsize.workloads.framework.registry import WORKLOADS
+    from capsize.workloads.registry import WORKLOADS
 
 __all__ = [
     "WORKLOADS",
@@ -35,6 +35,6 @@ __all__ = [
 def __getattr__(name: str) -> Any:
     if name != "WORKLOADS":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from capsize.workloads.framework.registry import WORKLOADS
+    from capsize.workloads.registry import WORKLOADS
 
     return WORKLOADS

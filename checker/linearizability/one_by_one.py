@@ -42,7 +42,7 @@ def check_apart(
     progress: Callable[[int, int], None] | None,
 ) -> list[KeyOutcome]:
     """Check objects other than registers, in linear time if possible, else with the general engine."""
-    from capsize.checker.objects.deciders import decide_object, is_decided
+    from capsize.checker.linearizability.objects.deciders import decide_object, is_decided
 
     done: list[KeyOutcome] = []
     spent = 0

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterator
 
+from capsize.checker.linearizability.objects.sums import Sums
 from capsize.checker.models.model import kind_of, plain, typed
-from capsize.checker.objects.sums import Sums
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value

@@ -17,6 +17,7 @@ from typing import Any, Protocol, runtime_checkable
 from capsize.cluster.client import Client
 from capsize.cluster.loading.declarations import REQUESTS, Hook
 from capsize.cluster.loading.declarative import LEFT_OUT, DescribedSystem
+from capsize.cluster.loading.installed import load_checked
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError
@@ -53,19 +54,12 @@ class Configured(Protocol):
         ...
 
 
-def known_system(name: str) -> type[System]:
-    """Return the adapter class of one of `PORTS`."""
-    from capsize.cluster.loading.find import load  # here: it imports this module
-
-    return load(name)
-
-
 def facts_of(client: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
     """Return the attributes of a described system whose `client` names a known one; `own` are those of its description.
 
     What only the known system's clients can do is left out if the user's program sends the operations.
     """
-    known = known_system(client["system"])
+    known = load_checked(client["system"])
     facts: dict[str, Any] = {"durable": known.durable, "election_log": known.election_log}
     facts["known_bugs"] = known.known_bugs if own["node_names"] else ()  # another server may speak its protocol
     facts["left_out"] = {**LEFT_OUT, **known.left_out}
@@ -86,7 +80,7 @@ class WithKnownClients(DescribedSystem):
     @functools.cached_property
     def known(self) -> System:
         """The adapter whose clients are used, with the options that are not in the description."""
-        cls = known_system(self.description["client"]["system"])
+        cls = load_checked(self.description["client"]["system"])
         own = self.description.get("options", {})
         return cls(**{name: value for name, value in self.chosen.items() if name in cls.options and name not in own})
 

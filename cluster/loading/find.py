@@ -5,35 +5,15 @@ The value is an installed system (entry point group `capsize.systems`), `module:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from functools import cache
-from importlib.metadata import entry_points
+from collections.abc import Mapping
 from pathlib import Path
 
-from capsize.class_loader import load_class
-from capsize.cluster.loading.check import validate
 from capsize.cluster.loading.guard import guard
+from capsize.cluster.loading.installed import load_checked, load_system, system_words
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, CapsizeError, in_words, no_such
 
-SYSTEMS_GROUP = "capsize.systems"
-
-
-@cache
-def system_words() -> Mapping[str, str]:
-    """Return the installed systems: name -> "module:Class"."""
-    return {point.name: point.value for point in sorted(entry_points(group=SYSTEMS_GROUP), key=lambda p: p.name)}
-
-
-def load_system(word: str) -> Callable[..., object]:
-    """Return the class of an installed system, or of `module:Class` (the working directory is searched, too).
-
-    Raises UsageError for an unknown name, AdapterError if the adapter cannot be imported.
-    """
-    words = system_words()
-    if word not in words and ":" not in word:
-        raise no_such("system", word, words, flag="--system", listing="systems")
-    return load_class(words.get(word, word), flag="--system", what="adapter", here=word not in words)
+__all__ = ["load", "load_system", "make", "system_words"]
 
 
 def load(word: str) -> type[System]:
@@ -45,12 +25,7 @@ def load(word: str) -> type[System]:
         from capsize.cluster.loading import toml_file
 
         return toml_file.load(Path(word).expanduser())
-    cls: object = load_system(word)
-    problems = validate(cls)
-    if problems or not (isinstance(cls, type) and issubclass(cls, System)):
-        count = "1 problem" if len(problems) == 1 else f"{len(problems)} problems"
-        raise AdapterError(f"the adapter {word} has {count}: {'; '.join(problems)} (see docs/hooks.md)")
-    return cls
+    return load_checked(word)
 
 
 def make(word: str, options: Mapping[str, str]) -> System:

@@ -12,10 +12,10 @@ import pytest
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explained
 from capsize.checker.linearizability import check_linearizable
+from capsize.checker.linearizability.objects.counter import decide_counter
+from capsize.checker.linearizability.objects.order import Answer, Contradiction
 from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.checker.models import Counter
-from capsize.checker.objects.counter import decide_counter
-from capsize.checker.objects.order import Answer, Contradiction
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Outcome
 

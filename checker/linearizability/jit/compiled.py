@@ -242,7 +242,7 @@ def compile_in_background() -> None:
 
     place = str(Path(capsize.__file__).parents[1])
     paths = os.pathsep.join([place, *filter(None, [os.environ.get("PYTHONPATH")])])
-    argv = [sys.executable, "-P", "-m", "capsize.checker.linearizability.jit.compiler", json.dumps(_later)]
+    argv = [sys.executable, "-P", "-m", "capsize.checker.linearizability.jit.background", json.dumps(_later)]
     _later.clear()
     try:
         subprocess.Popen(

@@ -1,16 +1,8 @@
-"""Compile the hot loops with Numba. As a program, compile and store those that its arguments name:
-
-python -m capsize.checker.linearizability.jit.compiler '[["capsize.checker.…_kernel", "function", ["helper"], ["i4C"]]]'
-"""
+"""Compile a kernel to machine code with Numba."""
 
 from __future__ import annotations
 
-import json
-import os
-import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
-from importlib import import_module
 from pkgutil import resolve_name
 from types import FunctionType
 from typing import Any
@@ -18,11 +10,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.linearizability.jit import machine_code
-from capsize.checker.linearizability.jit.compiled import Kernel
 from capsize.checker.linearizability.jit.machine_code import INT
-
-SECONDS_MAX = 300
-"""Processor time after which the program gives up."""
 
 
 def compile_loop(numba: Any, function: Callable[..., Any], helpers: Sequence[str], types: Sequence[str]) -> bytes:
@@ -63,26 +51,3 @@ def _calling(function: Any, helpers: dict[str, Any]) -> FunctionType:
     copy.__module__ = function.__module__
     copy.__qualname__ = function.__qualname__
     return copy
-
-
-def main() -> None:
-    """Compile loops at the lowest priority, unless another process does so already."""
-    import fcntl
-    import resource
-
-    import numba
-
-    os.nice(19)
-    with suppress(ValueError, OSError):
-        resource.setrlimit(resource.RLIMIT_CPU, (SECONDS_MAX, SECONDS_MAX))
-    with open(machine_code.__file__, "rb") as lock:  # noqa: PTH123 (any file serves)
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except OSError:
-            return
-        for module, name, helpers, types in json.loads(sys.argv[1]):
-            Kernel(getattr(import_module(module), name), tuple(helpers)).store(numba, tuple(types))
-
-
-if __name__ == "__main__":
-    main()

@@ -21,9 +21,9 @@ from dataclasses import dataclass
 from math import isfinite
 
 from capsize.checker.budget import STEPS_DEFAULT, Budget
+from capsize.checker.linearizability.objects.order import Answer, Contradiction
+from capsize.checker.linearizability.objects.sums import Sums
 from capsize.checker.linearizability.outcome import Exhausted, Legal
-from capsize.checker.objects.order import Answer, Contradiction
-from capsize.checker.objects.sums import Sums
 from capsize.history.operation import Operation, Value
 
 STEPS_AT_LEAST, STEPS_EACH = 50_000, 300

@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from capsize.checker.budget import Budget
+from capsize.checker.linearizability.objects.counter import decide_counter
+from capsize.checker.linearizability.objects.lock import decide_lock
+from capsize.checker.linearizability.objects.order import Answer
+from capsize.checker.linearizability.objects.queue import decide_at_least_once, decide_queue
+from capsize.checker.linearizability.objects.set import decide_set
 from capsize.checker.models import AtLeastOnceQueue, Counter, FencedLock, Model, Queue, Set
-from capsize.checker.objects.counter import decide_counter
-from capsize.checker.objects.lock import decide_lock
-from capsize.checker.objects.order import Answer
-from capsize.checker.objects.queue import decide_at_least_once, decide_queue
-from capsize.checker.objects.set import decide_set
 from capsize.history.operation import Operation
 
 OBJECTS: dict[type[Model[Any]], Callable[[Sequence[Operation]], Answer]] = {

@@ -24,9 +24,9 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from capsize.checker.linearizability.objects.order import Answer, Contradiction
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models.model import typed
-from capsize.checker.objects.order import Answer, Contradiction
 from capsize.history.operation import Operation
 
 LATER = sys.maxsize // 2

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import pairwise
 
+from capsize.checker.linearizability.objects.order import Answer, Contradiction, out_of_order
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models.model import typed
-from capsize.checker.objects.order import Answer, Contradiction, out_of_order
 from capsize.history.operation import Operation
 
 Reading = tuple[frozenset[Hashable], Operation]
