@@ -47,6 +47,10 @@ class NodeStatus:
     """Whether `term` comes from the last applied entry, so that a new leader may still report an old term."""
     wrong: str = ""
     """A promise that the adapter saw the system break since the last status, as `name-of-the-anomaly: sentence`."""
+    observations: tuple[Mapping[str, Any], ...] = ()
+    """The latest things that the adapter's own monitors saw through this node, as JSON objects with a `kind`.
+
+    The history records each one once, and `checker/cluster/observations.py` checks them."""
 
 
 @dataclass(frozen=True, slots=True)

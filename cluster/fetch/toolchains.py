@@ -25,7 +25,7 @@ from capsize.cluster.fetch.sources import MakersDownload, Program, first_of, pin
 BUILD_TIMEOUT_S = 1200.0
 GO = "1.27.3"
 GO_OF_DRIVERS = (1, 26)
-"""The oldest Go that builds the drivers in examples/cores."""
+"""The oldest Go that builds capsize's drivers."""
 GO_THAT_UPGRADES = (1, 21)
 """The first Go that fetches a newer one if a module needs it."""
 NODE = "24.19.0"

@@ -113,6 +113,7 @@ class HookRequests:
         if "role" not in result:
             raise AdapterError(f"{name}: the client's answer to status has no role; got {json.dumps(result)}")
         fields: dict[str, Any] = {key: result[key] for key in NodeStatus.__dataclass_fields__ if key in result}
+        fields.pop("observations", None)  # only monitors make these; a server's status may use the name otherwise
         fields["node"] = node.name
         if isinstance(fields["role"], str):
             fields["role"] = fields["role"].lower()  # many servers write "Leader"
