@@ -8,7 +8,7 @@ ARGS   ?=
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-all docs lint types measure siege image-base clean
+.PHONY: help install campaign test test-all docs pages lint types measure siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -36,6 +36,9 @@ lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode for Linux 
 docs: $(VENV)/.docs          ## the pages as a site, searchable, in build/docs; a link that leads nowhere is an error
 	$(BIN)/sphinx-build -q -W --keep-going -c docs . build/docs
 	cp build/docs/README.html build/docs/index.html
+
+pages: $(VENV)/.runtime      ## write the pages that hold recorded figures again
+	for tool in findings_pages planted_page track_record; do $(BIN)/python tools/$$tool.py || exit; done
 
 measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transactions, simulator, runs, relay or report)
 	$(BIN)/python bench/measure.py $(ARGS)

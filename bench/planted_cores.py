@@ -34,7 +34,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
-from planted_servers import HERE, Mistake
+from planted_servers import HERE, PlantedBug
 from rediscoveries import ROOT
 
 CAPSIZE = (sys.executable, "-m", "capsize")
@@ -66,7 +66,7 @@ def build(library: Recipe, mistake: Recipe | None, work: Path, source: str | Non
     else:
         _run(shlex.join(["git", "clone", "-q", "-b", library["tag"], source or library["git"], "library"]), folder)
     for edit in edits:
-        line, path = Mistake(name=folder.name, says="", published="", **edit), copy / edit["file"]
+        line, path = PlantedBug(name=folder.name, says="", published="", **edit), copy / edit["file"]
         path.write_text(line.planted(path.read_text(encoding="utf-8")), encoding="utf-8")
     _run(library["build"], folder)
     (folder / "built").touch()

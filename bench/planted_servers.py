@@ -6,15 +6,14 @@
     python bench/planted_servers.py --only NAME --build        # only builds the server and prints its path
     python bench/planted_servers.py --system etcd --jobs 2     # all bugs of etcd, two at the same time
     python bench/planted_servers.py --system etcd --control    # the unchanged server instead
-    python bench/planted_servers.py --page                     # only writes the page from the recorded figures
 
 The recipes are in bench/planted/, one file a system. A recipe names one line of a Go module (`module`, or else the
 server's own) and its replacement: `find` is the whole line without its indentation and must occur once. If it occurs
 more often, `after` is a unique line above it. `replace` may have several lines, or none. `known` lists anomalies
 that the unchanged server has shown in campaigns outside this program; a campaign's later runs never count them.
 
-The figures are written after each mistake, to bench/planted/figures/ and docs/track-record-servers.md. With
-`--figures FILE` they go to that file alone. Only this program writes those files.
+The figures are written after each bug to bench/planted/figures/, or to the file of `--figures`. Only this program
+writes those files. `make pages` copies them to docs/track-record-servers.md.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from rediscoveries import ROOT, ask, findings, linked
+from rediscoveries import ROOT, ask, findings
 
 from capsize.campaign.matrix import matrix
 from capsize.cluster.fetch.packages import once
@@ -46,30 +45,7 @@ from capsize.errors import AdapterError
 
 HERE = ROOT / "bench" / "planted"
 FIGURES = HERE / "figures"
-PAGE = ROOT / "docs" / "track-record-servers.md"
 SEEDS = (1, 2, 3)
-HEAD = """# Regression suite: bugs planted in etcd and NATS
-
-Each row is one bug, planted alone in a released server. A model chose the bugs from published reports about this or
-another system. **capsize was tuned on them**, so the scores show that it still finds these bugs, and not how likely it
-is to find yours. For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
-
-- **etcd: the first score was 1 of 15** by default runs. Faults and checkers were then written with the bugs at hand.
-  One bug that was not found, `etcd-revision-goes-back`, was replaced by `etcd-snapshot-without-leases`, because it was
-  thought unable to show in this release.
-- **NATS** has no score from before the tuning. Four of the bugs that are found each got a checker or a probe of their
-  own, which so far only the NATS adapter uses.
-
-```
-$ python bench/planted_servers.py --only {example} --campaign
-```
-This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and up
-to five runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
-anomaly that the unchanged server did not show in the same kind of run: default runs, or the later runs of a campaign.
-The table names the anomalies, and the seconds until then. `library-…` is an anomaly of the server's Raft library in the
-simulator, not of the running servers. Runs that share the machine with others find less. The recipes are in
-[bench/planted](../bench/planted).
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +60,7 @@ class Server:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Mistake:
+class PlantedBug:
     """One line of a Go module, and what replaces it."""
 
     name: str
@@ -100,7 +76,7 @@ class Mistake:
     def planted(self, text: str) -> str:
         """Return the text of the file with the mistake. Raises ValueError unless exactly one line is meant.
 
-        >>> Mistake(name="", says="", published="", file="", find="a()", replace="b()").planted("{\\n\\ta()\\n}\\n")
+        >>> PlantedBug(name="", says="", published="", file="", find="a()", replace="b()").planted("{\\n\\ta()\\n}\\n")
         '{\\n\\tb()\\n}\\n'
         """
         lines = text.splitlines(keepends=True)
@@ -124,15 +100,15 @@ class Mistake:
         return places[0]
 
 
-def recipes(folder: Path = HERE) -> Iterator[tuple[Server, list[Mistake]]]:
+def recipes(folder: Path = HERE) -> Iterator[tuple[Server, list[PlantedBug]]]:
     """Yield each server with its mistakes."""
     for path in sorted(folder.glob("*.json")):
         data = json.loads(path.read_text(encoding="utf-8"))
-        mistakes = [Mistake(**item) for item in data["mistakes"]]
+        mistakes = [PlantedBug(**item) for item in data["mistakes"]]
         yield Server(data["system"], data["module"], data["version"], tuple(data.get("known", ()))), mistakes
 
 
-def build(server: Server, mistake: Mistake | None) -> Path:
+def build(server: Server, mistake: PlantedBug | None) -> Path:
     """Return the path of the server's program, with the mistake if there is one; built once and cached.
 
     The changed module stays in the cache, too. The program names its folder, as one with a developer's own patch does.
@@ -155,7 +131,7 @@ def build(server: Server, mistake: Mistake | None) -> Path:
     return once(name, fill) / server.system
 
 
-def plant(mistake: Mistake, module: str, source: Path, name: str) -> None:
+def plant(mistake: PlantedBug, module: str, source: Path, name: str) -> None:
     """Write a changed copy of the module to the cache folder `name`, and let the go.mod in `source` use it."""
 
     def change(copy: Path) -> None:
@@ -209,7 +185,7 @@ def measure(
     `control` has the figures of the unchanged server: what that shows, too, is not the mistake. With None, all runs are
     made. The first run of a campaign is the default run with its seed, so it is not repeated.
     """
-    known, late = _excluded(server, control or {})
+    known, late = excluded(server, control or {})
     here = ["--opt", f"version={program}", "--store", str(store), "--name", name]
     runs: list[dict[str, Any]] = []
     for seed in SEEDS:
@@ -220,14 +196,14 @@ def measure(
     if campaign:
         figures["campaign"] = runs[:1]
         for config in campaign_of(server.system)[1:]:
-            if control is not None and _by_campaign(figures["campaign"], known, late):
+            if control is not None and found_by_campaign(figures["campaign"], known, late):
                 break
             words = shlex.split(config.command())[1:]
             figures["campaign"].append(outcome({"seed": config.seed, **ask([*words, *here])}))
     return figures
 
 
-def _excluded(server: Server, control: Mapping[str, Any]) -> tuple[list[str], list[str]]:
+def excluded(server: Server, control: Mapping[str, Any]) -> tuple[list[str], list[str]]:
     """Return the anomalies that the unchanged server shows: in default runs, and in the runs of a campaign."""
     return found_by(control.get("runs", ())), sorted({*found_by(control.get("campaign", ())), *server.known})
 
@@ -252,81 +228,9 @@ def found_by(runs: Sequence[Mapping[str, Any]], known: Iterable[str] = ()) -> li
     return sorted({name for run in runs for name in run.get("found", ())}.difference(known))
 
 
-def page(systems: Sequence[tuple[Server, Sequence[Mistake]]], figures: Mapping[str, Any]) -> str:
-    """Return the page with a table for each server that was measured."""
-    parts: list[str] = []
-    example = ""
-    for server, mistakes in systems:
-        measured = [item for item in mistakes if item.name in figures]
-        if not measured:
-            continue
-        example = example or measured[0].name
-        dates = sorted({figures[item.name]["measured"] for item in measured})
-        known, late = _excluded(server, figures.get(f"{server.system}-released", {}))
-        anomalies = {item.name: found_by(figures[item.name]["runs"], known) for item in measured}
-        by_runs = sum(map(bool, anomalies.values()))
-        campaigns = [figures[item.name]["campaign"] for item in measured if "campaign" in figures[item.name]]
-        by_campaign = sum(bool(_by_campaign(one, known, late)) for one in campaigns)
-        parts.append(f"\n## {server.system} {server.version}\n")
-        when = " to ".join(dict.fromkeys((dates[0], dates[-1])))
-        parts.append(
-            f"Found by default runs: {by_runs} of {len(measured)}. By a default campaign: {by_campaign} of "
-            f"{len(campaigns)}. Measured {when}.{_control(server, figures)}\n"
-        )
-        parts += _reservations(anomalies, late)
-        parts.append("| bug | published | default runs | default campaign |\n|---|---|---|---|")
-        for item in measured:
-            row = figures[item.name]
-            found = f"{_runs(row, known)} | {_campaign(row, known, late)}"
-            parts.append(f"| `{item.name}`<br>{item.says} | {item.published} | {found} |")
-    return linked(HEAD.format(example=example) + "\n".join(parts) + "\n")
-
-
-def _control(server: Server, figures: Mapping[str, Any]) -> str:
-    row = figures.get(f"{server.system}-released")
-    if row is None:
-        return ""
-    runs = [*row["runs"], *row.get("campaign", ())[1:]]
-    names = ", ".join(f"`{name}`" for name in found_by(runs))
-    invalid = sum(bool(run.get("found")) for run in runs)
-    shows = f", with {names}" if names else ""
-    text = f" The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
-    if server.known:
-        names = ", ".join(f"`{name}`" for name in server.known)
-        text += f" In [further runs](results.md#real-clusters) it showed {names}."
-    return text
-
-
-def _reservations(anomalies: Mapping[str, Sequence[str]], unchanged: Sequence[str]) -> list[str]:
-    """Return a paragraph for each kind of weaker evidence. `anomalies` has what default runs found, by bug."""
-    found = {bug: names for bug, names in anomalies.items() if names}
-    paragraphs: list[str] = []
-    if simulated := sum(all(name.startswith("library-") for name in names) for names in found.values()):
-        paragraphs.append(f"Default runs found {simulated} of these {len(found)} only in the simulated library.\n")
-    if doubtful := ", ".join(f"`{bug}`" for bug, names in found.items() if set(names) <= set(unchanged)):
-        paragraphs.append(
-            f"Counted, although the unchanged server shows the same anomalies in a campaign: {doubtful}.\n"
-        )
-    return paragraphs
-
-
-def _runs(row: Mapping[str, Any], known: Iterable[str]) -> str:
-    runs = row["runs"]
-    names = ", ".join(f"`{name}`" for name in found_by(runs, known))
-    seconds = sum(run.get("seconds", 0) for run in runs)
-    return f"{names}, {seconds} s" if names else f"not in {len(runs)} runs"
-
-
-def _by_campaign(runs: Sequence[Mapping[str, Any]], known: Iterable[str], late: Iterable[str]) -> list[str]:
+def found_by_campaign(runs: Sequence[Mapping[str, Any]], known: Iterable[str], late: Iterable[str]) -> list[str]:
     """Return what a campaign found: `known` is what the unchanged server shows in default runs, as the first one is."""
     return sorted({*found_by(runs[:1], known), *found_by(runs[1:], late)})
-
-
-def _campaign(row: Mapping[str, Any], known: Iterable[str], late: Iterable[str]) -> str:
-    if "campaign" not in row:
-        return "not run"
-    names = ", ".join(f"`{name}`" for name in _by_campaign(row["campaign"], known, late))
-    return names or f"not in {len(row['campaign'])} runs"
 
 
 class Record:
@@ -337,7 +241,7 @@ class Record:
         self._lock = threading.Lock()
 
     def keep(self, server: Server, name: str, row: Mapping[str, Any]) -> None:
-        """Write the figures of one mistake, and the page unless the figures go to a file of their own."""
+        """Write the figures of one mistake."""
         with self._lock:
             if self.file is None:  # the stored runs stay on this machine
                 row = {
@@ -351,8 +255,6 @@ class Record:
             fresh = path.with_suffix(".new")
             fresh.write_text(json.dumps(figures, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
             fresh.replace(path)
-            if self.file is None:
-                write_page()
 
 
 def recorded() -> dict[str, Any]:
@@ -361,11 +263,6 @@ def recorded() -> dict[str, Any]:
     for path in sorted(FIGURES.glob("*.json")):
         figures |= json.loads(path.read_text(encoding="utf-8"))
     return figures
-
-
-def write_page() -> None:
-    """Write docs/track-record-servers.md from all recipes and figures."""
-    PAGE.write_text(page(list(recipes()), recorded()), encoding="utf-8")
 
 
 def main() -> int:
@@ -377,28 +274,24 @@ def main() -> int:
     parser.add_argument("--campaign", action="store_true", help="also make one default campaign each")
     parser.add_argument("--smoke", action="store_true", help="only one run of ten seconds without faults")
     parser.add_argument("--build", action="store_true", help="only build, and print the paths")
-    parser.add_argument("--page", action="store_true", help="only write the page from the recorded figures")
     parser.add_argument("--jobs", type=int, default=1, help="mistakes to measure at the same time")
-    parser.add_argument("--figures", type=Path, help="write the figures to this file, and no page")
+    parser.add_argument("--figures", type=Path, help="write the figures to this file instead")
     parser.add_argument("--store", type=Path, default=Path(tempfile.gettempdir()) / "capsize-planted")
     chosen = parser.parse_args()
-    if chosen.page:
-        write_page()
-        return 0
     systems = list(recipes())
     wanted = {name for name in chosen.only.split(",") if name}
     if unknown := wanted - {item.name for _, mistakes in systems for item in mistakes}:
         parser.error(f"--only: unknown mistake {', '.join(sorted(unknown))}; bench/planted/ lists the names")
     if chosen.system and chosen.system not in {server.system for server, _ in systems}:
         parser.error(f"--system: no mistakes for {chosen.system!r}; bench/planted/ has a file for each system")
-    work: list[tuple[Server, Mistake | None]] = []
+    work: list[tuple[Server, PlantedBug | None]] = []
     for server, mistakes in systems:
         some = [item for item in mistakes if not wanted or item.name in wanted]
         if some and chosen.system in (None, server.system):
             work += [(server, None)] if chosen.control else [(server, item) for item in some]
     record = Record(chosen.figures)
 
-    def execute(server: Server, mistake: Mistake | None) -> tuple[str, bool]:
+    def execute(server: Server, mistake: PlantedBug | None) -> tuple[str, bool]:
         name = f"{server.system}-released" if mistake is None else mistake.name
         try:
             program = build(server, mistake)

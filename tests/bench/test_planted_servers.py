@@ -2,35 +2,34 @@
 
 from __future__ import annotations
 
-import importlib.util
+import importlib
 import os
 import re
-import sys
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-BENCH = Path(__file__).parents[2] / "bench"
+ROOT = Path(__file__).resolve().parents[2]
 GO = "func a() {\n\tsync()\n}\nfunc b() {\n\tsync()\n\tsend()\n}\n"
 
 
 @pytest.fixture
 def planted(monkeypatch: pytest.MonkeyPatch) -> Any:
-    monkeypatch.syspath_prepend(str(BENCH))  # it imports its neighbour
-    spec = importlib.util.spec_from_file_location("bench_planted", BENCH / "planted_servers.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    monkeypatch.setitem(sys.modules, "bench_planted", module)
-    spec.loader.exec_module(module)
-    return module
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    return importlib.import_module("planted_servers")
+
+
+@pytest.fixture
+def pages(planted: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
+    monkeypatch.syspath_prepend(ROOT / "tools")
+    return importlib.import_module("planted_page")
 
 
 def mistake(planted: Any, **texts: str) -> Any:
     empty = dict.fromkeys(("name", "says", "published", "file", "find", "replace"), "")
-    return planted.Mistake(**{**empty, **texts})
+    return planted.PlantedBug(**{**empty, **texts})
 
 
 def run(folder: Path, valid: Any, code: int, **more: Any) -> dict[str, Any]:
@@ -69,7 +68,7 @@ def test_only_an_invalid_run_finds_something(planted: Any, tmp_path: Path) -> No
     assert "found" not in planted.outcome({"seed": 1, "error": "could not run"})
 
 
-def test_every_recipe_is_complete_and_names_a_public_report(planted: Any) -> None:
+def test_every_recipe_is_complete_and_names_a_public_report(planted: Any, pages: Any) -> None:
     names = []
     for server, mistakes in planted.recipes():
         assert re.fullmatch(r"\d+\.\d+\.\d+", server.version)
@@ -77,12 +76,12 @@ def test_every_recipe_is_complete_and_names_a_public_report(planted: Any) -> Non
             names.append(item.name)
             assert item.name.startswith(f"{server.system}-")
             assert item.says.endswith(".")
-            assert "](https://" in planted.linked(item.published), item.name
+            assert "](https://" in pages.linked(item.published), item.name
             assert item.find.strip() == item.find != item.replace
     assert len(names) == len(set(names))
 
 
-def test_the_page_counts_what_was_found(planted: Any) -> None:
+def test_the_page_counts_what_was_found(planted: Any, pages: Any) -> None:
     server = planted.Server("etcd", "go.etcd.io/etcd/server/v3", "3.6.17")
     items = [mistake(planted, name=name, says="It forgets.", published="a/b#1") for name in ("one", "two", "three")]
     hit = {"seed": 1, "found": ["lost-write"], "seconds": 40}
@@ -93,7 +92,7 @@ def test_the_page_counts_what_was_found(planted: Any) -> None:
         "two": {**day, "runs": [miss, miss]},
         "etcd-released": {**day, "runs": [miss]},
     }
-    text = planted.page([(server, items)], figures)
+    text = pages.page([(server, items)], figures)
     assert "Found by default runs: 1 of 2. By a default campaign: 1 of 1. Measured 2026-12-22." in text
     assert "called invalid in 0 of 1 runs" in text
     assert "It forgets. | [a/b#1](https://github.com/a/b/issues/1) | `lost-write`, 40 s | `lost-write` |" in text
@@ -101,20 +100,20 @@ def test_the_page_counts_what_was_found(planted: Any) -> None:
     assert "`three`" not in text
 
 
-def test_the_page_says_which_evidence_is_weaker(planted: Any) -> None:
+def test_the_page_says_which_evidence_is_weaker(planted: Any, pages: Any) -> None:
     server = planted.Server("nats", "", "2.15.3", known=("stale-read",))
     shown = {"one": ["stale-read"], "two": ["library-crashed"], "three": ["library-crashed", "lost-write"]}
     figures = {name: {"measured": "2026-12-22", "runs": [{"found": found}]} for name, found in shown.items()}
     figures["two"]["campaign"] = [{"found": []}, {"found": ["stale-read"]}]
-    text = planted.page([(server, [mistake(planted, name=name) for name in shown])], figures)
+    text = pages.page([(server, [mistake(planted, name=name) for name in shown])], figures)
     assert "Found by default runs: 3 of 3. By a default campaign: 0 of 1." in text
     assert "found 1 of these 3 only in the simulated library" in text
     assert "shows the same anomalies in a campaign: `one`." in text
 
 
-def test_the_published_page_is_the_page_of_the_recorded_figures(planted: Any) -> None:
-    page = planted.page(list(planted.recipes()), planted.recorded())
-    assert planted.PAGE.read_text(encoding="utf-8") == page, "run python bench/planted_servers.py --page"
+def test_the_published_page_is_the_page_of_the_recorded_figures(planted: Any, pages: Any) -> None:
+    page = pages.page(list(planted.recipes()), planted.recorded())
+    assert pages.PAGE.read_text(encoding="utf-8") == page, "run make pages"
 
 
 def test_the_recorded_figures_hold_only_runs_that_the_program_makes(planted: Any) -> None:

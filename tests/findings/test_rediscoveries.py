@@ -188,7 +188,7 @@ def test_every_command_names_its_sides_and_what_it_finds() -> None:
 
 
 def test_the_status_of_a_fault_is_a_link_to_a_public_report_or_two_searches_with_a_date() -> None:
-    linked = runpy.run_path(str(ROOT / "bench" / "rediscoveries.py"))["linked"]
+    linked = runpy.run_path(str(ROOT / "tools" / "findings_pages.py"))["linked"]
     for item in FINDINGS:
         if "searched" in item:
             assert len(item["searched"]) == 3
@@ -204,9 +204,9 @@ def test_a_withheld_fault_has_no_command() -> None:
 
 
 def test_the_pages_of_findings_show_the_measured_figures_and_commands() -> None:
-    write_pages = runpy.run_path(str(ROOT / "bench" / "rediscoveries.py"))["write_pages"]
-    for page, text in write_pages(FINDINGS).items():
-        assert page.read_text() == text, f"{page}: run python bench/rediscoveries.py --runs 0"
+    render_pages = runpy.run_path(str(ROOT / "tools" / "findings_pages.py"))["render_pages"]
+    for page, text in render_pages(FINDINGS).items():
+        assert page.read_text() == text, f"{page}: run make pages"
 
 
 def test_a_page_shows_no_command_of_a_withheld_fault() -> None:

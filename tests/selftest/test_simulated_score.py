@@ -191,8 +191,8 @@ def test_easy_bugs_are_found_by_a_few_random_runs(name: str) -> None:
 
 def test_the_track_record_is_the_page_of_its_data() -> None:
     root = Path(__file__).resolve().parents[2]
-    made = runpy.run_path(str(root / "bench" / "track_record.py"))["page"]()
-    assert (root / "docs" / "track-record.md").read_text(encoding="utf-8") == made, "run python bench/track_record.py"
+    made = runpy.run_path(str(root / "tools" / "track_record.py"))["page"]()
+    assert (root / "docs" / "track-record.md").read_text(encoding="utf-8") == made, "run python tools/track_record.py"
 
 
 def test_the_command_prints_the_score(capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,0 +1,113 @@
+"""Write docs/track-record-servers.md from the recipes and the figures in bench/planted/."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "bench"))
+
+from findings_pages import ROOT, linked
+from planted_servers import PlantedBug, Server, excluded, found_by, found_by_campaign, recipes, recorded
+
+PAGE = ROOT / "docs" / "track-record-servers.md"
+HEAD = """# Regression suite: bugs planted in etcd and NATS
+
+Each row is one bug, planted alone in a released server. A model chose the bugs from published reports about this or
+another system. **capsize was tuned on them**, so the scores show that it still finds these bugs, and not how likely it
+is to find yours. For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
+
+- **etcd: the first score was 1 of 15** by default runs. Faults and checkers were then written with the bugs at hand.
+  One bug that was not found, `etcd-revision-goes-back`, was replaced by `etcd-snapshot-without-leases`, because it was
+  thought unable to show in this release.
+- **NATS** has no score from before the tuning. Four of the bugs that are found each got a checker or a probe of their
+  own, which so far only the NATS adapter uses.
+
+```
+$ python bench/planted_servers.py --only {example} --campaign
+```
+This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and up
+to five runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
+anomaly that the unchanged server did not show in the same kind of run: default runs, or the later runs of a campaign.
+The table names the anomalies, and the seconds until then. `library-…` is an anomaly of the server's Raft library in the
+simulator, not of the running servers. Runs that share the machine with others find less. The recipes are in
+[bench/planted](../bench/planted).
+"""
+
+
+def page(systems: Sequence[tuple[Server, Sequence[PlantedBug]]], figures: Mapping[str, Any]) -> str:
+    """Return the page with a table for each server that was measured."""
+    parts: list[str] = []
+    example = ""
+    for server, mistakes in systems:
+        measured = [item for item in mistakes if item.name in figures]
+        if not measured:
+            continue
+        example = example or measured[0].name
+        dates = sorted({figures[item.name]["measured"] for item in measured})
+        known, late = excluded(server, figures.get(f"{server.system}-released", {}))
+        anomalies = {item.name: found_by(figures[item.name]["runs"], known) for item in measured}
+        by_runs = sum(map(bool, anomalies.values()))
+        campaigns = [figures[item.name]["campaign"] for item in measured if "campaign" in figures[item.name]]
+        by_campaign = sum(bool(found_by_campaign(one, known, late)) for one in campaigns)
+        parts.append(f"\n## {server.system} {server.version}\n")
+        when = " to ".join(dict.fromkeys((dates[0], dates[-1])))
+        parts.append(
+            f"Found by default runs: {by_runs} of {len(measured)}. By a default campaign: {by_campaign} of "
+            f"{len(campaigns)}. Measured {when}.{_control(server, figures)}\n"
+        )
+        parts += _reservations(anomalies, late)
+        parts.append("| bug | published | default runs | default campaign |\n|---|---|---|---|")
+        for item in measured:
+            row = figures[item.name]
+            found = f"{_runs(row, known)} | {_campaign(row, known, late)}"
+            parts.append(f"| `{item.name}`<br>{item.says} | {item.published} | {found} |")
+    return linked(HEAD.format(example=example) + "\n".join(parts) + "\n")
+
+
+def _control(server: Server, figures: Mapping[str, Any]) -> str:
+    row = figures.get(f"{server.system}-released")
+    if row is None:
+        return ""
+    runs = [*row["runs"], *row.get("campaign", ())[1:]]
+    names = ", ".join(f"`{name}`" for name in found_by(runs))
+    invalid = sum(bool(run.get("found")) for run in runs)
+    shows = f", with {names}" if names else ""
+    text = f" The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
+    if server.known:
+        names = ", ".join(f"`{name}`" for name in server.known)
+        text += f" In [further runs](results.md#real-clusters) it showed {names}."
+    return text
+
+
+def _reservations(anomalies: Mapping[str, Sequence[str]], unchanged: Sequence[str]) -> list[str]:
+    """Return a paragraph for each kind of weaker evidence. `anomalies` has what default runs found, by bug."""
+    found = {bug: names for bug, names in anomalies.items() if names}
+    paragraphs: list[str] = []
+    if simulated := sum(all(name.startswith("library-") for name in names) for names in found.values()):
+        paragraphs.append(f"Default runs found {simulated} of these {len(found)} only in the simulated library.\n")
+    if doubtful := ", ".join(f"`{bug}`" for bug, names in found.items() if set(names) <= set(unchanged)):
+        paragraphs.append(
+            f"Counted, although the unchanged server shows the same anomalies in a campaign: {doubtful}.\n"
+        )
+    return paragraphs
+
+
+def _runs(row: Mapping[str, Any], known: Iterable[str]) -> str:
+    runs = row["runs"]
+    names = ", ".join(f"`{name}`" for name in found_by(runs, known))
+    seconds = sum(run.get("seconds", 0) for run in runs)
+    return f"{names}, {seconds} s" if names else f"not in {len(runs)} runs"
+
+
+def _campaign(row: Mapping[str, Any], known: Iterable[str], late: Iterable[str]) -> str:
+    if "campaign" not in row:
+        return "not run"
+    names = ", ".join(f"`{name}`" for name in found_by_campaign(row["campaign"], known, late))
+    return names or f"not in {len(row['campaign'])} runs"
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page(list(recipes()), recorded()), encoding="utf-8")
