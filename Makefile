@@ -8,7 +8,7 @@ ARGS   ?=
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-all docs pages lint types measure siege image-base clean
+.PHONY: help install campaign test test-all compat docs pages lint types measure siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -23,6 +23,9 @@ test: $(VENV)/.dev           ## the tests before each commit: all but those mark
 
 test-all: $(VENV)/.dev       ## every test; those that this machine cannot run are skipped and listed (CAPSIZE_REQUIRE_ALL=1: they fail)
 	$(BIN)/python -m pytest --numprocesses auto --dist loadfile $(ARGS)
+
+compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
+	.ci/compat $(BIN)/capsize $(BIN)/python
 
 lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode for Linux and macOS, import contracts
 	$(BIN)/ruff check .

@@ -27,6 +27,8 @@ sys.path[:0] = [str(HERE / "fakes"), str(HERE / "selftest" / "scenarios")]  # mo
 
 os.environ["CAPSIZE_MIRROR"] = "off"  # no test contacts the makers' hosts or an image registry, nor does its subprocess
 
+collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
+
 REQUIRE_ALL = os.environ.get("CAPSIZE_REQUIRE_ALL") == "1"
 SLOW_S = 5.0
 """A test function that takes longer on a quiet machine, all its parameters together, is marked `slow`."""
