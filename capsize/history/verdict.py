@@ -60,7 +60,7 @@ class Facts:
     """
 
     kind: str | None = None
-    """The kind of violation, a stable identifier: "vote-for-two-candidates", "crashed"."""
+    """The kind of violation, a stable identifier: "voted-twice", "commit-without-acks"."""
     after: str | None = None
     """The kind of event that came before the violation and may have caused it."""
     nodes: tuple[str, ...] = ()
@@ -98,11 +98,28 @@ class Diagnosis:
     """One labelled sentence about why a run failed. The terminal, `issue.md` and the page all show it.
 
     `kind` is a stable identifier, such as "lost-on-disk". The wording of `label` and `text` may change.
+    `details` has the facts behind the sentence as JSON values. A sentence that only `repeats` what the anomalies say
+    is left out where they are printed anyway.
     """
 
     kind: str
     label: str
     text: str
+    details: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    repeats: bool = False
+
+    def to_json(self) -> dict[str, Any]:
+        line: dict[str, Any] = {"kind": self.kind, "label": self.label, "text": self.text}
+        if self.details:
+            line["details"] = dict(self.details)
+        if self.repeats:
+            line["repeats"] = True
+        return line
+
+    @classmethod
+    def from_json(cls, stored: JsonObject) -> Diagnosis:
+        kind, label, text = map(stored.text, ("kind", "label", "text"))
+        return cls(kind, label, text, stored.child("details"), stored.get("repeats") is True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +150,8 @@ class Verdict:
     key, steps, bytes, latency …
 
     Checkers leave `cause` and `diagnosis` empty, and `merge` drops them. `capsize.diagnosis` fills them in the final
-    verdict: `cause` is the root cause in one sentence, `diagnosis` is what the recording adds to it.
+    verdict: `cause` is the root cause in one sentence, `diagnosis` is what the recording adds to it. `diagnosis`
+    is None if the verdict was not diagnosed, as in earlier releases.
     """
 
     checker: str
@@ -141,7 +159,7 @@ class Verdict:
     anomalies: tuple[Anomaly, ...] = ()
     figures: Mapping[str, Any] = field(default_factory=dict[str, Any])
     cause: str | None = None
-    diagnosis: tuple[Diagnosis, ...] = ()
+    diagnosis: tuple[Diagnosis, ...] | None = None
 
     def __bool__(self) -> bool:
         raise TypeError("a Verdict has no truth value: compare verdict.valid with True, False or 'unknown'")
@@ -161,6 +179,11 @@ class Verdict:
     def exit_code(self) -> int:
         """0 valid, 1 invalid, 2 unknown."""
         return {True: 0, False: 1, "unknown": 2}[self.valid]
+
+    @property
+    def added_diagnosis(self) -> list[Diagnosis]:
+        """The sentences of the diagnosis that say more than the anomalies do."""
+        return [line for line in self.diagnosis or () if line.text and not line.repeats]
 
     def reasons(self, axis: Axis) -> list[tuple[str, str]]:
         """Return the reasons of an axis, each with the name of the checker that gave it."""
@@ -205,7 +228,7 @@ class Verdict:
             ],
             "figures": dict(self.figures),
             **({} if self.cause is None else {"cause": self.cause}),
-            **({"diagnosis": [asdict(line) for line in self.diagnosis]} if self.diagnosis else {}),
+            **({} if self.diagnosis is None else {"diagnosis": [line.to_json() for line in self.diagnosis]}),
         }
 
     @classmethod
@@ -219,11 +242,7 @@ class Verdict:
             anomalies=tuple(map(_anomaly, stored.children("anomalies"))),
             figures=stored.child("figures"),
             cause=stored.text("cause") or None,
-            diagnosis=tuple(
-                Diagnosis(line.text("kind"), line.text("label"), line.text("text"))
-                for line in stored.children("diagnosis")
-                if line.text("text")
-            ),
+            diagnosis=tuple(map(Diagnosis.from_json, stored.children("diagnosis"))) if "diagnosis" in stored else None,
         )
 
 

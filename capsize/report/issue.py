@@ -149,7 +149,7 @@ def _evidence(chapter: Chapter) -> Iterator[str]:
 
 def _diagnosis(verdict: Verdict) -> Iterator[str]:
     """Yield a paragraph for each sentence of the diagnosis."""
-    for line in verdict.diagnosis:
+    for line in verdict.added_diagnosis:
         yield from ("", f"**{visible(line.label, 100)}:** {visible(line.text, 600)}")
 
 

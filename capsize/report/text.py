@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ from capsize.text.formatting import count, visible
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
 DIAGNOSES_SHOWN = 3
+NOTE_WIDTH = 100
 MAX_KEYS = 50
 """Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
 LOW_RATE = 0.5
@@ -29,9 +31,30 @@ MANY_FAILED = 0.5
 FEW_SUCCEEDED = 0.15
 """Below this share of successes a run proves little. If only the leader of five nodes answers, it is 0.2."""
 USUAL_REFUSALS, ENOUGH = 0.8, 500
-"""If so many of the failures are refusals by other nodes than the leader, so many successes are enough."""
+"""If this share of the failures are refusals by other nodes than the leader, `ENOUGH` successes prove enough."""
 LONG_GAP_S = 15
 """Most systems recover from one fault faster."""
+
+
+class Note(NamedTuple):
+    """A remark under a verdict, and a command that the reader may run next."""
+
+    text: str
+    command: str | None = None
+
+
+def note_lines(text: str, commands: Sequence[str] = ()) -> list[str]:
+    """Return a note as wrapped lines. Each command stands unbroken on a line of its own, ready to be copied.
+
+    >>> note_lines("not tested: clock jumps", ["capsize run --faults clock-jump"])
+    ['  note    not tested: clock jumps', '            capsize run --faults clock-jump']
+    """
+    label = "  note    "
+    indent = " " * len(label)
+    wrapped = textwrap.wrap(
+        text, NOTE_WIDTH, initial_indent=label, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
+    return [*wrapped, *(f"{indent}  {command}" for command in commands)]
 
 
 def health_of(verdict: Verdict) -> JsonObject:
@@ -62,11 +85,17 @@ def first_line(word: str, *facts: str) -> str:
 
 def faults_landed(*verdicts: Verdict) -> str:
     """Return "faults landed 8/9, 1 skipped", or "no faults" if the runs had none."""
+    counts = landed_counts(*verdicts)
+    return "no faults" if counts is None else f"faults landed {counts}"
+
+
+def landed_counts(*verdicts: Verdict) -> str | None:
+    """Return "8/9, 1 skipped": the faults that landed, of those intended; None if the runs had no faults."""
     kinds = [JsonObject.of(by) for verdict in verdicts for by in health_of(verdict).child("faults").values()]
     if not kinds:
-        return "no faults"
+        return None
     intended, landed, skipped = (sum(by.whole(w) or 0 for by in kinds) for w in ("intended", "landed", "skipped"))
-    return f"faults landed {landed}/{intended}" + (f", {skipped} skipped" if skipped else "")
+    return f"{landed}/{intended}" + (f", {skipped} skipped" if skipped else "")
 
 
 def render(
@@ -84,7 +113,8 @@ def render(
 
     `ignored` says what `--ignore` made of the verdict.
     """
-    notes = (
+    remarks = (
+        *unchecked(verdict),
         *skip_reasons(verdict),
         *missed_faults(verdict),
         suspect_client(verdict, run or {}),
@@ -93,13 +123,13 @@ def render(
         long_gap(verdict, repeat),
         longest_stall(verdict),
         simulated(verdict),
-        not_tested(verdict),
-        note,
     )
+    notes = [*map(Note, remarks), *untested_notes(verdict), Note(note)]
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     if ignored:
         lines.append(f"  ignored {ignored}")
-    lines += [f"  note    {note}" for note in (*unchecked(verdict), *notes) if note]
+    for text, command in notes:
+        lines += note_lines(text, [command] if command else [])
     if report is not None:
         lines.append(f"  report  {report}")
         if (issue := report.with_name(ISSUE)).is_file():
@@ -125,10 +155,18 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
             because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
     story = _story_lines(verdict, in_full, rest) if verdict.anomalies else []
-    story += [visible(f"{line.label}: {line.text}", 600) for line in verdict.diagnosis[:DIAGNOSES_SHOWN]]
+    story += _diagnosis_lines(verdict, rest)
     story += _known_lines(verdict)
     # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
     return story + reasons if verdict.valid is False else reasons + story
+
+
+def _diagnosis_lines(verdict: Verdict, rest: str) -> list[str]:
+    """Return the first sentences of the diagnosis, each after its label."""
+    lines = [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis]
+    if len(lines) > DIAGNOSES_SHOWN:
+        lines[DIAGNOSES_SHOWN:] = [f"… and {count(len(lines) - DIAGNOSES_SHOWN, 'more observation')}{rest}"]
+    return lines
 
 
 def _known_lines(verdict: Verdict) -> list[str]:
@@ -195,8 +233,7 @@ def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
     from capsize.diagnosis.root_cause.parts import short_key, with_short_keys
 
     key = "" if anomaly.key is None else f"  key {short_key(anomaly.key)}"
-    first = (sentence or next(iter(anomaly.because), "(no reason given)")).removeprefix(f"key {anomaly.key}: ")
-    first = with_short_keys(first, [anomaly])
+    first = with_short_keys(sentence or next(iter(anomaly.because), "(no reason given)"), [anomaly])
     at_s = JsonObject(anomaly.details).number("at_s")
     when = "" if at_s is None else f" at {at_s:.3f} s" if at_s >= 0 else f" {-at_s:.3f} s before the load"
     return f"{anomaly.name}{key}{'' if when in first else when}: {first}"
@@ -211,6 +248,18 @@ def counted_names(anomalies: Iterable[Anomaly]) -> str:
 def not_tested(verdict: Verdict) -> str:
     """Return what a valid run did not test, with the command that does; "" for other runs."""
     return JsonObject.of(verdict.figures.get("untested")).text("note") if verdict.valid is True else ""
+
+
+def untested_notes(verdict: Verdict) -> list[Note]:
+    """Return what a valid run did not test, each part with the command that tests it."""
+    if verdict.valid is not True:
+        return []
+    untested = JsonObject.of(verdict.figures.get("untested"))
+    if "parts" not in untested:  # earlier releases stored one text
+        return [Note(untested.text("note"))]
+    return [
+        Note(f"not tested: {part.text('text')}", part.text("command") or None) for part in untested.children("parts")
+    ]
 
 
 def unchecked(verdict: Verdict) -> list[str]:
@@ -238,7 +287,7 @@ def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
 
     if any(blames_servers(anomaly.name) for anomaly in verdict.anomalies):
         return ""
-    who = f"your program `{client.text('command')}` sent the operations, so the mistake may be in it"
+    who = f"your program `{client.text('command')}` sent the operations, so the bug may be in it"
     if not client.get("known"):
         return f"{who}, not in the servers"
     system = JsonObject.of(run.get("config")).text("system")

@@ -245,7 +245,7 @@ def _event(status: Status) -> Mapping[str, Any]:
     state = {"role": str(status.role or "?")[:1].upper(), "term": status.term, "vote": status.line.get("vote")}
     state |= {"commit": status.line.get("commit_index"), "applied": status.line.get("applied_index")}
     known = {word: value for word, value in state.items() if value is not None}
-    return {"node": status.node, "ev": f"was polled at {at(status.time_ns)}", "st": known}
+    return {"node": status.node, "ev": f"was polled at {at(status.time_ns)}", "at_s": status.time_ns / 1e9, "st": known}
 
 
 def _report(status: Status) -> str:
