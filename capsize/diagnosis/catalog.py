@@ -1,12 +1,13 @@
-"""What each anomaly name means: the field's word, one plain sentence, and the rule of Raft that was broken."""
+"""One row for each anomaly that a built-in checker can report: its meaning, severity, invariant and stage."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from enum import IntEnum
+from typing import Any, NamedTuple
 
-from capsize.checker.invariants import INVARIANTS
+from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.formatting import visible
 
 SPLIT = "split brain"
@@ -14,102 +15,174 @@ DIVERGED = "diverged replicas"
 TWICE = "applied twice"
 LOST = "can lose acknowledged writes"
 
-MEANINGS: dict[str, tuple[str, str]] = {
-    # what clients saw; their answers alone do not show a cause, so no word names one
-    "lost-write": ("lost write", "A write was acknowledged, but a later read did not return it."),
-    "lost-update": ("lost update", "Two clients both replaced the same old value, so one of the two updates is lost."),
-    "lost-element": ("lost write", "An element was acknowledged, but a later read did not contain it."),
-    "lost-increment": ("lost write", "An increment was acknowledged, but the counter does not include it."),
-    "double-increment": ("", "The counter is higher than all increments that did not fail can make it."),
-    "duplicate-element": ("", "A client added an element once, but it is there twice."),
-    "duplicate-id": ("", "Two requests for a unique id got the same id."),
-    "reused-offset": ("", "Two different messages were read at the same offset of a log."),
-    "wrong-total": ("", "In a read, the sum of all accounts had changed, although transfers only move money."),
-    "negative-balance": ("overdraft", "An account has a negative balance."),
-    "wrong-echo": ("garbage read", "The answer does not contain what the client sent."),
-    "dequeued-twice": ("", "Two clients took the same element from a queue."),
-    "duplicate-token": ("broken lock", "A lock service issued the same fencing token twice."),
-    "stale-read": (
-        "stale read", "A read returned an old value, although the new one had already been acknowledged or read."
-    ),
-    "stale-token": ("broken lock", "A lock was granted with a fencing token that is not newer than an earlier one."),
-    "dirty-read": ("dirty read", "A read returned the value of a write that had failed."),
-    "garbage-read": ("garbage read", "A read returned a value that no client ever wrote."),
-    "future-read": ("read from the future", "A read returned a value before any client had asked to write it."),
-    "fractured-read": ("fractured read", "A read returned only a part of an atomic write."),
-    "lost-event": ("lost event", "A watch never delivered a change that happened."),
-    "duplicate-event": ("broken watch", "A watch delivered a change twice, or the same change has two revisions."),
-    "watch-ended": ("broken watch", "A node ended a watch because old changes are gone that the client already had."),
-    "revision-went-back": ("", "A write got a revision that is not newer than one already reported to a client."),
-    "out-of-order": ("reordered", "Elements or events came out in another order than they went in."),
-    "two-holders": ("broken lock", "Two clients held the same lock at the same time."),
-    "lease-ended-early": ("broken lock", "A lease ended although it had been renewed in time, and with it a lock."),
-    "lock-without-lease": ("broken lock", "A client got a lock although its lease had ended while it waited."),
-    "released-unheld": ("broken lock", "The service accepted a release from a client that did not hold the lock."),
-    "diverged-reads": ("", "Two answers to the same question differ, and not because one is older."),
-    "not-linearizable": ("not linearizable", "No order of the operations explains all answers."),
-    "not-sequential": (
-        "not sequentially consistent", "No order explains all answers and keeps each client's own order."
-    ),
+
+class Stage(IntEnum):
+    """The steps of Raft's safety proof. An anomaly can cause others of its own stage and of every later one."""
+
+    PROMISES = 0
+    ELECTIONS = 1
+    LOGS = 2
+    DATA = 3
+
+
+class Row(NamedTuple):
+    name: str
+    term: str
+    """The field's term, if it has one."""
+    meaning: str
+    severity: int = 0
+    """Orders the anomalies that explain a history that is not linearizable, the highest first; 0 for all others."""
+    invariant: str | None = None
+    stage: Stage | None = None
+    """None if it is no step of the safety proof: clients saw it, or it concerns only reads or liveness."""
+
+
+ROWS = (
+    # what clients saw; their answers alone do not show a cause, so no term names one
+    Row("lost-write", "lost write", "A write was acknowledged, but a later read did not return it.", severity=18),
+    Row("lost-update", "lost update", severity=15,
+        meaning="Two clients both replaced the same old value, so one of the two updates is lost."),
+    Row("lost-element", "lost write", "An element was acknowledged, but a later read did not contain it.", severity=17),
+    Row("lost-increment", "lost write", severity=16,
+        meaning="An increment was acknowledged, but the counter does not include it."),
+    Row("double-increment", "", "The counter is higher than all increments that did not fail can make it.", severity=9),
+    Row("duplicate-element", "", "A client added an element once, but it is there twice.", severity=10),
+    Row("duplicate-id", "", "Two requests for a unique id got the same id."),
+    Row("reused-offset", "", "Two different messages were read at the same offset of a log."),
+    Row("wrong-total", "", "In a read, the sum of all accounts had changed, although transfers only move money."),
+    Row("negative-balance", "overdraft", "An account has a negative balance."),
+    Row("wrong-echo", "garbage read", "The answer does not contain what the client sent."),
+    Row("dequeued-twice", "", "Two clients took the same element from a queue.", severity=8),
+    Row("duplicate-token", "broken lock", "A lock service issued the same fencing token twice.", severity=11),
+    Row("stale-read", "stale read", severity=1,
+        meaning="A read returned an old value, although the new one had already been acknowledged or read."),
+    Row("stale-token", "broken lock", severity=12,
+        meaning="A lock was granted with a fencing token that is not newer than an earlier one."),
+    Row("dirty-read", "dirty read", "A read returned the value of a write that had failed.", severity=5),
+    Row("garbage-read", "garbage read", "A read returned a value that no client ever wrote.", severity=4),
+    Row("future-read", "read from the future", severity=3,
+        meaning="A read returned a value before any client had asked to write it."),
+    Row("fractured-read", "fractured read", "A read returned only a part of an atomic write.", severity=6),
+    Row("lost-event", "lost event", "A watch never delivered a change that happened."),
+    Row("duplicate-event", "broken watch", "A watch delivered a change twice, or the same change has two revisions."),
+    Row("watch-ended", "broken watch",
+        meaning="A node ended a watch because old changes are gone that the client already had."),
+    Row("revision-went-back", "", "A write got a revision that is not newer than one already reported to a client."),
+    Row("out-of-order", "reordered", "Elements or events came out in another order than they went in.", severity=2),
+    Row("two-holders", "broken lock", "Two clients held the same lock at the same time.", severity=14),
+    Row("lease-ended-early", "broken lock", "A lease ended although it had been renewed in time, and with it a lock."),
+    Row("lock-without-lease", "broken lock", "A client got a lock although its lease had ended while it waited."),
+    Row("released-unheld", "broken lock", severity=13,
+        meaning="The service accepted a release from a client that did not hold the lock."),
+    Row("diverged-reads", "", "Two answers to the same question differ, and not because one is older.", severity=7),
+    Row("not-linearizable", "not linearizable", "No order of the operations explains all answers."),
+    Row("not-sequential", "not sequentially consistent",
+        meaning="No order explains all answers and keeps each client's own order."),
     # what nodes reported when they were polled, or held on disk
-    "diverged-replicas": (DIVERGED, "Nodes that applied the same entries hold different data."),
-    "replica-left-behind": (
-        LOST, "A node never received changes that the others hold, although all faults had been healed."
-    ),
-    "term-fell-in-log": (LOST, "In a node's log, an entry has a lower term than the entry before it."),
-    "term-forgotten": (LOST, "A node led in a term, and later reported a lower term: it forgot its promises."),
-    "leader-of-the-past": (SPLIT, "A node became leader in a lower term than an earlier leader's."),
-    "commit-went-back": (LOST, "A node's commit index went back although its process kept running."),
-    "vote-before-durable": (SPLIT, "A node gave its vote before it had synced it; a power failure lets it vote again."),
-    "acknowledged-before-durable": (LOST, "A write was acknowledged before a majority of the nodes had synced it."),
-    "reported-corruption": (DIVERGED, "A server logged that its own data does not fit its log."),
-    "crashed": ("crash", "A server exited with an error of its own, while it ran or at its start."),
-    "member-refused": (
-        "stuck membership", "The system had a leader, but did not take back a member that had been removed."
-    ),
-    "never-succeeded": ("unavailable", "One kind of request never succeeded, not even after all faults were healed."),
-    "unavailable": ("unavailable", "The system did not answer again after all faults had been healed."),
-    "did-not-recover": ("unavailable", "The system did not serve again, although the faults left it a majority."),
-    "majority-stalled": ("unavailable", "A majority ran and was connected, but took no write for several elections."),
-    "node-stalled": ("unavailable", "A node of a working majority no longer took writes, while other nodes did."),
-    "node-stopped-itself": ("unavailable", "A node stopped by itself."),
-    # broken rules of Raft, seen in the nodes' traces
-    "two-leaders-in-a-term": (SPLIT, "A term had two leaders, or one leader twice. Their entries can differ."),
-    "voted-twice": (SPLIT, "A node voted for two candidates in one term, so two leaders can be elected."),
-    "elected-without-a-majority": (SPLIT, "A node led without votes from a majority; a second leader is possible."),
-    "vote-for-a-stale-log": (LOST, "A node voted for a candidate whose log is older than its own."),
-    "refused-an-electable-candidate": ("unavailable", "A node refused a vote that Raft tells it to grant."),
-    "leader-rewrote-its-log": (LOST, "A leader changed its entries, or a follower appended some that no leader sent."),
-    "logs-do-not-match": (DIVERGED, "Two logs hold the same entry, but differ before it."),
-    "leader-lacks-committed-entry": ("lost write", "The new leader's log lacks a committed entry, so it is lost."),
-    "committed-an-old-term-by-counting": (
-        LOST, "A leader committed an entry of an older term by counting its copies; a later leader can still "
-              "overwrite it (Figure 8)."
-    ),
-    "committed-logs-differ": (DIVERGED, "Two nodes committed different entries at the same index."),
-    "ran-backwards": (LOST, "A node's term, vote or commit index went back."),
-    "applied-different-entries": (DIVERGED, "Two nodes applied different entries at the same index."),
-    "applied-out-of-order": (TWICE, "A node skipped entries, applied them out of order, or applied one again."),
-    "applied-before-committed": ("dirty read", "A node counts an entry as applied that it has not committed."),
-    "forgot-a-promise": (LOST, "After a restart, a node had forgotten its term, its vote or acknowledged entries."),
-    "promised-before-durable": (LOST, "A node promised what was not safe on disk; a power failure undoes it."),
-    "truncated-without-conflict": (LOST, "A node deleted log entries that did not conflict with the leader's."),
-    "committed-without-a-majority": (LOST, "An entry was committed with too few copies to survive every minority."),
-    "state-machines-differ": (DIVERGED, "The same entries led to different data, on two nodes or after a restart."),
-    "unsafe-membership-change": ("", "A change of members broke a rule that prevents two majorities, or a stall."),
-    "older-revision": ("stale read", "An answer came from an older state than one that a client knew before."),
-    "unsafe-read": ("stale read", "A node served or confirmed a read without proof that the data was up to date."),
-    "request-applied-twice": (TWICE, "A client sent a request once, and it took effect twice."),
-    "ignored-a-newer-term": (SPLIT, "A node received a newer term, but continued in its old one."),
-    "refused-what-fits": ("unavailable", "A follower refused entries that fit its log, so replication is stuck."),
-    "lease-broken": ("stale read", "A lease for reads did not exclude a second leader for as long as it was used."),
-    "refused-request-appended": ("dirty read", 'A request took effect although the answer to its client was "fail".'),
-}  # fmt: skip
+    Row("diverged-replicas", DIVERGED, "Nodes that applied the same entries hold different data.", stage=Stage.DATA),
+    Row("replica-left-behind", LOST, stage=Stage.DATA,
+        meaning="A node never received changes that the others hold, although all faults had been healed."),
+    Row("term-fell-in-log", LOST, stage=Stage.LOGS,
+        meaning="In a node's log, an entry has a lower term than the entry before it."),
+    Row("term-forgotten", LOST, stage=Stage.PROMISES,
+        meaning="A node led in a term, and later reported a lower term: it forgot its promises."),
+    Row("leader-of-the-past", SPLIT, stage=Stage.ELECTIONS,
+        meaning="A node became leader in a lower term than an earlier leader's."),
+    Row("commit-went-back", LOST, stage=Stage.LOGS,
+        meaning="A node's commit index went back although its process kept running."),
+    Row("vote-before-durable", SPLIT, stage=Stage.PROMISES,
+        meaning="A node gave its vote before it had synced it; a power failure lets it vote again."),
+    Row("acknowledged-before-durable", LOST, stage=Stage.PROMISES,
+        meaning="A write was acknowledged before a majority of the nodes had synced it."),
+    Row("reported-corruption", DIVERGED, "A server logged that its own data does not fit its log.", stage=Stage.DATA),
+    Row("crashed", "crash", stage=Stage.DATA,
+        meaning="A server exited with an error of its own, while it ran or at its start."),
+    Row("member-refused", "stuck membership",
+        meaning="The system had a leader, but did not take back a member that had been removed."),
+    Row("never-succeeded", "unavailable",
+        meaning="One kind of request never succeeded, not even after all faults were healed."),
+    Row("unavailable", "unavailable", "The system did not answer again after all faults had been healed."),
+    Row("did-not-recover", "unavailable", "The system did not serve again, although the faults left it a majority."),
+    Row("majority-stalled", "unavailable",
+        meaning="A majority ran and was connected, but took no write for several elections."),
+    Row("node-stalled", "unavailable", "A node of a working majority no longer took writes, while other nodes did."),
+    Row("node-stopped-itself", "unavailable", "A node stopped by itself.", stage=Stage.DATA),
+    # violated invariants of Raft, seen in the nodes' traces
+    Row("two-leaders-in-a-term", SPLIT, invariant="I1", stage=Stage.ELECTIONS,
+        meaning="A term had two leaders, or one leader twice. Their entries can differ."),
+    Row("voted-twice", SPLIT, invariant="I2", stage=Stage.PROMISES,
+        meaning="A node voted for two candidates in one term, so two leaders can be elected."),
+    Row("elected-without-a-majority", SPLIT, invariant="I21", stage=Stage.ELECTIONS,
+        meaning="A node led without votes from a majority; a second leader is possible."),
+    Row("vote-for-a-stale-log", LOST, invariant="I5", stage=Stage.PROMISES,
+        meaning="A node voted for a candidate whose log is older than its own."),
+    Row("refused-an-electable-candidate", "unavailable", invariant="I22",
+        meaning="A node refused a vote that Raft tells it to grant."),
+    Row("leader-rewrote-its-log", LOST, invariant="I3", stage=Stage.LOGS,
+        meaning="A leader changed its entries, or a follower appended some that no leader sent."),
+    Row("logs-do-not-match", DIVERGED, invariant="I4", stage=Stage.LOGS,
+        meaning="Two logs hold the same entry, but differ before it."),
+    Row("leader-lacks-committed-entry", "lost write", invariant="I6", stage=Stage.LOGS,
+        meaning="The new leader's log lacks a committed entry, so it is lost."),
+    Row("committed-an-old-term-by-counting", LOST, invariant="I7", stage=Stage.LOGS,
+        meaning="A leader committed an entry of an older term by counting its copies; a later leader can "
+                "still overwrite it (Figure 8)."),
+    Row("committed-logs-differ", DIVERGED, invariant="I8", stage=Stage.LOGS,
+        meaning="Two nodes committed different entries at the same index."),
+    Row("ran-backwards", LOST, "A node's term, vote or commit index went back.", invariant="I9", stage=Stage.PROMISES),
+    Row("applied-different-entries", DIVERGED, invariant="I10", stage=Stage.DATA,
+        meaning="Two nodes applied different entries at the same index."),
+    Row("applied-out-of-order", TWICE, invariant="I11", stage=Stage.DATA,
+        meaning="A node skipped entries, applied them out of order, or applied one again."),
+    Row("applied-before-committed", "dirty read", invariant="I12", stage=Stage.DATA,
+        meaning="A node counts an entry as applied that it has not committed."),
+    Row("forgot-a-promise", LOST, invariant="I13", stage=Stage.PROMISES,
+        meaning="After a restart, a node had forgotten its term, its vote or acknowledged entries."),
+    Row("promised-before-durable", LOST, invariant="I14", stage=Stage.PROMISES,
+        meaning="A node promised what was not safe on disk; a power failure undoes it."),
+    Row("truncated-without-conflict", LOST, invariant="I15", stage=Stage.LOGS,
+        meaning="A node deleted log entries that did not conflict with the leader's."),
+    Row("committed-without-a-majority", LOST, invariant="I16", stage=Stage.LOGS,
+        meaning="An entry was committed with too few copies to survive every minority."),
+    Row("state-machines-differ", DIVERGED, invariant="I17", stage=Stage.DATA,
+        meaning="The same entries led to different data, on two nodes or after a restart."),
+    Row("unsafe-membership-change", "", invariant="I18", stage=Stage.PROMISES,
+        meaning="A change of members broke a rule that prevents two majorities, or a stall."),
+    Row("older-revision", "stale read", "An answer came from an older state than one that a client knew before."),
+    Row("unsafe-read", "stale read", invariant="I19",
+        meaning="A node served or confirmed a read without proof that the data was up to date."),
+    Row("request-applied-twice", TWICE, invariant="I20", stage=Stage.DATA,
+        meaning="A client sent a request once, and it took effect twice."),
+    Row("ignored-a-newer-term", SPLIT, invariant="I23", stage=Stage.PROMISES,
+        meaning="A node received a newer term, but continued in its old one."),
+    Row("refused-what-fits", "unavailable", invariant="I24",
+        meaning="A follower refused entries that fit its log, so replication is stuck."),
+    Row("lease-broken", "stale read", invariant="I25",
+        meaning="A lease for reads did not exclude a second leader for as long as it was used."),
+    Row("refused-request-appended", "dirty read", invariant="I26", stage=Stage.DATA,
+        meaning='A request took effect although the answer to its client was "fail".'),
+    # transactions (docs/transactions.md)
+    Row("dirty-write", "", "These transactions overwrote each other, so no serial order explains the result."),
+    Row("circular-information-flow", "", "These transactions saw each other's writes, so each must have come first."),
+    Row("read-skew", "", "A transaction saw one part of another transaction and missed another part."),
+    Row("long-fork", "", "Two readers saw two writes in opposite orders."),
+    Row("write-skew", "", "Each of these transactions read a version that another one replaced."),
+    Row("writes-reordered", "", "A write took effect before another one that had been acknowledged earlier."),
+    Row("causal-violation", "", "A transaction knew of a write, but read an older version."),
+    Row("no-order", "", "No order of the writes explains every read."),
+    Row("aborted-read", "", "A transaction saw a write of a failed transaction."),
+    Row("dirty-update", "", "A committed write builds on the write of a failed transaction."),
+    Row("intermediate-read", "", "A transaction saw an intermediate state of another one."),
+    Row("incompatible-order", "", "Two reads of a list contradict each other: neither is the beginning of the other."),
+    Row("fuzzy-read", "", "A transaction read a key twice and saw two versions."),
+    Row("internal", "", "A transaction did not see its own earlier read or write."),
+)  # fmt: skip
+CATALOG = {row.name: row for row in ROWS}
 
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """The field's word and a sentence; for a broken rule of Raft also its number, title and source."""
+    """The field's word and a sentence; for a violated invariant also its number, title and source."""
 
     word: str = ""
     sentence: str = ""
@@ -119,12 +192,12 @@ class Meaning:
 
 
 def anomaly_name(alarm: str) -> str:
-    """Return the name of an anomaly that a hunt or the simulator may call by the number of Raft's rule.
+    """Return the name of an anomaly that a hunt or the simulator may call by the number of its invariant.
 
     >>> anomaly_name("I19"), anomaly_name("stale-read")
     ('unsafe-read', 'stale-read')
     """
-    return INVARIANTS[alarm].name if alarm in INVARIANTS else alarm
+    return next((row.name for row in ROWS if row.invariant == alarm), alarm)
 
 
 def meaning_of_finding(name: str) -> str:
@@ -143,8 +216,32 @@ def meaning_of(name: str, details: Mapping[str, Any]) -> Meaning:
     >>> meaning_of("stale-read", {}).word, meaning_of("unsafe-read", {"invariant": "I19"}).title
     ('stale read', 'ReadIndex reads')
     """
-    word, sentence = MEANINGS.get(name, ("", visible(str(details.get("means", "")), 300)))
-    rule = INVARIANTS.get(str(details.get("invariant")))
-    if rule is None:
-        return Meaning(word, sentence)
-    return Meaning(word, sentence, rule.id, rule.title, rule.source)
+    from capsize.checker.invariants import INVARIANTS  # ordering anomalies does without them
+
+    row = CATALOG.get(name) or Row(name, "", visible(str(details.get("means", "")), 300))
+    invariant = INVARIANTS.get(str(details.get("invariant")))
+    if invariant is None:
+        return Meaning(row.term, row.meaning)
+    return Meaning(row.term, row.meaning, invariant.id, invariant.title, invariant.source)
+
+
+def stage_of(name: str) -> Stage | None:
+    return CATALOG[name].stage if name in CATALOG else None
+
+
+def most_severe_first(verdict: Verdict) -> Verdict:
+    """Return the verdict with the anomalies that explain linearizability in the order of severity; others stay."""
+    anomalies = list(verdict.anomalies)
+    indices = [index for index, anomaly in enumerate(anomalies) if _is_of_linearizability(anomaly)]
+    ordered = sorted((anomalies[index] for index in indices), key=_severity, reverse=True)
+    for index, anomaly in zip(indices, ordered, strict=True):
+        anomalies[index] = anomaly
+    return replace(verdict, anomalies=tuple(anomalies))
+
+
+def _is_of_linearizability(anomaly: Anomaly) -> bool:
+    return anomaly.name == "not-linearizable" or "proven_by" in anomaly.details
+
+
+def _severity(anomaly: Anomaly) -> int:
+    return CATALOG[anomaly.name].severity if anomaly.name in CATALOG else 0

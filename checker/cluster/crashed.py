@@ -22,7 +22,7 @@ from capsize.history.active_faults import ActiveFault, at, faults_between
 from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Line, Timeline
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.text.joining import joined
 
 NAME = "crashes"
@@ -129,18 +129,23 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
     if around:
         active = "; ".join(dict.fromkeys(map(str, around)))
         because.append(f"Active faults, none of which ends a process: {active}.")
-    shown = [{"node": name, "ev": f"ended by itself at {time}"} for name, time in ends]
+    shown = [
+        {"node": name, "ev": f"ended by itself at {time}", "at_s": line.time_ns / 1e9}
+        for (name, time), line in zip(ends, crashes, strict=True)
+    ]
+    crashed = sorted({name for name, _ in ends})
     lines = str(crash.get("last_lines") or last)
     details: dict[str, Any] = {
         "signature": words,
-        "deed": f"crashed: {last}" if last else "ended by itself",
+        "error": last,
         "at_s": round(when / 1e9, 3),
-        "nodes": sorted({name for name, _ in ends}),
+        "nodes": crashed,
         "last_lines": lines,
     }
     if cut_files:
         details["cut_files"] = cut_files
-    return Anomaly("crashed", tuple(because), events=tuple(shown), details=details)
+    facts = Facts(kind="process-crashed" if last else "process-ended", nodes=tuple(crashed), time_ns=when)
+    return Anomaly("crashed", tuple(because), events=tuple(shown), details=details, facts=facts)
 
 
 def _cut_files(node: str, when: int, timeline: Timeline) -> dict[str, list[int]]:

@@ -21,7 +21,7 @@ from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.timeline import Timeline
-from capsize.history.verdict import Anomaly, Verdict
+from capsize.history.verdict import Anomaly, Facts, Verdict
 from capsize.text.joining import joined
 from capsize.trace.events import TraceEvent
 
@@ -95,11 +95,14 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
 
 def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures: Mapping[str, int]) -> Anomaly:
     assert write.return_ns is not None
-    events: list[dict[str, str]] = []
+    events: list[dict[str, object]] = []
     for node, disk in disks.items():
         before = disk.at_ns[(disk.at_ns >= 0) & (disk.at_ns <= write.return_ns)]
-        last = f"had last synced at {at(int(before[-1]))}" if len(before) else "had synced nothing in this run"
-        events.append({"node": node, "ev": last})
+        if len(before):
+            last_ns = int(before[-1])
+            events.append({"node": node, "ev": f"had last synced at {at(last_ns)}", "at_s": last_ns / 1e9})
+        else:
+            events.append({"node": node, "ev": "had synced nothing in this run"})
     last_syncs = joined([f"{event['node']} {event['ev']}" for event in events])
     synced = {node: disk.around(write.call_ns, write.return_ns) for node, disk in disks.items()}
     some = any(time <= write.return_ns for times in synced.values() for time in times)
@@ -147,6 +150,8 @@ def check_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Sync
         f"The same holds for {len(early)} of {judged} votes. After a power failure, such a node can vote again in the "
         "same term, for another leader (Raft paper, Figure 2: votedFor is on stable storage).",
     )
-    details = {"nodes": sorted({vote.node for vote, _ in early}), "deed": "gave a vote before it was on its disk"}
-    anomaly = Anomaly("vote-before-durable", because, events=(vote.to_json(), receipt.to_json()), details=details)
+    voters = sorted({vote.node for vote, _ in early})
+    facts = Facts(kind="vote-before-sync", nodes=tuple(voters), term=term, time_ns=vote.mono - origin_ns)
+    events = (vote.to_json(), receipt.to_json())
+    anomaly = Anomaly("vote-before-durable", because, events=events, details={"nodes": voters}, facts=facts)
     return safety_verdict(VOTES, [anomaly], figures)

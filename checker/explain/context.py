@@ -93,6 +93,8 @@ class Fate(NamedTuple):
     sentences: Sequence[str] = ()
     gone: bool = False
     """Whether every node that had stored it has removed it, and another entry was applied in its place."""
+    truncations: Sequence[tuple[str, int]] = ()
+    """The first nodes that truncated it after it was acknowledged, each with the time in nanoseconds."""
 
 
 def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
@@ -112,6 +114,7 @@ def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
     has: set[str] = set()
     unsure = False
     lost: list[str] = []
+    truncations: list[tuple[str, int]] = []
     led: list[str] = []
     other: list[str] = []
     for event in context.events:
@@ -130,6 +133,7 @@ def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
                 lost.append(f"{event.node} restarted{moment(when)} with a log that ended at index {end}")
             else:
                 lost.append(f"{event.node} truncated its log{moment(when)} to index {end}")
+                truncations.append((event.node, when))
         elif event.ev == "become_leader" and event.state.term > term and event.state.last is not None and not led:
             last = event.state.last
             led.append(
@@ -154,7 +158,7 @@ def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
         sentences.append("; ".join(lost[:MAX_LOST]) + f": entry {index} was gone there.")
     if other:
         sentences.append(other[0] + ".")
-    return Fate(sentences, gone=bool(lost and other) and not has)
+    return Fate(sentences, gone=bool(lost and other) and not has, truncations=truncations[:MAX_LOST])
 
 
 def _digest(place: tuple[int, int], server: str, until_ns: int, context: Context) -> str | None:

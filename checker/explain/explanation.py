@@ -8,8 +8,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.explain.anomalies.case import Case, Match, ends_before
-from capsize.checker.explain.anomalies.phrases import STALE
-from capsize.checker.explain.context import Context
+from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.explain.proof import NOT_LINEARIZABLE, smallest_proof
@@ -113,7 +112,9 @@ def explain(
     outdated = None if roles is None or proof.wrong is not None else _replaced_leader(proof, case, roles)
     because = proof.because
     if outdated is not None:
-        because = [outdated[1], *(line.replace(STALE, "") for line in because)]
+        because = [outdated[1], *because]
+    elif proof.either_read:
+        because = [f"{because[0][:-1]}, so one of the two reads is stale.", *because[1:]]
     sentences = because + known + _faults(case, witness)
     if allowance.left <= 0 and len(proof.items) > 2:
         sentences.append("Fewer operations may be enough: the search for them ran out of its budget.")
@@ -124,7 +125,20 @@ def explain(
         "model": model.name,
         **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),
     }
+    if truncations := _truncations(proof, case):
+        details["truncations"] = truncations
     return replace(anomaly, name=proof.name, because=tuple(sentences), operations=tuple(witness), details=details)
+
+
+def _truncations(proof: Match, case: Case) -> list[dict[str, Any]]:
+    """Return the node and time of each truncation that removed the log entry of a lost change."""
+    if proof.name not in ("lost-write", "lost-element", "lost-increment"):
+        return []
+    changes = [item.shown for item in proof.items if item.shown.outcome == "ok" and item.shown.f not in READS]
+    lost = proof.wrong or max(changes, key=lambda op: op.call, default=None)
+    if lost is None:
+        return []
+    return [{"node": node, "at_s": at_ns / 1e9} for node, at_ns in fate_of(lost, None, case.context).truncations]
 
 
 def _replaced_leader(proof: Match, case: Case, roles: RoleHistory) -> tuple[Operation, str] | None:
@@ -142,7 +156,7 @@ def _replaced_leader(proof: Match, case: Case, roles: RoleHistory) -> tuple[Oper
 def _wrong_answer(
     op: Operation | None, case: Case, roles: RoleHistory | None, witness: Sequence[Operation]
 ) -> dict[str, Any]:
-    """Return what is known about the answer that the argument accuses; {} if it accuses none."""
+    """Return what is known about the answer that the argument proves wrong; {} if it singles out none."""
     if op is None:
         return {}
     node, term = op.meta.get("served_by") or op.node, op.meta.get("term")

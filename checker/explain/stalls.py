@@ -8,17 +8,18 @@ from typing import Any
 from capsize.checker.liveness.majorities import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, MAJORITY_STALLED, Stall
 from capsize.history.active_faults import at
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, Facts
 from capsize.text.joining import joined
 
 CONDITIONS = {PARTIAL_PARTITION: "a partial partition", STALLED_DISK: "a stalled disk"}
 
 
 def as_anomaly(stall: Stall) -> Anomaly:
-    """Return the anomaly of a stall; its details are the facts."""
+    """Return the anomaly of a stall."""
     lines = [f"{headline(stall)}.", _promise(stall), _leaders(stall), _errors(stall), _standing(stall)]
     details = {"at_s": round(stall.start_ns / 1e9, 3), "nodes": list(stall.nodes), "stall": stall.to_json()}
-    return Anomaly(stall.name, tuple(line for line in lines if line), details=details)
+    facts = Facts(nodes=tuple(stall.nodes), time_ns=stall.start_ns)
+    return Anomaly(stall.name, tuple(line for line in lines if line), details=details, facts=facts)
 
 
 def headline(stall: Stall) -> str:

@@ -1,8 +1,8 @@
 """Check Raft's invariants on the traces of the nodes, in one pass over all events in causal order.
 
-    judge = InvariantChecker()          RaftInvariants(traces).check(history, budget)
-    judge.feed(event) …                 the same, as a Checker over recorded traces
-    judge.verdict()
+    checker = InvariantChecker()        RaftInvariants(traces).check(history, budget)
+    checker.feed(event) …               the same, as a Checker over recorded traces
+    checker.verdict()
 
 A partial trace is checked as far as it goes; missing events never count as violations. The verdict's figures show how
 often each invariant was checked (`judged`), what the others need (`not_judged`), and which were checked on some nodes
@@ -132,10 +132,8 @@ class InvariantChecker:
         latest = before.latest
         if event.lc == 0 and latest is not None and event.inc == latest.inc and event.ev != "recover":  # not numbered
             return before
-        a_life_is_missing = latest is not None and event.inc > latest.inc + 1
-        reborn = event.x.get("reborn") or (
-            a_life_is_missing and not event.state.term
-        )  # the missing life may have recorded it
+        incarnation_missing = latest is not None and event.inc > latest.inc + 1  # it may have recorded "reborn"
+        reborn = event.x.get("reborn") or (incarnation_missing and not event.state.term)
         if event.ev == "recover" and not before.gap and not reborn:
             return before
         for invariant in self.invariants:
@@ -160,24 +158,29 @@ class InvariantChecker:
 
     def verdict(self) -> Verdict:
         """Return the verdict on all events fed so far."""
-        judged = {invariant.id: invariant.checks for invariant in self.invariants if invariant.checks}
+        checks = {invariant.id: invariant.checks for invariant in self.invariants if invariant.checks}
         figures: dict[str, Any] = {
             "events": self.events,
             "nodes": sorted(self.cluster.replicas),
-            "judged": judged,
+            "judged": checks,
             "not_judged": {
                 invariant.id: f"needs {invariant.needs}" for invariant in self.invariants if not invariant.checks
             },
             "partly_judged": self._partly_judged(),
             "broken": {invariant.id: invariant.broken for invariant in self.invariants if invariant.broken},
-            "deeds": {invariant.id: invariant.deeds for invariant in self.invariants if invariant.deeds},
+            "deeds": {},  # the violations as phrases, filled in by the diagnosis
+            "violations": [
+                {"invariant": invariant.id, "kind": kind, "after": after, "nodes": by_node}
+                for invariant in self.invariants
+                for (kind, after), by_node in invariant.violations.items()
+            ],
         }
         anomalies = self.anomalies()
         if anomalies:
             finding = Finding(
                 False, tuple(dict.fromkeys(reason for anomaly in anomalies for reason in anomaly.because))
             )
-        elif judged:
+        elif checks:
             finding = Finding(True)
         else:
             finding = Finding("unknown", ("the traces hold no event that a Raft invariant can be checked on",))
@@ -220,10 +223,10 @@ class RaftInvariants:
         contents = TraceContents.of(self.traces)
         if contents.kinds and all(_is_messages_alone(kinds) for kinds in contents.kinds.values()):
             return Verdict(self.name, {}, figures={"messages_alone": sorted(contents.kinds)})
-        judge = InvariantChecker(self.only, kinds=contents.kinds)
+        checker = InvariantChecker(self.only, kinds=contents.kinds)
         for event in causal_order(self.traces, contents):
-            judge.feed(event)
-        return judge.verdict()
+            checker.feed(event)
+        return checker.verdict()
 
 
 __all__ = ["INVARIANTS", "Invariant", "InvariantChecker", "RaftInvariants"]

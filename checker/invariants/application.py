@@ -6,16 +6,18 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.reason import Hash
+from capsize.history.verdict import Facts
 from capsize.text.joining import joined
 from capsize.trace.events import Entry, TraceEvent
 from capsize.trace.replica import Remembered, Replica, TracedCluster, same
 
 DISORDER = {
-    "snapshot": "had a snapshot beyond the entries that it had applied",
-    "applied": "applied entries before they were committed",
-    "commit": "counted entries as committed that its log did not hold",
+    "snapshot": "snapshot-beyond-applied",
+    "applied": "applied-before-commit",
+    "commit": "commit-beyond-log",
 }
-"""What a node did if this index of it was higher than the next one."""
+"""The kind of violation if this index of a node is higher than the next one."""
 
 
 class AppliedAgreement(Invariant):
@@ -40,10 +42,10 @@ class AppliedAgreement(Invariant):
             self.checks += 1
             if not same(first, entry):
                 self.report(
-                    f"{event.node} applied {entry}; {when.node} had applied {first} at the same index",
+                    (f"{event.node} applied ", entry, f"; {when.node} had applied ", first, " at the same index"),
                     when,
                     event,
-                    deed="applied different entries at the same index",
+                    kind="applied-entries-differ",
                     mutual=True,
                     entries=[list(first[:3]), list(entry[:3])],
                 )
@@ -51,10 +53,16 @@ class AppliedAgreement(Invariant):
             known = self.cluster.committed.get(entry.index)
             if known is not None and not same(known.entry, entry):
                 self.report(
-                    f"{event.node} applied {entry}; {known.event.node} had committed {known.entry} at the same index",
+                    (
+                        f"{event.node} applied ",
+                        entry,
+                        f"; {known.event.node} had committed ",
+                        known.entry,
+                        " at the same index",
+                    ),
                     known.event,
                     event,
-                    deed="applied entries other than the committed ones",
+                    kind="applied-other-than-committed",
                 )
 
 
@@ -93,7 +101,7 @@ class ApplyOrder(Invariant):
                 f"{before[0]}",
                 before[1],
                 event,
-                deed="went back to an older snapshot",
+                kind="older-snapshot-installed",
             )
         self.at[event.node] = (applied, event)
 
@@ -106,12 +114,13 @@ class ApplyOrder(Invariant):
             ):  # a snapshot was installed without an event
                 self.checks += 1
                 if entry.index <= before[0] or (entry.index > before[0] + 1 and replica.writes("apply")):
-                    how = "again" if entry.index <= before[0] else "and skipped entries"
+                    again = entry.index <= before[0]
+                    how = "again" if again else "and skipped entries"
                     self.report(
                         f"{event.node} applied index {entry.index} {how}; it had applied up to index {before[0]}",
                         before[1],
                         event,
-                        deed="applied entries again" if how == "again" else "skipped entries when it applied its log",
+                        kind="entries-applied-again" if again else "entries-skipped",
                     )
             self.at[event.node] = (entry.index, event)
 
@@ -143,14 +152,13 @@ class Ordering(Invariant):
                     self.report(
                         f"{event.node} had a higher {lower[0]} index ({lower[1]}) than {name} index ({value})",
                         event,
-                        deed=DISORDER[lower[0]],
+                        kind=DISORDER[lower[0]],
                     )
                     return
             lower = (name, value)
 
 
-AGAIN = "applied requests again that had already taken effect"
-IGNORED = "ignored commands that changed the data of other nodes"
+AGAIN = "request-applied-again"
 
 
 class Known(NamedTuple):
@@ -158,7 +166,7 @@ class Known(NamedTuple):
 
     hash: str
     event: Remembered
-    since: str
+    since: str | None
     entry: Entry | None
 
 
@@ -175,14 +183,14 @@ class ReplicaDeterminism(Invariant):
         super().__init__(cluster)
         self.hashes: dict[int, Known] = {}
         self.since: dict[str, str] = self.of_nodes({})
-        """By node, what replaced its data since its hash last agreed with another node's: "a restart" …"""
+        """By node whose data was replaced since its hash last agreed with another's, the kind of a difference."""
         self.agreed: dict[str, int] = self.of_nodes({})
         """By node, the last index at which its hash was the first one known."""
 
     def _compare(self, index: int, event: TraceEvent, entry: Entry | None = None) -> None:
         if event.h is None:
             return
-        node, since = event.node, self.since.get(event.node, "")
+        node, since = event.node, self.since.get(event.node)
         known = self.hashes.get(index)
         if known is None:
             known = self.hashes[index] = Known(event.h, self.cluster.remember(event), since, entry)
@@ -197,24 +205,31 @@ class ReplicaDeterminism(Invariant):
         before = self.hashes[index - 1].hash if index - 1 in self.hashes else None
         at_fault: TraceEvent | Remembered | None = None
         if event.ev != "apply" and event.state.base is not None and event.state.base[0] == index:
-            at_fault, deed = event, "got other data from a snapshot than from the log"
+            at_fault, kind = event, "snapshot-state-differs"
         elif alike and other == node:
-            deed = "got other data when it applied the same entry again"
+            kind = "replay-state-differs"
         elif alike and self.agreed.get(node) == index - 1 <= self.agreed.get(other, 0):
-            deed = "got different data by applying the same entry"
+            kind = "nondeterministic-apply"
             if before in (event.h, known.hash):
-                at_fault, deed = event if before == event.h else known.event, IGNORED
-        elif bool(since) != bool(known.since):
-            at_fault = event if since else known.event
-            deed = f"held other data than the rest after {since or known.since}"
+                at_fault, kind = event if before == event.h else known.event, "command-ignored"
+        elif since and not known.since:
+            at_fault, kind = event, since
+        elif known.since and not since:
+            at_fault, kind = known.event, known.since
         else:
-            deed = "held different data at the same index"
+            kind = "states-differ"
         self.report(
-            f"{node} had state hash {event.h} after it applied index {index}; {other} had {known.hash} at the same "
-            "index",
+            (
+                f"{other} had state hash ",
+                Hash(known.hash),
+                f" after it applied index {index}; {node} had ",
+                Hash(event.h),
+                " at the same index",
+            ),
             event if at_fault is known.event else known.event,
             at_fault or event,
-            deed=deed,
+            kind=kind,
+            at_index=index,
             mutual=at_fault is None,
         )
 
@@ -223,13 +238,13 @@ class ReplicaDeterminism(Invariant):
             self._compare(event.e[-1]["i"], event, event.entries()[-1])
 
     def on_snapshot_installed(self, event: TraceEvent, replica: Replica) -> None:
-        self.since[event.node] = "installing a snapshot"
+        self.since[event.node] = "state-differs-after-snapshot"
         if event.state.base is not None:
             self._compare(event.state.base[0], event)
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
         if event.inc > 1:
-            self.since[event.node] = "a restart"
+            self.since[event.node] = "state-differs-after-restart"
         if event.state.applied:
             self._compare(event.state.applied, event)
 
@@ -277,7 +292,7 @@ class Session(Invariant):
             index, when = known
             self.checks += 1
             if index >= entry.index:
-                if index > entry.index:  # a trace that begins late showed the second place first
+                if index > entry.index:  # a trace that begins late showed the second index first
                     self.first[request] = entry.index, self.cluster.remember(event)
                 continue
             effect = event.x.get("effect")
@@ -286,28 +301,30 @@ class Session(Invariant):
             if effect:
                 self._report_once((entry.index, entry.cid, entry.seq), index, when, event)
 
-    def _report_once(self, place: tuple[int, str, int], first: int, when: Remembered, event: TraceEvent) -> None:
+    def _report_once(self, repeat: tuple[int, str, int], first: int, when: Remembered, event: TraceEvent) -> None:
         """Report a repeated request once per index, and add every further node that applied it to the same anomaly."""
-        index, cid, seq = place
-        known = self.again.get(place)
+        index, cid, seq = repeat
+        known = self.again.get(repeat)
         if known is None:
             reason = (
                 f"{event.node} let request {seq} of client {cid} change its state again at index {index}, after it "
                 f"had been applied at index {first}"
             )
-            self.again[place] = Again(len(self.anomalies), reason, [event.node])
-            self.report(reason, when, event, deed=AGAIN)
+            self.again[repeat] = Again(len(self.anomalies), reason, [event.node])
+            self.report(reason, when, event, kind=AGAIN, at_index=index)
             return
         self.broken += 1
-        self.deeds.setdefault(AGAIN, {}).setdefault(event.node, 1)
+        self.violations.setdefault((AGAIN, None), {}).setdefault(event.node, 1)
         if event.node in known.nodes or known.at >= len(self.anomalies):
             return
         known.nodes.append(event.node)
         others = sorted(known.nodes[1:])
         anomaly = self.anomalies[known.at]
+        reason = f"{known.reason}; {joined(others)} did the same"
         self.anomalies[known.at] = replace(
             anomaly,
-            because=(self.sentence(f"{known.reason}; {joined(others)} did the same"),),
+            because=(self.sentence(reason),),
+            facts=replace(anomaly.facts or Facts(), nodes=tuple(sorted(known.nodes)), summary=f"{reason}."),
             details={**anomaly.details, "also_on": others},
         )
 

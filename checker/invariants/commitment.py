@@ -35,13 +35,17 @@ class LeaderCompleteness(Invariant):
             return True  # appended before the trace began
         if held is not None and same(held, known.entry):
             return True
-        has = f"held {held} there" if held else f"ended at index {replica.last}"
+        has = ("held ", held, " there") if held else (f"ended at index {replica.last}",)
         self.report(
-            f"{election.node} became leader of term {election.state.term} without {known.entry}, which had been "
-            f"committed in term {known.term} (reported by {known.event.node}); its log {has}",
+            (
+                f"{election.node} became leader of term {election.state.term} without ",
+                known.entry,
+                f", which had been committed in term {known.term} (reported by {known.event.node}); its log ",
+                *has,
+            ),
             known.event,
             election,
-            deed="became leader without entries that had been committed",
+            kind="leader-lacks-committed",
         )
         return False
 
@@ -90,7 +94,8 @@ class CommitRule(Invariant):
                 f"{event.node}, leader of term {state.term}, committed up to index {state.commit} by counting copies "
                 f"of an entry of term {term}",
                 event,
-                deed="committed entries of an earlier term by counting copies",
+                kind="old-term-committed",
+                at_index=state.commit,
             )
 
 
@@ -117,12 +122,10 @@ class CommittedStays(Invariant):
         else:
             self.compared.pop(event.node, None)
 
-    def _deed(self, event: TraceEvent, index: int) -> str:
-        """Return what led to a wrong commit, as far as the leader's messages show it."""
+    def _is_beyond_match(self, event: TraceEvent, index: int) -> bool:
+        """Return whether a follower committed an index that its leader's messages had not compared yet."""
         term, end = self.compared.get(event.node, (0, 0))
-        if event.state.role == "F" and term == event.state.term and index > end:
-            return "as a follower committed entries that the leader had not yet compared with its own"
-        return "committed different entries at the same index"
+        return event.state.role == "F" and term == event.state.term and index > end
 
     def on_commit(self, event: TraceEvent, replica: Replica) -> None:
         for index in self.cluster.newly_committed(event, replica):
@@ -135,19 +138,26 @@ class CommittedStays(Invariant):
                         f"{event.node} reported index {index} as committed although its log ended at index "
                         f"{replica.last}",
                         event,
-                        deed="counted entries as committed that its log did not hold",
+                        kind="commit-beyond-log",
+                        at_index=index,
                     )
                     return
                 continue
             self.checks += 1
             if not same(held, known.entry):
-                deed = self._deed(event, index)
+                beyond_match = self._is_beyond_match(event, index)
                 self.report(
-                    f"{event.node} committed {held}; {known.event.node} had committed {known.entry} at the same index",
+                    (
+                        f"{event.node} committed ",
+                        held,
+                        f"; {known.event.node} had committed ",
+                        known.entry,
+                        " at the same index",
+                    ),
                     known.event,
                     event,
-                    deed=deed,
-                    mutual=deed.startswith("committed"),
+                    kind="commit-beyond-match" if beyond_match else "committed-entries-differ",
+                    mutual=not beyond_match,
                 )
                 return
 
@@ -178,6 +188,7 @@ class QuorumCommit(Invariant):
         self.checks += 1
         holders: list[str] = []
         why_not: dict[str, str] = {}
+        durable_terms: dict[str, int] = {}  # of nodes without a durable copy; 0: their disks have no entry there
         silent = 0
         for node in state.cfg:
             if node != event.node and acknowledged is not None and acknowledged.get(node, 0) < index:
@@ -190,13 +201,23 @@ class QuorumCommit(Invariant):
             durable = term if other is None else other.durable_term_at(index)
             if durable is None or durable == term:
                 holders.append(node)
-            elif durable == 0:
+                continue
+            durable_terms[node] = durable
+            if durable == 0:
                 end = (other.state.dur or other.state.last or (0, 0))[0] if other else 0
                 why_not[node] = f"held its log durably up to index {end}"
             else:
                 why_not[node] = f"held an entry of term {durable} there"
         need = len(state.cfg) // 2 + 1
         if len(holders) < need:
+            if len(state.cfg) - silent < need:
+                kind = "commit-without-acks"
+            elif durable_terms.get(event.node) == 0:
+                kind = "own-copy-unsynced"
+            elif any(durable_terms.values()):
+                kind = "acked-copies-differ"
+            else:
+                kind = "acked-copies-unsynced"
             missing = ", ".join(f"{node} {reason}" for node, reason in why_not.items())
             self.report(
                 f"{event.node}, leader of term {state.term}, committed index {index} with confirmed copies on only "
@@ -206,11 +227,6 @@ class QuorumCommit(Invariant):
                 index=index,
                 holders=holders,
                 missing=why_not,
-                deed="committed entries that a majority had not acknowledged"
-                if len(state.cfg) - silent < need
-                else "counted its own copy of entries before it was on its disk"
-                if why_not.get(event.node, "").startswith("held its log durably")
-                else "committed entries that followers had acknowledged although they held other entries there"
-                if any(why.startswith("held an entry") for why in why_not.values())
-                else "committed entries that followers had acknowledged but did not have on their disks",
+                kind=kind,
+                at_index=index,
             )

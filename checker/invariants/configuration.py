@@ -89,7 +89,8 @@ class Configurations(Invariant):
                 f"{event.node} appended a configuration at index {entry.index} before the previous one, at index "
                 f"{earlier[-1].index}, was committed (commit index {commit})",
                 event,
-                deed="began a membership change before the previous one was committed",
+                kind="concurrent-config-changes",
+                at_index=entry.index,
             )
 
     def on_truncate(self, event: TraceEvent, replica: Replica) -> None:
@@ -109,7 +110,10 @@ class Configurations(Invariant):
         if not isinstance(at, int) or stack is None or voters is None:
             self._settle(event, replica)
         elif (
-            stack and at < stack[-1].at and stack[-1].at in _places(replica) and event.state.base == replica.state.base
+            stack
+            and at < stack[-1].at
+            and stack[-1].at in _config_indices(replica)
+            and event.state.base == replica.state.base
         ):
             self.pending[event.node] = event  # it may name the newest next
         elif at <= (event.state.base or (0, 0))[0]:  # it came with a snapshot, which may skip others
@@ -128,7 +132,7 @@ class Configurations(Invariant):
         voters, stack = event.x.get("cfg"), self.stacks.get(event.node) or []
         end: int = (event.x.get("base") or (0, 0))[0]
         used = next((item for item in reversed(stack) if item.at <= end), None)
-        if voters is None or used is None or any(used.at < at <= end for at in _places(replica)):
+        if voters is None or used is None or any(used.at < at <= end for at in _config_indices(replica)):
             return
         if used.event.ev != "config" and (used.event.state.last or (0, 0))[0] > used.at:
             return  # the configuration in force may have been newer
@@ -139,7 +143,7 @@ class Configurations(Invariant):
                 f"force at that index was {words(used.voters)}, from index {used.at}",
                 used.event,
                 event,
-                deed="stored an uncommitted configuration in a snapshot",
+                kind="snapshot-with-uncommitted-config",
             )
 
     def on_apply(self, event: TraceEvent, replica: Replica) -> None:
@@ -171,7 +175,7 @@ class Configurations(Invariant):
         elif set(voters) != set(stack[-1].voters):
             self._use(event, replica, stack, newest, voters)
 
-    def _compare(self, event: TraceEvent, replica: Replica, stack: list[Used], deed: str, cause: TraceEvent) -> None:
+    def _compare(self, event: TraceEvent, replica: Replica, stack: list[Used], verb: str, cause: TraceEvent) -> None:
         """Compare the configuration in use with the allowed ones: the newest in the log, and the newest applied."""
         voters, newest = event.state.cfg, stack[-1]
         if self.when_applied.get(event.node) or voters is None or _newest(replica) > newest.at:
@@ -181,11 +185,11 @@ class Configurations(Invariant):
         allowed = (newest,) if self.when_applied.get(event.node) is False else (newest, applied)
         if all(set(voters) != set(item.voters) for item in allowed):
             self.report(
-                f"{event.node} {deed} the configuration {words(voters)}; the newest one in its log was "
+                f"{event.node} {verb} the configuration {words(voters)}; the newest one in its log was "
                 f"{words(newest.voters)}, at index {newest.at}",
                 cause,
                 event,
-                deed="used another configuration than the newest in its log",
+                kind="outdated-config-used",
             )
 
     def _use(self, event: TraceEvent, replica: Replica, stack: list[Used], index: int, voters: Voters) -> None:
@@ -202,14 +206,15 @@ class Configurations(Invariant):
         if not before.voters:  # a server that joins knows no members at first
             return
         self.checks += 1
-        between = any(entry.kind == "cfg" and before.at < place < index for place, entry in replica.log.items())
+        between = any(entry.kind == "cfg" and before.at < at < index for at, entry in replica.log.items())
         if len(changed) > 1 and not between:
             self.report(
                 f"{event.node} changed its configuration from {words(before.voters)} to {words(voters)} in one step; "
                 "majorities of the two need not overlap",
                 before.event,
                 event,
-                deed="changed more than one voter in one step",
+                kind="several-voters-changed",
+                at_index=index,
             )
         term = replica.term_at(index)
         if term is not None:
@@ -227,7 +232,8 @@ class Configurations(Invariant):
                 f"{first.event.node} had read {words(first.voters)} from the same entry",
                 first.event,
                 event,
-                deed="read another configuration than other nodes from the same entry",
+                kind="configs-differ",
+                at_index=position[0],
             )
 
     def _own_term_first(self, event: TraceEvent, replica: Replica, index: int) -> None:
@@ -239,7 +245,8 @@ class Configurations(Invariant):
                 f"{event.node}, leader of term {state.term}, used the configuration of index {index} before it had "
                 f"committed an entry of its own term (commit index {state.commit} is of term {term})",
                 event,
-                deed="began a membership change before it had committed an entry of its own term",
+                kind="config-change-before-own-term",
+                at_index=index,
             )
 
     def _caught_up(self, event: TraceEvent, replica: Replica, new: list[str]) -> None:
@@ -254,16 +261,16 @@ class Configurations(Invariant):
                     f"{event.node} made {node} a voter in term {event.state.term} before {node} had acknowledged any "
                     f"entry in that term; commits may stall until {node} has caught up (thesis §4.2.1)",
                     event,
-                    deed="made a server a voter before that server had the log",
+                    kind="voter-not-caught-up",
                 )
 
 
 def _newest(replica: Replica) -> int:
     """Return the index of the newest configuration in a node's log."""
-    return max(_places(replica), default=0)
+    return max(_config_indices(replica), default=0)
 
 
-def _places(replica: Replica) -> list[int]:
+def _config_indices(replica: Replica) -> list[int]:
     """Return the indices of the configurations in a node's log."""
     return [entry.index for entry in replica.log.values() if entry.kind == "cfg"]
 

@@ -39,7 +39,7 @@ class Monotonic(Invariant):
                     f"{event.node} restarted in term {new.term} after it had reported a sync of term {replica.meta[0]}",
                     before,
                     event,
-                    deed="restarted in an earlier term than that on its disk",
+                    kind="synced-term-lost",
                 )
             return
         if new.term < old.term:
@@ -47,21 +47,22 @@ class Monotonic(Invariant):
                 f"{event.node} went back from term {old.term} to term {new.term}",
                 before,
                 event,
-                deed="went back to an earlier term",
+                kind="term-decreased",
             )
         elif new.term == old.term and old.vote is not None and new.vote != old.vote:
             self.report(
                 f"{event.node} changed its vote in term {old.term} from {old.vote} to {new.vote or 'none'}",
                 before,
                 event,
-                deed="changed its vote within a term",
+                kind="vote-changed",
             )
         if new.commit is not None and old.commit is not None and new.commit < old.commit:
             self.report(
                 f"{event.node} lowered its commit index from {old.commit} to {new.commit}",
                 before,
                 event,
-                deed="lowered its commit index",
+                kind="commit-decreased",
+                at_index=new.commit,
             )
 
 
@@ -128,10 +129,10 @@ class Recovery(Invariant):
                     f"{node} restarted in term {state.term} after it had sent messages in term {sent.state.term}",
                     sent,
                     event,
-                    deed="forgot its term in a restart",
+                    kind="term-lost",
                 )
         vote = self.votes.get(node)
-        if vote is not None and vote.msg["term"] == state.term and self.can_judge(replica, VOTE_SHOWN):
+        if vote is not None and vote.msg["term"] == state.term and self.can_check(replica, VOTE_SHOWN):
             candidate = node if vote.msg.get("type") == "RV" else vote.msg["to"]
             self.checks += 1
             if state.vote != candidate:
@@ -140,7 +141,7 @@ class Recovery(Invariant):
                     f"{state.term} after it had voted for {candidate} in the same term",
                     vote,
                     event,
-                    deed="forgot its vote in a restart",
+                    kind="vote-lost",
                 )
         if state.term > replica.state.term:  # it ran on after its trace ended, and may have truncated the log
             self.promised.pop(node, None)
@@ -169,7 +170,8 @@ class Recovery(Invariant):
                     f"{index}",
                     when,
                     event,
-                    deed="lost entries in a restart that had been on its disk",
+                    kind="synced-entries-lost",
+                    at_index=index,
                 )
         if promise is None:
             return
@@ -181,7 +183,8 @@ class Recovery(Invariant):
                 f"{index}",
                 when,
                 event,
-                deed="lost acknowledged entries in a restart",
+                kind="acked-entries-lost",
+                at_index=index,
             )
         elif term is not None and end_term < term:
             self.report(
@@ -189,7 +192,8 @@ class Recovery(Invariant):
                 f"acknowledged one of term {term} at index {index}; terms never decrease along a log",
                 when,
                 event,
-                deed="lost acknowledged entries in a restart",
+                kind="acked-entries-lost",
+                at_index=index,
             )
 
     def _structure(self, event: TraceEvent) -> None:
@@ -202,13 +206,13 @@ class Recovery(Invariant):
             self.report(
                 f"{event.node} restarted with a snapshot up to index {base} and a log that ends at {last[0]}",
                 event,
-                deed="restarted with a log that ends before its snapshot",
+                kind="restart-log-before-snapshot",
             )
         elif (state.commit or 0) > last[0]:
             self.report(
                 f"{event.node} restarted with commit index {state.commit}, beyond the end of its log at {last[0]}",
                 event,
-                deed="restarted with a commit index beyond the end of its log",
+                kind="restart-commit-beyond-log",
             )
 
 
@@ -251,16 +255,16 @@ class PersistBeforeSend(Invariant):
         elif kind == "ISR" and message.get("idx"):
             self._snapshot(event, replica, message["idx"])
 
-    def _meta(self, event: TraceEvent, replica: Replica, needed: tuple[int, str], deed: str) -> None:
-        if replica.meta is None or not self.can_judge(replica, ("persist", "meta"), VOTE_SHOWN):
+    def _meta(self, event: TraceEvent, replica: Replica, needed: tuple[int, str], action: str) -> None:
+        if replica.meta is None or not self.can_check(replica, ("persist", "meta"), VOTE_SHOWN):
             return
         self.checks += 1
         term, vote = replica.meta
         if (term, vote) != needed:
             self.report(
-                f"{event.node} {deed} in term {needed[0]} while its disk held term {term} and {vote_words(vote)}",
+                f"{event.node} {action} in term {needed[0]} while its disk held term {term} and {vote_words(vote)}",
                 event,
-                deed="asked for votes, or gave one, before its term and vote were on its disk",
+                kind="election-before-sync",
             )
 
     def _snapshot(self, event: TraceEvent, replica: Replica, index: int) -> None:
@@ -273,7 +277,8 @@ class PersistBeforeSend(Invariant):
                 f"{event.node} acknowledged a snapshot up to index {index} while its disk held a snapshot up to "
                 f"{snapshot} and the log up to {durable[0]}",
                 event,
-                deed="acknowledged a snapshot before it was on its disk",
+                kind="snapshot-ack-before-sync",
+                at_index=index,
             )
 
     def _log(self, event: TraceEvent, replica: Replica, message: Any) -> None:
@@ -285,16 +290,17 @@ class PersistBeforeSend(Invariant):
                     f"{event.node} acknowledged entries up to index {index} while its disk held them up to "
                     f"{durable[0]}",
                     event,
-                    deed="acknowledged entries before they were on its disk",
+                    kind="ack-before-sync",
+                    at_index=index,
                 )
-        if replica.meta is not None and self.can_judge(replica, ("persist", "meta")):
+        if replica.meta is not None and self.can_check(replica, ("persist", "meta")):
             self.checks += 1
             if replica.meta[0] < message["term"]:
                 self.report(
                     f"{event.node} acknowledged entries of term {message['term']} while its disk held term "
                     f"{replica.meta[0]}",
                     event,
-                    deed="acknowledged entries before their term was on its disk",
+                    kind="ack-before-term-sync",
                 )
 
     def on_client_reply(self, event: TraceEvent, replica: Replica) -> None:
@@ -309,17 +315,21 @@ class PersistBeforeSend(Invariant):
             self.checks += 1
             if event.state.commit is not None and entry.index > event.state.commit:
                 self.report(
-                    f"{event.node} confirmed {entry} to the client while its commit index was {event.state.commit}",
+                    (
+                        f"{event.node} confirmed ",
+                        entry,
+                        f" to the client while its commit index was {event.state.commit}",
+                    ),
                     event,
-                    deed="confirmed writes to clients before they were committed",
+                    kind="reply-before-commit",
                 )
                 continue
             held = replica.log.get(entry.index)
             if held is not None and entry.digest is not None and held.digest != entry.digest:
                 self.report(
-                    f"{event.node} confirmed {entry} to the client; its log held {held} at that index",
+                    (f"{event.node} confirmed ", entry, " to the client; its log held ", held, " at that index"),
                     event,
-                    deed="confirmed writes to clients although its log held other entries in their place",
+                    kind="reply-for-other-entry",
                 )
 
 

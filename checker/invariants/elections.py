@@ -42,16 +42,15 @@ class ElectionSafety(Invariant):
                 f"{event.node} became leader of term {term}, which {first.node} already led",
                 first,
                 event,
-                deed="became leader of a term that another node already led",
+                kind="led-a-taken-term",
             )
         elif first is not event and first.inc != event.inc:
+            forgot_term = self.restarted_in.get(event.node, term) < term
             self.report(
                 f"{event.node} became leader of term {term} again after a restart",
                 first,
                 event,
-                deed="forgot its term in a restart, and led it again"
-                if self.restarted_in.get(event.node, term) < term
-                else "led a term a second time, after a restart",
+                kind="led-a-forgotten-term" if forgot_term else "led-a-term-twice",
             )
 
 
@@ -88,7 +87,7 @@ class VoteOnce(Invariant):
                 f"{event.node} voted for {candidate} in term {term} after it had voted for {first} in the same term",
                 when,
                 event,
-                deed="voted for two candidates in one term",
+                kind="voted-twice",
             )
 
     def on_vote_granted(self, event: TraceEvent, replica: Replica) -> None:
@@ -138,7 +137,7 @@ class LogTerms(Invariant):
         request = self.requests.get(event.node, {}).get(candidate or "")
         if candidate == event.node or request is None or own is None:
             return
-        if not self.can_judge(replica, VOTE_SHOWN) or (before.term, before.vote) == (event.state.term, candidate):
+        if not self.can_check(replica, VOTE_SHOWN) or (before.term, before.vote) == (event.state.term, candidate):
             return
         message: Any = request.msg
         if message.get("term") != event.state.term or "last" not in message:
@@ -151,7 +150,7 @@ class LogTerms(Invariant):
                 f"it ended at index {index} of term {term}, that of {event.node} at index {own[0]} of term {own[1]}",
                 request,
                 event,
-                deed="voted for a candidate whose log was behind its own",
+                kind="vote-for-stale-log",
             )
 
     def on_append(self, event: TraceEvent, replica: Replica) -> None:
@@ -160,15 +159,15 @@ class LogTerms(Invariant):
             self.checks += 1
             if before is not None and entry.term < before:
                 self.report(
-                    f"{event.node} appended {entry} after an entry of the later term {before}",
+                    (f"{event.node} appended ", entry, f" after an entry of the later term {before}"),
                     event,
-                    deed="appended entries of older terms after newer ones",
+                    kind="log-term-decreased",
                 )
             if entry.term > event.state.term > 0:
                 self.report(
-                    f"{event.node} appended {entry} while it was in term {event.state.term}",
+                    (f"{event.node} appended ", entry, f" while it was in term {event.state.term}"),
                     event,
-                    deed="appended entries of a later term than its own",
+                    kind="entry-from-future-term",
                 )
             before = entry.term
 
@@ -193,7 +192,7 @@ class ElectedByMajority(Invariant):
         self.idle: dict[str, bool] = self.of_nodes({})
         """By node, whether it has not been a candidate since its restart."""
         self.beside: dict[str, set[str]] = self.of_nodes({})
-        """By candidate, the replies since its candidacy began that do not count as votes."""
+        """By candidate, the kinds of replies since its candidacy began that do not count as votes."""
 
     def on_recv(self, event: TraceEvent, replica: Replica) -> None:
         message, node = event.msg, event.node
@@ -202,13 +201,13 @@ class ElectedByMajority(Invariant):
         beside = self.beside.setdefault(node, set())
         if message["type"] == "PVR":
             if event.state.role == "C":
-                beside.add("late pre-votes")
+                beside.add("late-pre-votes")
             return
         votes = self.votes.setdefault(node, {}).setdefault(message["term"], {})
         if message["term"] < event.state.term:
-            beside.add("votes of an earlier term")
+            beside.add("votes-of-earlier-term")
         elif message["from"] in votes:
-            beside.add("a vote twice")
+            beside.add("duplicate-vote")
         votes[message["from"]] = event
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
@@ -222,7 +221,7 @@ class ElectedByMajority(Invariant):
 
     def on_become_leader(self, event: TraceEvent, replica: Replica) -> None:
         cfg, term = event.state.cfg, event.state.term
-        if not cfg or (set(cfg) != {event.node} and not self.can_judge(replica, ("recv", "RVR"))):
+        if not cfg or (set(cfg) != {event.node} and not self.can_check(replica, ("recv", "RVR"))):
             return
         self.checks += 1
         replies = self.votes.get(event.node, {}).get(term, {})
@@ -230,16 +229,18 @@ class ElectedByMajority(Invariant):
         need = len(cfg) // 2 + 1
         if len(voters) < need:
             beside = self.beside.get(event.node, set())
-            also = f", after it had received {next(iter(beside))}" if len(beside) == 1 else ""
+            if self.idle.get(event.node) and replica.writes("become_candidate"):
+                kind, after = "led-without-election", None
+            else:
+                kind, after = "elected-by-minority", next(iter(beside)) if len(beside) == 1 else None
             self.report(
                 f"{event.node} became leader of term {term} with only {len(voters)} of {len(cfg)} votes "
                 f"({', '.join(voters) or 'none'}); a majority is {need}",
                 *replies.values(),
                 event,
                 voters=voters,
-                deed="led its term after a restart without a new election"
-                if self.idle.get(event.node) and replica.writes("become_candidate")
-                else f"became leader without the votes of a majority{also}",
+                kind=kind,
+                after=after,
             )
 
 
@@ -273,7 +274,7 @@ class VoteNotRefused(Invariant):
                 term == state.term
                 and state.role == "F"
                 and state.vote in (None, message["from"])
-                and self.can_judge(replica, VOTE_SHOWN)
+                and self.can_check(replica, VOTE_SHOWN)
             )
             granted = free and (last_term, index) >= (own[1], own[0])
         due = self.due.setdefault(event.node, {})
@@ -297,7 +298,7 @@ class VoteNotRefused(Invariant):
                 f"{term}, that of {event.node} at index {own[0]} of term {own[1]}",
                 request,
                 event,
-                deed="refused to vote for a candidate whose log was up to date",
+                kind="vote-refused",
             )
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:
@@ -332,7 +333,7 @@ class NewerTermTaken(Invariant):
                     f"from {newer.msg['from']}",
                     newer,
                     event,
-                    deed="stayed in an old term after it had received a newer one",
+                    kind="newer-term-ignored",
                 )
         kind = message["type"]
         if kind in TELLS_TERM and message["term"] > term and not (kind == "PVR" and message.get("granted")):

@@ -1,7 +1,7 @@
 """The base class of all invariants: a name, its source, the events it needs, and handlers for these events.
 
-A rule's method `on_append` is called for every `append` event, `on_state` whenever an event changed the node's state,
-`on_send` and `on_recv` for the message types in `sends` and `receives`. A rule counts its comparisons in `checks`; with
+The method `on_append` is called for every `append` event, `on_state` whenever an event changed the node's state,
+`on_send` and `on_recv` for the message types in `sends` and `receives`. It counts its comparisons in `checks`; with
 none, it counts as not checked.
 """
 
@@ -10,9 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, ClassVar, TypeVar
 
-from capsize.history.verdict import Anomaly
+from capsize.checker.invariants.reason import Pieces, hashes_in, in_full, summarize
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Anomaly, Facts
 from capsize.trace.causality import EventKind
-from capsize.trace.events import TraceEvent
+from capsize.trace.events import Entry, TraceEvent
 from capsize.trace.replica import Remembered, Replica, TracedCluster
 
 Handler = Callable[[TraceEvent, Replica], None]
@@ -24,12 +26,12 @@ class Invariant:
 
     id: ClassVar[str]
     name: ClassVar[str]
-    """The anomaly's name when the rule is broken."""
+    """The anomaly's name when the invariant is violated."""
     title: ClassVar[str]
     source: ClassVar[str]
     """Section of the Raft paper (Ongaro & Ousterhout 2014, extended version) or of Ongaro's thesis (2014)."""
     needs: ClassVar[str]
-    """The events that a trace needs for this rule."""
+    """The events that a trace needs for this invariant."""
     sends: ClassVar[frozenset[str] | None] = None
     receives: ClassVar[frozenset[str] | None] = None
     """The message types that `on_send` and `on_recv` handle; None: all."""
@@ -41,10 +43,10 @@ class Invariant:
         self.checks = 0
         self.broken = 0
         self.anomalies: list[Anomaly] = []
-        self.deeds: dict[str, dict[str, int]] = {}
-        """How often each node broke the rule, by what it did."""
+        self.violations: dict[tuple[str, str | None], dict[str, int]] = {}
+        """By `kind` and `after`, how often each node violated the invariant."""
         self.missing: dict[str, set[str]] = {}
-        """By node, the missing kinds of events that kept the rule from a check."""
+        """By node, the missing kinds of events that prevented a check."""
         self._by_node: list[dict[str, Any]] = []
 
     def handler(self, event: str, message: str | None = None) -> Handler | None:
@@ -62,7 +64,7 @@ class Invariant:
         for kept in self._by_node:
             kept.pop(node, None)
 
-    def can_judge(self, replica: Replica, *kinds: EventKind) -> bool:
+    def can_check(self, replica: Replica, *kinds: EventKind) -> bool:
         """Return whether a node's trace records these kinds of events, so that a missing one did not happen."""
         missing = [" ".join(filter(None, kind)) for kind in kinds if not replica.writes(*kind)]
         if missing:
@@ -71,32 +73,49 @@ class Invariant:
 
     def knows_acknowledgements(self, replica: Replica) -> bool:
         """Return whether all acknowledgements to a leader since its election are known."""
-        return replica.acknowledged is not None and self.can_judge(replica, ("recv", "AER"))
+        return replica.acknowledged is not None and self.can_check(replica, ("recv", "AER"))
 
     def report(
-        self, because: str, *events: TraceEvent | Remembered | None, deed: str, mutual: bool = False, **details: Any
+        self,
+        reason: str | Pieces,
+        *events: TraceEvent | Remembered | None,
+        kind: str,
+        after: str | None = None,
+        at_index: int | None = None,
+        mutual: bool = False,
+        **details: Any,
     ) -> None:
-        """Record that the rule is broken, with the events that prove it.
+        """Record a violation, with the events that prove it. The node of the last event is the offender.
 
-        `deed` says what the node of the last event did, for all cases alike: "voted for two candidates in one term".
-        If the rule compares nodes, and either may be wrong, the deed is `mutual`: that of the nodes of all events.
+        `kind` and `after` are as in `Facts`; `diagnosis/root_cause/violations.py` has a sentence for each. `at_index`
+        defaults to the index of the first entry in `reason`. If the invariant compares nodes and either may be wrong,
+        the violation is `mutual`: the nodes of all events are offenders.
         """
         self.broken += 1
-        node = events[-1].node if events and events[-1] else None
-        doers = {event.node for event in events if event} if mutual else {node} - {None}
-        by_node = self.deeds.setdefault(deed, {})
+        proof = [event for event in events if event is not None]
+        node = proof[-1].node if proof else None
+        offenders = sorted({event.node for event in (proof if mutual else proof[-1:])})
+        by_node = self.violations.setdefault((kind, after), {})
         if len(self.anomalies) < self.kept or not by_node:
-            self.anomalies.append(
-                Anomaly(
-                    name=self.name,
-                    because=(self.sentence(because),),
-                    events=tuple(event.to_json() for event in events if event is not None),
-                    details={"invariant": self.id, "node": node, "deed": deed, "event": self.cluster.events, **details},
-                )
+            pieces = (reason,) if isinstance(reason, str) else reason
+            if at_index is None:
+                at_index = next((piece.index for piece in pieces if isinstance(piece, Entry)), None)
+            stored = tuple(event.to_json() for event in proof)
+            facts = Facts(
+                kind=kind,
+                after=after,
+                nodes=tuple(offenders),
+                term=JsonObject(stored[-1]).child("st").whole("term") if stored else None,
+                index=at_index,
+                summary=f"{summarize(pieces)}.",
+                hashes=hashes_in(pieces),
             )
-        for doer in filter(None, doers):
-            by_node[doer] = by_node.get(doer, 0) + 1
+            details = {"invariant": self.id, "node": node, "event": self.cluster.events, **details}
+            because = (self.sentence(in_full(pieces)),)
+            self.anomalies.append(Anomaly(self.name, because, events=stored, details=details, facts=facts))
+        for offender in offenders:
+            by_node[offender] = by_node.get(offender, 0) + 1
 
     def sentence(self, because: str) -> str:
-        """Return `because` with the rule that it breaks and that rule's source."""
+        """Return `because` with the invariant that it violates, and its source."""
         return f"{because} (breaks {self.id}, {self.title}: {self.source})."

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica, TracedCluster
 
@@ -89,7 +90,7 @@ class LeaseKept(Invariant):
 
     def _campaigns(self, event: TraceEvent, replica: Replica) -> None:
         message = event.msg
-        if not message.get("transfer") or not self.can_judge(replica, ("recv", "TN")):
+        if not message.get("transfer") or not self.can_check(replica, ("recv", "TN")):
             return
         self.checks += 1
         if message["term"] - 1 not in self.called.get(event.node, ()):
@@ -97,7 +98,7 @@ class LeaseKept(Invariant):
                 f"{event.node} asked for votes in term {message['term']} as if leadership were being transferred to "
                 f"it, but no leader of term {message['term'] - 1} had asked it to campaign",
                 event,
-                deed="claimed a leadership transfer that no leader had asked for",
+                kind="unrequested-transfer",
             )
 
     def on_vote_granted(self, event: TraceEvent, replica: Replica) -> None:
@@ -105,7 +106,7 @@ class LeaseKept(Invariant):
         lease_ns, heard, candidate = self.lease_ns.get(node), self.heard.get(node), event.x.get("to", state.vote)
         if lease_ns is None or heard is None or candidate in (node, heard.msg["from"]):
             return
-        if heard.msg["term"] >= state.term or not self.can_judge(replica, ("recv", "RV")):
+        if heard.msg["term"] >= state.term or not self.can_check(replica, ("recv", "RV")):
             return
         if (before.term, before.vote) == (state.term, candidate) or self.chosen.get(node) == (candidate, state.term):
             return
@@ -117,7 +118,7 @@ class LeaseKept(Invariant):
                 f"{heard.msg['from']}, leader of term {heard.msg['term']}, whose lease lasts {lease_ns // MS} ms",
                 heard,
                 event,
-                deed="voted for a new leader while the lease of the old one was still valid",
+                kind="vote-during-lease",
             )
 
     def _extend(self, event: TraceEvent) -> None:
@@ -136,7 +137,7 @@ class LeaseKept(Invariant):
             return
         if not cfg or cfg == (event.node,):  # unknown members, or no others
             return
-        if not self.can_judge(replica, ("recv", "AER"), ("send", "AE")):
+        if not self.can_check(replica, ("recv", "AER"), ("send", "AE")):
             return
         self._extend(event)
         since = self.since.get(event.node)
@@ -149,8 +150,12 @@ class LeaseKept(Invariant):
                 else f"the newest round that a majority answered began {age_ns // MS} ms earlier"
             )
             self.report(
-                f"{event.node} accepted read {event.x.get('rid')} under a lease of {lease_ns // MS} ms although {why}",
+                (
+                    f"{event.node} accepted ",
+                    Read(event.x.get("rid")),
+                    f" under a lease of {lease_ns // MS} ms although {why}",
+                ),
                 since,
                 event,
-                deed="served reads under a lease that had run out",
+                kind="read-after-lease",
             )

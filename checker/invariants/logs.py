@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.reason import Hash
 from capsize.trace.events import Entry, TraceEvent
 from capsize.trace.replica import Remembered, Replica, TracedCluster
 
@@ -33,7 +34,7 @@ class LeaderAppendOnly(Invariant):
             self.report(
                 f"{event.node} truncated its log while it was leader of term {event.state.term}",
                 event,
-                deed="truncated its own log as leader",
+                kind="leader-truncated",
             )
 
     def on_append(self, event: TraceEvent, replica: Replica) -> None:
@@ -45,16 +46,19 @@ class LeaderAppendOnly(Invariant):
             alien = next((entry for entry in entries if entry.term != event.state.term), None)
             if alien is not None:
                 self.report(
-                    f"{event.node}, leader of term {event.state.term}, appended {alien}, not of its own term",
+                    (f"{event.node}, leader of term {event.state.term}, appended ", alien, ", not of its own term"),
                     event,
-                    deed="appended entries of other terms as leader",
+                    kind="leader-appended-other-term",
                 )
             if replica.log and replica.last is not None and entries[0].index != replica.last + 1:
                 self.report(
-                    f"{event.node}, leader of term {event.state.term}, appended {entries[0]} to a log that ended at "
-                    f"index {replica.last}",
+                    (
+                        f"{event.node}, leader of term {event.state.term}, appended ",
+                        entries[0],
+                        f" to a log that ended at index {replica.last}",
+                    ),
                     event,
-                    deed="as leader appended entries that do not follow the end of its log",
+                    kind="leader-appended-off-end",
                 )
             return
         source = self.sent.get(event.node)
@@ -63,21 +67,24 @@ class LeaderAppendOnly(Invariant):
         first = source.msg.get("prev", (0, 0))[0] + 1
         if not (first <= entries[0].index and entries[-1].index < first + source.msg.get("n", 0)):
             self.report(
-                f"{event.node} appended {entries[0]} in term {event.state.term} although it was not leader and no "
-                "leader had sent it that entry",
+                (
+                    f"{event.node} appended ",
+                    entries[0],
+                    f" in term {event.state.term} although it was not leader and no leader had sent it that entry",
+                ),
                 source,
                 event,
-                deed=_where_from(source, event, entries[0]),
+                kind=_kind_of_append(source, event, entries[0]),
             )
 
 
-def _where_from(source: TraceEvent, event: TraceEvent, entry: Entry) -> str:
-    """Return what a follower did that appended `entry`, which its last message from a leader did not put there."""
+def _kind_of_append(source: TraceEvent, event: TraceEvent, entry: Entry) -> str:
+    """Return the kind of violation of a follower that appended `entry` although the message `source` did not."""
     if source.msg.get("n") and (event.inc, event.lc) == (source.inc, source.lc + 1):
-        return "appended a leader's entries in a place where they do not belong"
+        return "entries-misplaced"
     if entry.cid is not None:
-        return "appended requests of clients although it was not leader"
-    return "appended entries that no leader had sent"
+        return "follower-appended-request"
+    return "unsent-entries-appended"
 
 
 class LogMatching(Invariant):
@@ -111,20 +118,29 @@ class LogMatching(Invariant):
                 self.checks += 1
                 if first.digest is not None and entry.digest is not None and first.digest != entry.digest:
                     self.report(
-                        f"{event.node} appended entry {entry.index} of term {entry.term} with hash {entry.digest}; "
-                        f"{when.node} had appended the same entry with hash {first.digest}",
+                        (
+                            f"{event.node} appended entry {entry.index} of term {entry.term} with hash ",
+                            Hash(entry.digest),
+                            f"; {when.node} had appended the same entry with hash ",
+                            Hash(first.digest),
+                        ),
                         when,
                         event,
-                        deed="held different entries under the same index and term",
+                        kind="same-position-differs",
+                        at_index=entry.index,
                         mutual=True,
                     )
                 elif before is not None and first_before is not None and before != first_before:
                     self.report(
-                        f"{event.node} appended {entry} after an entry of term {before}; on {when.node} the same entry "
-                        f"follows one of term {first_before}",
+                        (
+                            f"{event.node} appended ",
+                            entry,
+                            f" after an entry of term {before}; on {when.node} the same entry follows one of term "
+                            f"{first_before}",
+                        ),
                         when,
                         event,
-                        deed="appended entries without a matching entry before them",
+                        kind="previous-entry-differs",
                     )
                 elif first_before is None and before is not None:
                     self.entries[position] = (first, before, when)
@@ -158,17 +174,22 @@ class TruncateOnConflict(Invariant):
             self.report(
                 f"{event.node} truncated its log to index {to}, below its commit index {commit}",
                 event,
-                deed="truncated entries below its commit index",
+                kind="truncated-below-commit",
+                at_index=to,
             )
         for index in range(max(to, commit) + 1, (replica.last or 0) + 1):
             known, held = self.cluster.committed.get(index), replica.log.get(index)
             if known and held and held.term == known.entry.term and known.term <= event.state.term:
                 self.report(
-                    f"{event.node} truncated {held} in term {event.state.term} although it had been committed in term "
-                    f"{known.term} (reported by {known.event.node})",
+                    (
+                        f"{event.node} truncated ",
+                        held,
+                        f" in term {event.state.term} although it had been committed in term {known.term} (reported by "
+                        f"{known.event.node})",
+                    ),
                     known.event,
                     event,
-                    deed="truncated committed entries",
+                    kind="truncated-committed",
                 )
                 break
         if replica.log.get(to + 1) is not None:
@@ -182,11 +203,14 @@ class TruncateOnConflict(Invariant):
             return
         if entries[0].index == gone.index and entries[0].term == gone.term:
             self.report(
-                f"{event.node} truncated its log from {gone} on, then appended an entry with the same index and term: "
-                "there was no conflict",
+                (
+                    f"{event.node} truncated its log from ",
+                    gone,
+                    " on, then appended an entry with the same index and term: there was no conflict",
+                ),
                 cut,
                 event,
-                deed="truncated its log without a conflict",
+                kind="truncated-without-conflict",
             )
 
     def _nothing_followed(self, event: TraceEvent, replica: Replica) -> None:
@@ -197,7 +221,7 @@ class TruncateOnConflict(Invariant):
                 "removed entries: there was no conflict",
                 cut,
                 event,
-                deed="truncated its log without a conflict",
+                kind="truncated-without-conflict",
             )
 
     def on_send(self, event: TraceEvent, replica: Replica) -> None:
@@ -253,7 +277,8 @@ class FittingEntriesTaken(Invariant):
                 f"{message['term']}, although its log matched the leader's at index {message['idx']}",
                 request,
                 event,
-                deed="refused entries that fit its log",
+                kind="matching-entries-refused",
+                at_index=message["idx"],
             )
 
     def on_recover(self, event: TraceEvent, replica: Replica) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 
 from capsize.checker.invariants.invariant import Invariant
+from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica, TracedCluster
 
@@ -79,11 +80,14 @@ class ReadIndex(Invariant):
         number, sent = event.x.get("round"), self.rounds_sent.get(event.node)
         if number is not None and sent is not None and sent[0] == state.term and sent[1] >= number:
             self.report(
-                f"{event.node} relied on round {number} to confirm read {rid}, although that round had begun before "
-                "the read arrived",
+                (
+                    f"{event.node} relied on round {number} to confirm ",
+                    Read(rid),
+                    ", although that round had begun before the read arrived",
+                ),
                 sent[2],
                 event,
-                deed="confirmed reads with acknowledgements from before the read arrived",
+                kind="read-with-old-acks",
             )
 
     def on_send(self, event: TraceEvent, replica: Replica) -> None:
@@ -102,23 +106,30 @@ class ReadIndex(Invariant):
             rid = message.get("rid", "")
             asked = self._take(event.node, message["to"], rid) or self._take(event.node, None, rid)
             leads = self.answered.get(event.node, (0, {}))[0] == event.state.term
-            if asked is None and leads and self.can_judge(replica, ("read_index", None)):
+            if asked is None and leads and self.can_check(replica, ("read_index", None)):
                 self.checks += 1
                 self.report(
-                    f"{event.node} confirmed read {rid} for {message['to']} without recording a read index first: no "
-                    "round of acknowledgements had begun after the read arrived",
+                    (
+                        f"{event.node} confirmed ",
+                        Read(rid),
+                        f" for {message['to']} without recording a read index first: no round of acknowledgements had "
+                        "begun after the read arrived",
+                    ),
                     event,
-                    deed="confirmed reads without a new round of acknowledgements",
+                    kind="read-without-round",
                 )
             if asked is not None:
                 self._confirmed(event, replica, asked, message.get("idx"))
                 if asked.state.term != event.state.term:
                     self.report(
-                        f"{event.node} confirmed read {rid} in term {event.state.term} after it had accepted the read "
-                        f"in term {asked.state.term}",
+                        (
+                            f"{event.node} confirmed ",
+                            Read(rid),
+                            f" in term {event.state.term} after it had accepted the read in term {asked.state.term}",
+                        ),
                         asked,
                         event,
-                        deed="confirmed reads in a later term than it had accepted them in",
+                        kind="read-across-terms",
                     )
 
     def _acknowledged(self, event: TraceEvent, replica: Replica) -> None:
@@ -132,7 +143,7 @@ class ReadIndex(Invariant):
                 f"{event.node} acknowledged round {number} of term {event.msg['term']} to {event.msg['to']} before it "
                 f"had received that round; the newest it had received was round {known[1]} of term {known[0]}",
                 event,
-                deed="acknowledged a leader's round before it had received it",
+                kind="round-acked-early",
             )
 
     def on_read_served(self, event: TraceEvent, replica: Replica) -> None:
@@ -144,22 +155,31 @@ class ReadIndex(Invariant):
             self.checks += 1
             if index < word.msg["idx"]:
                 self.report(
-                    f"{event.node} served read {rid} at index {index}; {word.msg['from']} had confirmed it for index "
-                    f"{word.msg['idx']}",
+                    (
+                        f"{event.node} served ",
+                        Read(rid),
+                        f" at index {index}; {word.msg['from']} had confirmed it for index {word.msg['idx']}",
+                    ),
                     word,
                     event,
-                    deed="served reads from an older state than the leader had confirmed",
+                    kind="read-below-confirmed-index",
+                    at_index=index,
                 )
         asked = self._take(event.node, None, rid)
         if event.state.applied is not None:
             self.checks += 1
             if event.state.applied < index:
                 self.report(
-                    f"{event.node} served read {rid} when it had applied entries only up to index "
-                    f"{event.state.applied}; the read index was {index}",
+                    (
+                        f"{event.node} served ",
+                        Read(rid),
+                        f" when it had applied entries only up to index {event.state.applied}; the read index was "
+                        f"{index}",
+                    ),
                     asked,
                     event,
-                    deed="served reads before it had applied everything that they must see",
+                    kind="read-before-apply",
+                    at_index=index,
                 )
         if asked is not None:
             self._confirmed(event, replica, asked, index)
@@ -181,25 +201,33 @@ class ReadIndex(Invariant):
         if index is not None:
             if asked.state.commit is not None and index < asked.state.commit:
                 self.report(
-                    f"{event.node} set the index of read {rid} to {index} although its commit index was already "
-                    f"{asked.state.commit} when the read arrived",
+                    (
+                        f"{event.node} set the index of ",
+                        Read(rid),
+                        f" to {index} although its commit index was already {asked.state.commit} when the read arrived",
+                    ),
                     asked,
                     event,
-                    deed="served reads from an older state than was committed when they arrived",
+                    kind="read-below-commit",
+                    at_index=index,
                 )
             held = replica.term_at(index)
             if held is not None and held < term:
                 self.report(
-                    f"{event.node}, leader of term {term}, set the index of read {rid} to {index}"
-                    f"{f', an entry of term {held},' if index else ''} before it had committed an entry of its "
-                    "own term; its commit index could be out of date",
+                    (
+                        f"{event.node}, leader of term {term}, set the index of ",
+                        Read(rid),
+                        f" to {index}{f', an entry of term {held},' if index else ''} before it had committed an entry "
+                        "of its own term; its commit index could be out of date",
+                    ),
                     asked,
                     event,
-                    deed="chose read indices as a new leader before it had committed an entry of its own term",
+                    kind="read-before-own-term",
+                    at_index=index,
                 )
         cfg, number = asked.state.cfg, asked.x.get("round")
         answered_term, rounds = self.answered.get(event.node, (0, {}))
-        if cfg is None or number is None or answered_term != term or not self.can_judge(replica, ("recv", "AER")):
+        if cfg is None or number is None or answered_term != term or not self.can_check(replica, ("recv", "AER")):
             return
         confirming = [node for node in cfg if node == event.node or rounds.get(node, -1) >= number]
         # The members may have changed in between. Majorities of consecutive configurations overlap, so a majority of
@@ -207,11 +235,14 @@ class ReadIndex(Invariant):
         now = event.state.cfg or cfg
         confirming_now = [node for node in now if node == event.node or rounds.get(node, -1) >= number]
         if len(confirming) < len(cfg) // 2 + 1 and len(confirming_now) < len(now) // 2 + 1:
-            deed = "served" if event.ev == "read_served" else "confirmed"
+            verb = "served" if event.ev == "read_served" else "confirmed"
             self.report(
-                f"{event.node} {deed} read {rid} after only {len(confirming)} of {len(cfg)} servers had confirmed it "
-                f"as leader in round {number}",
+                (
+                    f"{event.node} {verb} ",
+                    Read(rid),
+                    f" after only {len(confirming)} of {len(cfg)} servers had confirmed it as leader in round {number}",
+                ),
                 asked,
                 event,
-                deed="served reads before a majority had confirmed it as leader",
+                kind="read-without-majority",
             )

@@ -48,10 +48,10 @@ class RefusedForGood(Invariant):
             self.left.remove((entry, refusal))
             if committed.entry.term == entry.term:
                 self.report(
-                    f"{refusal.node} refused a client's request, but the request was committed as {entry}",
+                    (f"{refusal.node} refused a client's request, but the request was committed as ", entry),
                     committed.event,
                     refusal,
-                    deed="refused requests that were committed all the same",
+                    kind="refused-request-committed",
                 )
 
     def on_client_submit(self, event: TraceEvent, replica: Replica) -> None:
@@ -77,5 +77,5 @@ class RefusedForGood(Invariant):
                 "refused",
                 refusal,
                 event,
-                deed="appended requests that had already been refused",
+                kind="refused-request-appended",
             )

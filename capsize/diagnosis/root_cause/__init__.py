@@ -2,9 +2,9 @@
 
     tell(verdict) -> Story        story.sentence, story.chapters
 
-A chapter begins with the earliest broken rule that can explain others; they `follow` from it if they came later, the
-rule can cause them (`consequences`), and a node of the chapter took part. Anomalies that only clients saw, without an
-observed rule, are grouped by what their wrong answers have in common (`answers`). Each sentence states what the
+A chapter begins with the earliest violation that can explain others; they `follow` from it if they came later, it
+can cause them (`consequences`), and a node of the chapter took part. Anomalies that only clients saw, without an
+observed violation, are grouped by what their wrong answers have in common (`answers`). Each sentence states what the
 evidence shows, never what may lie behind it.
 """
 
@@ -13,27 +13,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import product
-from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import sentence
+from capsize.diagnosis import legacy
 from capsize.diagnosis.root_cause.answers import what_clients_saw
 from capsize.diagnosis.root_cause.consequences import DISKS, ENDS, READS, STOPPED, can_cause
-from capsize.diagnosis.root_cause.parts import in_plain_words, with_short_keys
+from capsize.diagnosis.root_cause.parts import plain_reasons, with_short_keys
+from capsize.diagnosis.root_cause.violations import Violation, describe, with_phrases
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.text.joining import joined
 
 MAX_NAMED = 3
 """Nodes named in a sentence; of more, their number is given."""
-BEFORE = ", after it had "
-"""What a node had done before it broke a rule follows these words in its deed."""
-PLURALS = (
-    ("its own disk", "their own disks"), ("its disk", "their disks"), ("its log", "their logs"), ("its ", "their "),
-    ("it had", "they had"), ("it was not leader", "they were not leaders"),
-    ("when it applied", "when they applied"), ("confirmed it as leader", "confirmed them as leaders"),
-    ("as a follower", "as followers"), ("as a new leader", "as new leaders"), ("became leader", "became leaders"),
-)  # fmt: skip
-"""What changes in a deed if several nodes did it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,21 +72,21 @@ def tell(verdict: Verdict) -> Story:
     anomalies = verdict.anomalies
     left = set(range(len(anomalies)))
     chapters: list[Chapter] = []
-    groups = _by_deed(verdict)
-    for (_, deed), places in groups:
-        if places[0] not in left:  # it follows from an earlier breach
+    groups = _by_violation(verdict)
+    for (_, violation), indices in groups:
+        if indices[0] not in left:  # it follows from an earlier violation
             continue
-        left -= {*places}
-        causes = tuple(anomalies[place] for place in places)
-        doers = _doers(verdict, deed, causes)
-        follow = _consequences(anomalies, causes, left, doers)
-        again = {place for _, others in groups if others[0] in follow for place in others}
-        follow += [place for place in sorted(again) if place not in follow]
+        left -= {*indices}
+        causes = tuple(anomalies[index] for index in indices)
+        offenders = _offenders(verdict, violation, causes)
+        follow = _consequences(anomalies, causes, left, offenders)
+        again = {index for _, others in groups if others[0] in follow for index in others}
+        follow += [index for index in sorted(again) if index not in follow]
         left -= {*follow}
-        effects = tuple(anomalies[place] for place in follow)
-        chapters.append(Chapter(_sentence(verdict, deed, causes[0], doers), causes, effects))
+        effects = tuple(anomalies[index] for index in follow)
+        chapters.append(Chapter(_sentence(verdict, violation, causes[0], offenders), causes, effects))
     chapters.sort(key=lambda chapter: not chapter.follow)  # stable: otherwise the earlier comes first
-    seen = [anomalies[place] for place in sorted(left)]
+    seen = [anomalies[index] for index in sorted(left)]
     chapters += [Chapter(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
     chapters = _crashes_in_time(chapters)
     return Story(tuple(chapters), chapters[0].sentence if chapters else _without_anomalies(verdict))
@@ -106,8 +98,8 @@ def _crashes_in_time(chapters: Sequence[Chapter]) -> list[Chapter]:
     for crash in chapters:
         if crash.lead.name in ENDS and (crashed_s := _began_s(crash)) is not None:
             earlier = [
-                place
-                for place, other in enumerate(ordered)
+                index
+                for index, other in enumerate(ordered)
                 if other.lead.name not in (*ENDS, *STOPPED) and (_began_s(other) or crashed_s) < crashed_s
             ]
             if earlier and earlier[0] > ordered.index(crash):
@@ -133,13 +125,13 @@ def _readable(anomaly: Anomaly) -> Anomaly:
 
 def opening_with(story: Story, finding: str) -> Story:
     """Return the story with the first anomaly of a finding's name at its beginning; unchanged if it has none."""
-    for is_cause, (place, chapter) in product((True, False), enumerate(story.chapters)):
+    for is_cause, (index, chapter) in product((True, False), enumerate(story.chapters)):
         group = chapter.shown_by if is_cause else chapter.follow
         found = next((anomaly for anomaly in group if _is_finding(anomaly, finding)), None)
         if found is None:
             continue
         group = (found, *(anomaly for anomaly in group if anomaly is not found))
-        others = story.chapters[:place] + story.chapters[place + 1 :]
+        others = story.chapters[:index] + story.chapters[index + 1 :]
         if not is_cause:
             return Story((replace(chapter, follow=group), *others), first_sentence(found), found)
         text = chapter.sentence if chapter.sums_up else first_sentence(found)
@@ -157,32 +149,33 @@ def _is_finding(anomaly: Anomaly, finding: str) -> bool:
 
 def first_sentence(anomaly: Anomaly) -> str:
     """Return what an anomaly says of itself, fit for a headline."""
-    return in_plain_words(anomaly.because[0], anomaly) if anomaly.because else f"{anomaly.name.replace('-', ' ')}."
+    return next(iter(plain_reasons(anomaly)), f"{anomaly.name.replace('-', ' ')}.")
 
 
 def in_order(verdict: Verdict) -> Verdict:
     """Return `verdict` with its anomalies in the order of its story, and with the story's sentence as `cause`."""
+    verdict = with_phrases(verdict)
     story = tell(verdict)
     anomalies = story.order if len(verdict.anomalies) > 1 else verdict.anomalies
     return replace(verdict, anomalies=anomalies, cause=story.sentence or None)
 
 
-def _by_deed(verdict: Verdict) -> list[tuple[tuple[str, str], list[int]]]:
-    """Return the anomalies that nodes showed, by name and deed, the earliest first."""
+def _by_violation(verdict: Verdict) -> list[tuple[tuple[str, Violation], list[int]]]:
+    """Return the anomalies that nodes showed, by name and violation, the earliest first."""
     anomalies = verdict.anomalies
-    groups: dict[tuple[str, str], list[int]] = {}
-    for place, anomaly in enumerate(anomalies):
+    groups: dict[tuple[str, Violation], list[int]] = {}
+    for index, anomaly in enumerate(anomalies):
         if not anomaly.operations or anomaly.name in DISKS:
-            groups.setdefault((anomaly.name, _deed_of(verdict, anomaly)), []).append(place)
-    for places in groups.values():
-        places.sort(key=lambda place: _when(anomalies[place]))
+            groups.setdefault((anomaly.name, _violation_of(verdict, anomaly)), []).append(index)
+    for indices in groups.values():
+        indices.sort(key=lambda index: _when(anomalies[index]))
 
-    def first(item: tuple[tuple[str, str], list[int]]) -> tuple[float, float, int]:
-        (name, _), places = item
-        # Two rules can be broken by one event; the one that can cause the other comes first.
-        others = [other for (other, _), theirs in groups.items() if _same_event(anomalies, places[0], theirs[0])]
+    def first(item: tuple[tuple[str, Violation], list[int]]) -> tuple[float, float, int]:
+        (name, _), indices = item
+        # One event can violate two invariants; the one that can cause the other comes first.
+        others = [other for (other, _), theirs in groups.items() if _same_event(anomalies, indices[0], theirs[0])]
         causes = sum(can_cause(other, name, by_clients=False) for other in others if other != name)
-        return (*_when(anomalies[places[0]]), causes)
+        return (*_when(anomalies[indices[0]]), causes)
 
     return sorted(groups.items(), key=first)
 
@@ -192,7 +185,7 @@ def _same_event(anomalies: Sequence[Anomaly], one: int, other: int) -> bool:
 
 
 def _when(anomaly: Anomaly) -> tuple[float, float]:
-    """Return the place of an anomaly in time: its event in causal order if the traces show it, else its time."""
+    """Return when an anomaly happened: its event in causal order if the traces show it, else its time."""
     event, at_s = anomaly.details.get("event"), anomaly.details.get("at_s")
     return (
         float(event) if isinstance(event, int) else float("inf"),
@@ -208,25 +201,25 @@ def _nodes(anomaly: Anomaly) -> set[str]:
 
 
 def _consequences(
-    anomalies: Sequence[Anomaly], causes: Sequence[Anomaly], left: Iterable[int], doers: set[str]
+    anomalies: Sequence[Anomaly], causes: Sequence[Anomaly], left: Iterable[int], offenders: set[str]
 ) -> list[int]:
     """Return the anomalies of `left` that can follow from the first of `causes`, in the order of time."""
     first = causes[0]
-    concerned = doers | {node for cause in causes for node in _nodes(cause)}
+    concerned = offenders | {node for cause in causes for node in _nodes(cause)}
     follow: list[int] = []
-    for place in sorted(left, key=lambda place: _when(anomalies[place])):
-        effect = anomalies[place]
+    for index in sorted(left, key=lambda index: _when(anomalies[index])):
+        effect = anomalies[index]
         by_clients = bool(effect.operations) and effect.name not in DISKS
         if not can_cause(first.name, effect.name, by_clients=by_clients) or not _later(first, effect):
             continue
-        if first.name in READS and by_clients:  # it harms only the answers of the nodes that broke the rule
+        if first.name in READS and by_clients:  # it harms only the answers of the offending nodes
             wrong = effect.details.get("wrong")
             nodes = {wrong.get("node")} if isinstance(wrong, Mapping) else _nodes(effect)
-            if not nodes & doers:
+            if not nodes & offenders:
                 continue
         elif not _nodes(effect) & concerned and _nodes(effect):
             continue
-        follow.append(place)
+        follow.append(index)
         concerned |= _nodes(effect) if not by_clients else set()
     return follow
 
@@ -244,47 +237,42 @@ def _later(cause: Anomaly, effect: Anomaly) -> bool:
 # --- sentences ---
 
 
-def _deed_of(verdict: Verdict, anomaly: Anomaly) -> str:
-    """Return what the node did. What happened before is left out if others broke the rule in the same way without it.
-
-    Then "after it had received late pre-votes" is no cause.
-    """
-    deed = str(anomaly.details.get("deed", ""))
-    core = deed.partition(BEFORE)[0]
-    same = {other for other in _nodes_by_deed(verdict, anomaly) if other.partition(BEFORE)[0] == core}
-    return core if len(same | {deed}) > 1 else deed
+def _violation_of(verdict: Verdict, anomaly: Anomaly) -> Violation:
+    """Return what the node did. What came before is left out if other nodes did the same without it: it is no cause."""
+    facts = legacy.facts_of(anomaly)
+    before = {facts.after, *(counted.text("after") or None for counted in _counted(verdict, anomaly, facts.kind))}
+    error = JsonObject(anomaly.details).text("error") if facts.kind else None
+    return Violation(facts.kind, facts.after if len(before) == 1 else None, error or None)
 
 
-def _nodes_by_deed(verdict: Verdict, anomaly: Anomaly) -> Mapping[str, Mapping[str, int]]:
-    """Return for each deed that broke the anomaly's rule how often each node did it."""
-    figures: Any = verdict.figures.get("raft-invariants", verdict.figures)
-    counted: Any = figures.get("deeds") or {}
-    by_deed: Mapping[str, Mapping[str, int]] = counted.get(str(anomaly.details.get("invariant"))) or {}
-    return by_deed
+def _invariant_figures(verdict: Verdict) -> JsonObject:
+    return JsonObject.of(verdict.figures.get("raft-invariants", dict(verdict.figures)))
 
 
-def _doers(verdict: Verdict, deed: str, causes: Sequence[Anomaly]) -> set[str]:
-    """Return the nodes that broke the rule: more than the anomalies name, because only the first few are kept."""
-    by_deed = _nodes_by_deed(verdict, causes[0])
-    nodes = {
-        str(node)
-        for other, by_node in by_deed.items()
-        if deed in (other, other.partition(BEFORE)[0])
-        for node in by_node
-    }
-    if nodes:
-        return nodes
-    details = [cause.details for cause in causes]
-    return {str(node) for each in details for node in (each.get("nodes") or [each.get("node")]) if node is not None}
+def _counted(verdict: Verdict, anomaly: Anomaly, kind: str | None) -> list[JsonObject]:
+    """Return the checker's counts of all violations of this kind of the anomaly's invariant."""
+    figures = _invariant_figures(verdict)
+    counts = legacy.violations_in(figures) if anomaly.facts is None else figures.children("violations")
+    invariant = anomaly.details.get("invariant")
+    return [counted for counted in counts if (counted.get("invariant"), counted.get("kind")) == (invariant, kind)]
 
 
-def _sentence(verdict: Verdict, deed: str, first: Anomaly, doers: set[str]) -> str:
-    """Return what the nodes did, in one sentence; without a deed, what the first anomaly says."""
-    if not deed or not doers:
+def _offenders(verdict: Verdict, violation: Violation, causes: Sequence[Anomaly]) -> set[str]:
+    """Return the offending nodes: more than the anomalies name, because a checker keeps only the first few."""
+    nodes = {node for counted in _counted(verdict, causes[0], violation.kind) for node in counted.child("nodes")}
+    return nodes or {node for cause in causes for node in legacy.facts_of(cause).nodes}
+
+
+def _sentence(verdict: Verdict, violation: Violation, first: Anomaly, offenders: set[str]) -> str:
+    """Return what the nodes did, in one sentence; for an unknown kind, what the first anomaly says."""
+    if first.facts is None and violation.kind:
+        predicate: str | None = legacy.describe(violation.kind, violation.after, len(offenders))
+    else:
+        predicate = describe(violation, len(offenders))
+    if predicate is None or not offenders:
         return first_sentence(first)
-    figures: Any = verdict.figures.get("raft-invariants", verdict.figures)
-    every = {*map(str, figures.get("nodes") or ())}
-    return sentence(f"{subject(doers, every)} {in_plural(deed) if len(doers) > 1 else deed}")
+    every = set(_invariant_figures(verdict).texts("nodes"))
+    return sentence(f"{subject(offenders, every)} {predicate}")
 
 
 def subject(nodes: set[str], every: set[str]) -> str:
@@ -298,17 +286,6 @@ def subject(nodes: set[str], every: set[str]) -> str:
     if len(nodes) <= MAX_NAMED:
         return joined(sorted(nodes))
     return f"{len(nodes)} of {len(every)} nodes" if every else f"{len(nodes)} nodes"
-
-
-def in_plural(deed: str) -> str:
-    """Return a deed of one node as that of several.
-
-    >>> in_plural("acknowledged entries before they were on its disk")
-    'acknowledged entries before they were on their disks'
-    """
-    for one, several in PLURALS:
-        deed = deed.replace(one, several)
-    return deed
 
 
 def _without_anomalies(verdict: Verdict) -> str:

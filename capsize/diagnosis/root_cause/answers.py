@@ -40,7 +40,7 @@ SEEN: Mapping[str, tuple[str, str]] = {
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Wrong:
-    """One anomaly with the answer that its argument accuses; fields are "" or None where no answer is accused."""
+    """One anomaly with the answer that it proves wrong; fields are "" or None if it singles out no answer."""
 
     anomaly: Anomaly
     f: str
@@ -149,12 +149,12 @@ def _by_role(group: Sequence[Wrong], what: str, *, lost: bool) -> str:
     one_term = len({(wrong.node, wrong.term) for wrong in group}) == 1
     if first.replaced and len({wrong.replaced for wrong in group}) == 1:
         verb = "acknowledged" if lost else "kept answering" if several else "answered"
-        deed = f"{verb} {what} as leader of term {first.term}"
-        return f"{first.node} {deed} while {first.leader} led term {first.led}."
+        did = f"{verb} {what} as leader of term {first.term}"
+        return f"{first.node} {did} while {first.leader} led term {first.led}."
     if not lost and all(wrong.after for wrong in group) and one_term:
         term, node = max(filter(None, (wrong.after for wrong in group)))
-        deed = f"{'kept answering' if several else 'answered'} {what} in term {first.term}"
-        return f"{first.node} {deed} after {node} had answered in term {term}."
+        did = f"{'kept answering' if several else 'answered'} {what} in term {first.term}"
+        return f"{first.node} {did} after {node} had answered in term {term}."
     if not lost and all(wrong.through for wrong in group) and one_term:
         asked = joined(sorted({wrong.through for wrong in group}))
         with_old = ("with old values" if several else "with an old value") if first.anomaly.name == "stale-read" else ""

@@ -7,48 +7,10 @@ and of every later one.
 
 from __future__ import annotations
 
-STAGES = (
-    (  # what a node owes to others
-        "promised-before-durable",
-        "acknowledged-before-durable",
-        "forgot-a-promise",
-        "term-forgotten",
-        "voted-twice",
-        "vote-before-durable",
-        "vote-for-a-stale-log",
-        "ran-backwards",
-        "ignored-a-newer-term",
-        "unsafe-membership-change",
-    ),
-    ("elected-without-a-majority", "two-leaders-in-a-term", "leader-of-the-past"),
-    (  # logs
-        "logs-do-not-match",
-        "term-fell-in-log",
-        "leader-rewrote-its-log",
-        "truncated-without-conflict",
-        "committed-without-a-majority",
-        "committed-an-old-term-by-counting",
-        "leader-lacks-committed-entry",
-        "committed-logs-differ",
-        "commit-went-back",
-    ),
-    (  # data
-        "applied-before-committed",
-        "applied-out-of-order",
-        "applied-different-entries",
-        "request-applied-twice",
-        "refused-request-appended",
-        "state-machines-differ",
-        "diverged-replicas",
-        "replica-left-behind",
-        "reported-corruption",
-        "crashed",
-        "node-stopped-itself",
-    ),
-)
-STAGE_OF = {name: stage for stage, names in enumerate(STAGES) for name in names}
+from capsize.diagnosis.catalog import Stage, stage_of
+
 READS = frozenset({"unsafe-read", "lease-broken"})
-"""Rules for reads. Breaking them makes answers old, and harms nothing else."""
+"""Invariants of reads. Violating them makes answers old, and harms nothing else."""
 DISKS = frozenset({"acknowledged-before-durable"})
 """What the nodes' disks show. These anomalies name a client's write, but are causes, not wrong answers."""
 STOPS = frozenset({"refused-an-electable-candidate", "refused-what-fits"})
@@ -63,7 +25,7 @@ BACKWARDS = frozenset({("applied-before-committed", "promised-before-durable")})
 
 def blames_servers(name: str) -> bool:
     """Return whether the servers' own disks, logs or traces show this anomaly, and it explains wrong answers."""
-    return name in READS or (name in STAGE_OF and name not in (*ENDS, "request-applied-twice"))
+    return name in READS or (stage_of(name) is not None and name not in (*ENDS, "request-applied-twice"))
 
 
 def can_cause(cause: str, effect: str, *, by_clients: bool) -> bool:
@@ -76,11 +38,12 @@ def can_cause(cause: str, effect: str, *, by_clients: bool) -> bool:
     """
     if cause in READS:
         return effect in READS or (by_clients and effect not in LOSSES)
+    stage = stage_of(cause)
     if cause in STOPS or effect in STOPPED:
-        return effect in STOPPED and (cause in STOPS or STAGE_OF.get(cause, 9) < 2 or cause in ENDS)
-    if cause not in STAGE_OF:
+        return effect in STOPPED and (cause in STOPS or cause in ENDS or stage in (Stage.PROMISES, Stage.ELECTIONS))
+    if stage is None:
         return False
-    if by_clients:
+    if by_clients or (cause, effect) in BACKWARDS:
         return True
-    stage = STAGE_OF.get(effect, 1 if effect in READS else -1)
-    return stage >= STAGE_OF[cause] or (cause, effect) in BACKWARDS
+    effect_stage = Stage.ELECTIONS if effect in READS else stage_of(effect)
+    return effect_stage is not None and effect_stage >= stage

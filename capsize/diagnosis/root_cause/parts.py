@@ -1,4 +1,4 @@
-"""The parts of a sentence about an anomaly. Verdicts hold plain text; only this module takes it apart."""
+"""Typography of sentences: the parts that become links ("#7", "1.250 s"), and long keys. It decides nothing."""
 
 from __future__ import annotations
 
@@ -8,13 +8,12 @@ from string import ascii_uppercase
 from typing import NamedTuple
 
 from capsize.checker.models.model import plain
-from capsize.history.json_object import JsonObject
+from capsize.diagnosis.legacy import facts_of
 from capsize.history.operation import Value
 from capsize.history.verdict import Anomaly
 from capsize.text.graphemes import middle_out
 
 LONGEST_KEY = 60
-_TWO_STATES = re.compile(r"^(\S+) had state hash (\w+) after it applied index (\d+); (\S+) had (\w+) at")
 _ENDLESS = re.compile(r"\S{400,}")
 
 _PART = re.compile(
@@ -70,32 +69,17 @@ def with_short_keys(sentence: str, anomalies: Iterable[Anomaly]) -> str:
     return _ENDLESS.sub(lambda match: short_key(match[0]), sentence)
 
 
-def _earlier_first(sentence: str) -> str:
-    """Return the checker's sentence about two state hashes with the one that it saw first at the beginning."""
-    return _TWO_STATES.sub(r"\4 had state hash \5 after it applied index \3; \1 had \2 at", sentence)
-
-
 def hash_names(anomaly: Anomaly) -> dict[str, str]:
-    """Return a letter for each hash of a state or an entry that the anomaly's first sentence has, in their order."""
-    events = [JsonObject(event) for event in anomaly.events]
-    hashes = {item.text("h") for event in events for item in (event, *event.children("e"))}
-    words = re.findall(r"\w+", _earlier_first(anomaly.because[0])) if anomaly.because else []
-    named = (word for word in words if word.startswith("0x") or (word in hashes and len(word) >= 8))
-    return dict(zip(dict.fromkeys(named), ascii_uppercase, strict=False)) if "invariant" in anomaly.details else {}
+    """Return the letter that stands for each hash in the anomaly's summary."""
+    return dict(zip(facts_of(anomaly).hashes, ascii_uppercase, strict=False))
+
+
+def plain_reasons(anomaly: Anomaly) -> tuple[str, ...]:
+    """Return the reasons of an anomaly, with its summary instead of the first one if it has a summary."""
+    summary = facts_of(anomaly).summary
+    return (with_short_keys(summary, [anomaly]), *anomaly.because[1:]) if summary else anomaly.because
 
 
 def in_plain_words(sentence: str, anomaly: Anomaly) -> str:
-    """Return a sentence about a broken rule without the rule and the ids of reads, and with letters for hashes.
-
-    >>> because = "n1 applied entry 5 (0xa1); n2 had applied entry 5 (0xb2)."
-    >>> in_plain_words(because, Anomaly("x", (because,), details={"invariant": "I10"}))
-    'n1 applied entry 5 (content A); n2 had applied entry 5 (content B).'
-    """
-    names, sentence = hash_names(anomaly), _earlier_first(sentence)
-    for digest, letter in names.items():
-        sentence = sentence.replace(f" ({digest})", f" (content {letter})" if len(names) > 1 else "")
-        sentence = re.sub(rf"\b{digest}\b", letter, sentence)
-    for event in map(JsonObject, anomaly.events):
-        if request := event.child("x").text("rid") or event.child("msg").text("rid"):
-            sentence = sentence.replace(f" read {request} ", " a read ")
-    return without_rule(sentence)
+    """Return one of the anomaly's reasons as `plain_reasons` has it."""
+    return plain_reasons(anomaly)[0] if (sentence,) == anomaly.because[:1] else sentence

@@ -35,7 +35,7 @@ class Match:
 
     `judge` is the model that must find them impossible: it allows at least what the history's own model allows.
     `beside` are operations that are shown with them and prove nothing by themselves. `wrong` is the answer that the
-    argument accuses: an old value, or the "ok" to a change that was lost; None if it could be one of several.
+    argument proves wrong: an old value, or the "ok" to a change that was lost; None if it could be one of several.
     """
 
     name: str
@@ -44,6 +44,8 @@ class Match:
     judge: Model[Any]
     beside: tuple[Operation, ...] = ()
     wrong: Operation | None = None
+    either_read: bool = False
+    """Whether the first sentence names two reads, and the history does not prove which of them is stale."""
 
 
 @dataclass(frozen=True)
@@ -83,10 +85,13 @@ class Case:
         *remarks: str,
         beside: Sequence[Operation] = (),
         wrong: Operation | None = None,
+        either_read: bool = False,
     ) -> Match:
         """Return a match in the usual form: `summary`, all its operations and their order, then the `remarks`."""
         shown = {item.shown.identity: item for item in (*as_they_are(beside), *proof[0])}
-        return Match(name, [summary, *self.account(shown.values()), *remarks], *proof, tuple(beside), wrong)
+        return Match(
+            name, [summary, *self.account(shown.values()), *remarks], *proof, tuple(beside), wrong, either_read
+        )
 
     # --- sentences ---
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from capsize.checker.explain.anomalies.case import Before, Case, Match, Proof, by_call, ends_before, may_lie_between
 from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger, Read
-from capsize.checker.explain.anomalies.phrases import STALE, VERBS, clients, name, quoted, times
+from capsize.checker.explain.anomalies.phrases import VERBS, clients, name, quoted, times
 from capsize.checker.explain.anomalies.sources import from_nowhere
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.minimize.ddmin import Item
@@ -123,7 +123,7 @@ class Container:
             summary = f"{case.opening(known)}, but {_missed_by(misses, visible_before=bool(later))}."
             sentences += [f"Before that, {value} was visible: {case.describe(op)}." for op in entry.seen[-1:]]
         else:
-            earlier = f"{name(known)} had {self.added if is_put else 'already seen'} it{STALE if is_open else ''}"
+            earlier = f"{name(known)} had {self.added if is_put else 'already seen'} it"
             summary = f"{case.opening(read, f'did not find {value}')}, but {earlier}."
             again = [op for op in later if not ends_before(op, read)][:1]
             sentences += [f"{value} was not lost: {case.describe(op)}." for op in again]
@@ -131,19 +131,20 @@ class Container:
             sentences += case.fate(known, None if lost else read.return_ns)
         proof = self.proof([known, read, *(() if is_put else entry.puts)], entry)
         anomaly, wrong = ("lost-element", known) if lost else ("stale-read", None if is_open else read)
-        return case.match(anomaly, summary, proof, *sentences, wrong=wrong)
+        return case.match(anomaly, summary, proof, *sentences, wrong=wrong, either_read=is_open and not lost)
 
     def still_there(self, entry: Entry, absence: Operation, read: Operation, puts: Sequence[Operation]) -> Match:
         """Argue that `read` shows an element that `absence` had taken out or found missing; `puts` had added it."""
         value, is_taken = quoted(entry.value), absence in entry.takes
         # A read that lacks it may itself be older than the add.
-        earlier = f"{VERBS[absence.f][1]} it" if is_taken else f"already found it missing{STALE}"
+        earlier = f"{VERBS[absence.f][1]} it" if is_taken else "already found it missing"
         return self.case.match(
             "stale-read",
             f"{self.case.opening(read, f'found {value}')}, but {name(absence)} had {earlier}.",
             self.proof([*puts, absence, read], entry),
             f"No client can have {self.added} {value} between the two.",
             wrong=read if is_taken else None,
+            either_read=not is_taken,
         )
 
     def diverged(

@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from capsize.checker.explain.anomalies.case import Case, Match, Proof, by_call, ends_before, returned
-from capsize.checker.explain.anomalies.phrases import STALE, counted
+from capsize.checker.explain.anomalies.phrases import counted
 from capsize.checker.explain.effects import READS
 from capsize.checker.explain.transitions import Transition, as_transitions, proof_by_transitions
 from capsize.checker.models import Counter, KeyValue, Model
@@ -127,10 +127,11 @@ def _explain(case: Case, initial: int, increments: Increments, counting: Sequenc
     # If all changes since the beginning explain the later answer, the earlier one was too low, not the later too high.
     fits_whole = too_much and only_grows and not _between(case, initial, None, end).excess
     behind = start if fits_whole and start is not None and start.f in READS else None
+    either_read = False
     if at_end < origin and not counting:
         # If a counter can fall, the earlier answer may be the old one.
-        doubt = "" if only_grows or start is None or start.f not in READS else STALE
-        anomaly, first = "stale-read", f"{opening}, but the counter had already been at {origin}{doubt}."
+        either_read = not only_grows and start is not None and start.f in READS
+        anomaly, first = "stale-read", f"{opening}, but the counter had already been at {origin}."
     elif behind is not None:
         anomaly = "stale-read"
         had = f"{at_end - bound + origin} or more"
@@ -170,7 +171,7 @@ def _explain(case: Case, initial: int, increments: Increments, counting: Sequenc
     if not too_much and acknowledged:
         because += case.fate(acknowledged[-1], end.return_ns)
     wrong = (behind or end) if anomaly == "stale-read" and only_grows else None
-    return Match(anomaly, because, *_proof(initial, increments, counting), beside, wrong)
+    return Match(anomaly, because, *_proof(initial, increments, counting), beside, wrong, either_read)
 
 
 def _failed(case: Case, increments: Increments) -> list[Operation]:

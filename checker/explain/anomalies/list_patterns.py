@@ -10,7 +10,7 @@ from typing import Any
 from capsize.checker.explain.anomalies.case import Before, Case, Match, by_call, ends_before, may_lie_between
 from capsize.checker.explain.anomalies.containers import MAX_COMPARED, Container, contradicted
 from capsize.checker.explain.anomalies.ledger import PUTS, Entry, Ledger
-from capsize.checker.explain.anomalies.phrases import STALE, name, quoted, times
+from capsize.checker.explain.anomalies.phrases import name, quoted, times
 from capsize.checker.explain.effects import READS
 from capsize.checker.models import AppendOnlyList, Inconsistent, KeyValue, Model
 from capsize.checker.models.model import plain, same, typed
@@ -84,11 +84,16 @@ def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
             value = quoted(entry.value)
             found = f"found {value} {times(now[entry])}" if entry in now else f"did not find {value}"
             seen = f"seen it {times(was[entry])}" if entry in now else "seen it"
-            doubt = STALE if resets else ""  # then the earlier read may be older than a reset
-            summary = f"{items.case.opening(read.op, found)}, but {name(before)} had already {seen}{doubt}."
+            either_read = bool(resets)  # then the earlier read may be older than a reset
+            summary = f"{items.case.opening(read.op, found)}, but {name(before)} had already {seen}."
             proof = items.proof([before, read.op], entry, judge=OnlyGrows())
             return items.case.match(
-                "stale-read", summary, proof, beside=_only_appends(entry), wrong=None if resets else read.op
+                "stale-read",
+                summary,
+                proof,
+                beside=_only_appends(entry),
+                wrong=None if resets else read.op,
+                either_read=either_read,
             )
     return None
 

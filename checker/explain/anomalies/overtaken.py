@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from capsize.checker.explain.anomalies.case import Case, Match, Proof, ends_before, returned
-from capsize.checker.explain.anomalies.phrases import STALE, client, counted, server, short
+from capsize.checker.explain.anomalies.phrases import client, counted, server, short
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.effects import READS, observed, written
 from capsize.history.operation import Operation
@@ -127,7 +127,7 @@ def _stale_read(case: Case, overtaken: Overtaken, proof: Proof) -> Match:
     replaced = overtaken.replaced
     wrong: Operation | None = read
     if seen and overtaken.before and not (overtaken.order or newer_term or _lags(read, after)):
-        replaced, wrong = f"{client(seen)} had already read {new} in its place{STALE}", None
+        replaced, wrong = f"{client(seen)} had already read {new} in its place", None
     because = [
         f"{case.opening(read, f'read {old}')}, but {replaced}.",
         *_course(case, overtaken, replaced),
@@ -136,7 +136,7 @@ def _stale_read(case: Case, overtaken: Overtaken, proof: Proof) -> Match:
     if nodes := sorted({op.node for op in _saw(case, after) if op.node}):
         because.append(f"{new} was seen on {', '.join(nodes)}.")
     because += [*_behind(read, after), *case.fate(after, read.return_ns)]
-    return Match("stale-read", because, *proof, overtaken.beside, wrong)
+    return Match("stale-read", because, *proof, overtaken.beside, wrong, either_read=wrong is None)
 
 
 def _course(case: Case, overtaken: Overtaken, replaced: str) -> list[str]:

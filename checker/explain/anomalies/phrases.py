@@ -18,8 +18,6 @@ VERBS: Mapping[str, tuple[str, str, str]] = {
     "acquire": ("acquire", "acquired", "on"), "release": ("release", "released", "on"),
 }  # fmt: skip
 """Infinitive, past tense, and the preposition before a key."""
-STALE = ", so one of the two reads is stale"
-"""The end of a sentence about two reads if the history does not prove which of them is wrong."""
 LONGEST = 80
 """Characters of a value in a sentence; the middle of a longer one is left out."""
 MAX_LISTED = 12

@@ -19,7 +19,7 @@ from capsize.checker.explain.anomalies.case import (
     may_lie_between,
     returned,
 )
-from capsize.checker.explain.anomalies.phrases import STALE, bare, clients, name, short, times
+from capsize.checker.explain.anomalies.phrases import bare, clients, name, short, times
 from capsize.checker.explain.transitions import Transition, as_transitions, proof_by_transitions, reading
 from capsize.checker.models import Model, MultiRegister
 from capsize.checker.models.model import same, typed
@@ -107,7 +107,7 @@ def _explain_came_back(
     newer = [op for op in key.writers(register, left, but=(read,)) if op.call < returned(proof)]
     # A read proves the order only if what it found was certainly written after the old value.
     certain = changed or (bool(newer) and all(ends_before(op, other) for op in earlier for other in newer))
-    summary = f"{case.opening(read, f'{verb} {old}{of}')}, but {name(proof)} had {did}{'' if certain else STALE}."
+    summary = f"{case.opening(read, f'{verb} {old}{of}')}, but {name(proof)} had {did}."
     last = [max(earlier, key=returned)] if earlier else []
     remarks = [f"No other operation can have written {old} again between the two."]
     if earlier:
@@ -129,6 +129,7 @@ def _explain_came_back(
         *remarks,
         beside=last if changed else [*last, *newer[-1:]],
         wrong=wrong,
+        either_read=not certain,
     )
 
 

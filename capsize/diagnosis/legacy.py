@@ -1,0 +1,110 @@
+"""The reader of old verdicts, which have sentences instead of facts. Only this module parses a checker's sentences.
+
+The wording here is that of the releases that wrote these verdicts. Do not adapt it to today's checkers.
+"""
+
+from __future__ import annotations
+
+import re
+from string import ascii_uppercase
+
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Anomaly, Facts
+
+_AFTER = ", after it had "
+_TWO_STATES = re.compile(r"^(\S+) had state hash (\w+) after it applied index (\d+); (\S+) had (\w+) at")
+_INVARIANT = re.compile(r" \(breaks I\d+, [^\n]*\)(?=\.$)")
+_TIME = re.compile(r"\b(\d{1,9}\.\d{3}) s\b(?! before (?:the load|#))")
+_PLURALS = {
+    "its own disk": "their own disks",
+    "its disk": "their disks",
+    "its log": "their logs",
+    "its ": "their ",
+    "it had": "they had",
+    "it was not leader": "they were not leaders",
+    "when it applied": "when they applied",
+    "confirmed it as leader": "confirmed them as leaders",
+    "as a follower": "as followers",
+    "as a new leader": "as new leaders",
+    "became leader": "became leaders",
+}
+
+
+def facts_of(anomaly: Anomaly) -> Facts:
+    """Return the facts of an anomaly. If it has none, return what its details show, and its sentence if it is old.
+
+    In an old anomaly, `kind` and `after` are the two halves of the phrase in its detail "deed": see `describe`.
+    """
+    if anomaly.facts is not None:
+        return anomaly.facts
+    details = JsonObject(anomaly.details)
+    kind, after = _split(details.text("deed"))
+    first = next(iter(anomaly.because), "")
+    at_s = details.number("at_s")
+    if at_s is None and anomaly.name == "crashed" and (time := _TIME.search(first)):
+        at_s = float(time[1])
+    letters = _letters(first, anomaly) if "invariant" in details else {}
+    cites_invariant = "invariant" in details or anomaly.name.startswith("library-")
+    return Facts(
+        kind=kind,
+        after=after,
+        nodes=tuple(node for node in details.texts("nodes") or [details.text("node")] if node),
+        time_ns=None if at_s is None else round(at_s * 1e9),
+        summary=_summary(first, letters, anomaly) if cites_invariant else None,
+        hashes=tuple(letters),
+    )
+
+
+def violations_in(figures: JsonObject) -> list[JsonObject]:
+    """Return the old figure "deeds" of the invariants' checker in the form of today's figure "violations"."""
+    violations: list[JsonObject] = []
+    by_invariant = figures.child("deeds")
+    for invariant in by_invariant:
+        for phrase, nodes in by_invariant.child(invariant).items():
+            kind, after = _split(phrase)
+            violations.append(JsonObject({"invariant": invariant, "kind": kind, "after": after, "nodes": nodes}))
+    return violations
+
+
+def describe(kind: str, after: str | None, nodes: int) -> str:
+    """Return what this number of nodes did, from the `kind` and `after` of an old anomaly.
+
+    >>> describe("acknowledged entries before they were on its disk", None, 2)
+    'acknowledged entries before they were on their disks'
+    """
+    phrase = kind if after is None else f"{kind}{_AFTER}{after}"
+    if nodes > 1:
+        for one, several in _PLURALS.items():
+            phrase = phrase.replace(one, several)
+    return phrase
+
+
+def _split(phrase: str) -> tuple[str | None, str | None]:
+    kind, _, after = phrase.partition(_AFTER)
+    return kind or None, after or None
+
+
+def _earlier_first(sentence: str) -> str:
+    """Return a sentence about two state hashes with the one that the checker saw first at the beginning."""
+    return _TWO_STATES.sub(r"\4 had state hash \5 after it applied index \3; \1 had \2 at", sentence)
+
+
+def _letters(sentence: str, anomaly: Anomaly) -> dict[str, str]:
+    """Return a letter for each hash of a state or an entry in the sentence, in their order."""
+    events = [JsonObject(event) for event in anomaly.events]
+    hashes = {item.text("h") for event in events for item in (event, *event.children("e"))}
+    words = re.findall(r"\w+", _earlier_first(sentence))
+    named = (word for word in words if word.startswith("0x") or (word in hashes and len(word) >= 8))
+    return dict(zip(dict.fromkeys(named), ascii_uppercase, strict=False))
+
+
+def _summary(sentence: str, letters: dict[str, str], anomaly: Anomaly) -> str:
+    """Return a sentence without the invariant and the ids of reads, and with letters for hashes."""
+    sentence = _earlier_first(sentence)
+    for digest, letter in letters.items():
+        sentence = sentence.replace(f" ({digest})", f" (content {letter})" if len(letters) > 1 else "")
+        sentence = re.sub(rf"\b{digest}\b", letter, sentence)
+    for event in map(JsonObject, anomaly.events):
+        if request := event.child("x").text("rid") or event.child("msg").text("rid"):
+            sentence = sentence.replace(f" read {request} ", " a read ")
+    return _INVARIANT.sub("", sentence)
