@@ -35,7 +35,7 @@ EVENTS = {
 }
 """What a node may have gone through, in words; of equally telling events, the first one is named."""
 MAX_CHANCE = 0.2
-"""An event is named only if so many random answers would follow it that closely with at most this probability."""
+"""An event is named only if this many random answers would follow it that closely with at most this probability."""
 POLLED_LATE_NS = 300_000_000
 """A poll finds a new leader up to this long after its election."""
 
@@ -64,17 +64,17 @@ def with_what_is_common(verdict: Verdict, history: History, events: Iterable[Nod
     """Add to each stale read and each loss what its kind has in common. `events`: what traces and logs show."""
     known = [*events, *events_of(Timeline.of(history))]
     anomalies = list(verdict.anomalies)
-    wrong = {place: answer for place, anomaly in enumerate(anomalies) if (answer := _wrong_answer(anomaly))}
-    losses = [place for place in wrong if anomalies[place].name in LOSSES]
-    stale = [place for place in wrong if place not in losses]
+    wrong = {index: answer for index, anomaly in enumerate(anomalies) if (answer := _wrong_answer(anomaly))}
+    losses = [index for index in wrong if anomalies[index].name in LOSSES]
+    stale = [index for index in wrong if index not in losses]
     both = in_common(list(wrong.values()), known, history) if losses and stale else None
-    for places in (losses, stale):
-        common = both if both and both.event else in_common([wrong[place] for place in places], known, history)
-        for place in places if common else ():
+    for indices in (losses, stale):
+        common = both if both and both.event else in_common([wrong[index] for index in indices], known, history)
+        for index in indices if common else ():
             assert common is not None
-            anomaly, text = anomalies[place], as_sentence(common)
+            anomaly, text = anomalies[index], as_sentence(common)
             details = {**anomaly.details, "in_common": {**asdict(common), "sentence": text}}
-            anomalies[place] = replace(anomaly, because=(*anomaly.because, text), details=details)
+            anomalies[index] = replace(anomaly, because=(*anomaly.because, text), details=details)
     return replace(verdict, anomalies=tuple(anomalies))
 
 
