@@ -36,13 +36,6 @@ LONG_GAP_S = 15
 """Most systems recover from one fault faster."""
 
 
-class Note(NamedTuple):
-    """A remark under a verdict, and a command that the reader may run next."""
-
-    text: str
-    command: str | None = None
-
-
 def note_lines(text: str, commands: Sequence[str] = ()) -> list[str]:
     """Return a note as wrapped lines. Each command stands unbroken on a line of its own, ready to be copied.
 
@@ -124,12 +117,12 @@ def render(
         longest_stall(verdict),
         simulated(verdict),
     )
-    notes = [*map(Note, remarks), *untested_notes(verdict), Note(note)]
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     if ignored:
         lines.append(f"  ignored {ignored}")
-    for text, command in notes:
-        lines += note_lines(text, [command] if command else [])
+    for remark in remarks:
+        lines += note_lines(remark)
+    lines += [*_untested_lines(verdict), *note_lines(note)]
     if report is not None:
         lines.append(f"  report  {report}")
         if (issue := report.with_name(ISSUE)).is_file():
@@ -250,16 +243,12 @@ def not_tested(verdict: Verdict) -> str:
     return JsonObject.of(verdict.figures.get("untested")).text("note") if verdict.valid is True else ""
 
 
-def untested_notes(verdict: Verdict) -> list[Note]:
-    """Return what a valid run did not test, each part with the command that tests it."""
-    if verdict.valid is not True:
-        return []
+def _untested_lines(verdict: Verdict) -> list[str]:
+    """Return the note on what a valid run did not test, with the commands that test it."""
     untested = JsonObject.of(verdict.figures.get("untested"))
-    if "parts" not in untested:  # earlier releases stored one text
-        return [Note(untested.text("note"))]
-    return [
-        Note(f"not tested: {part.text('text')}", part.text("command") or None) for part in untested.children("parts")
-    ]
+    if verdict.valid is not True or "summary" not in untested:  # earlier releases stored one text
+        return note_lines(not_tested(verdict))
+    return note_lines(untested.text("summary"), [each.text("command") for each in untested.children("commands")])
 
 
 def unchecked(verdict: Verdict) -> list[str]:

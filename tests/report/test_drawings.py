@@ -17,7 +17,7 @@ import pytest
 from capsize.checker.explain.linearizations import partial_linearizations
 from capsize.checker.models import MODELS
 from capsize.checker.models.model import Inconsistent
-from capsize.diagnosis.catalog import MEANINGS, meaning_of
+from capsize.diagnosis.catalog import CATALOG, meaning_of
 from capsize.history.operation import Operation, Outcome, Value
 from capsize.history.verdict import Anomaly
 from capsize.report.html.anomaly.cycle import OVER, READ, START, TIME, shortest_cycle
@@ -280,5 +280,5 @@ def test_every_rule_and_every_name_of_the_checkers_has_a_meaning() -> None:
     documented = re.findall(r"^\| ([a-z]+-[a-z-]+) \|", root.read_text(), re.M)
     assert len(documented) > 5
     for name in documented:
-        assert name in MEANINGS, name
+        assert name in CATALOG, name
     assert meaning_of("no-such-name", {}).word == ""
