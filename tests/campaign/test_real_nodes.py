@@ -167,7 +167,9 @@ def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_su
 def containers(tmp_path: Path) -> RunConfig:
     """Return the run of a cluster that exists as four containers, with nothing said of its nodes."""
     described = tmp_path / "compose.toml"
-    described.write_text('name = "mine"\ncontainers = ["a", "b", "c", "d"]\n[client]\ncommand = ["x"]\n')
+    # Docker takes a name such as "a" for the beginning of the id of any container on this machine.
+    names = json.dumps([f"capsize-test-no-such-container-{number}" for number in range(4)])
+    described.write_text(f'name = "mine"\ncontainers = {names}\n[client]\ncommand = ["x"]\n')
     return run_config(system=str(described), options=(), seed=1, nodes=None, backend="docker")
 
 
