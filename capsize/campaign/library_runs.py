@@ -20,7 +20,7 @@ from typing import Any, NoReturn
 
 import psutil
 
-from capsize.campaign.hunt.library import TOGETHER, simulated_library
+from capsize.campaign.testbeds.library import TOGETHER, simulated_library
 from capsize.campaign.testbeds.simulated import SimulatedCore, close
 from capsize.campaign.trial import TrialResult
 from capsize.config import RunConfig

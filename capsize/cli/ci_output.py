@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.path_result import PathResult
     from capsize.config import RunConfig
     from capsize.report.result import Result
     from capsize.run.runner import Finished
@@ -72,22 +71,6 @@ def of_run(
         report=str(finished.report or ""),
         facts=[*facts, ("operations", f"{operations_of(finished.verdict):,}"), ("faults landed", landed)],
         ignored=Ignored.of(finished.verdict, ignore).passes,
-    )
-
-
-def of_path_result(judgement: PathResult) -> Result:
-    """Return the result for a history."""
-    from capsize.report.result import Result
-
-    known = (("model", judgement.model), ("operations", f"{judgement.operations:,}"))
-    return Result(
-        suite=f"check.{judgement.model or 'history'}",
-        name=str(judgement.path),
-        verdict=judgement.verdict,
-        error=judgement.error,
-        seconds=sum(judgement.seconds),
-        repeat=f"capsize check {judgement.path}",
-        facts=() if judgement.verdict is None else known,
     )
 
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.hunt import library
-from capsize.campaign.hunt.library import WithLibrary, simulated_library, with_library
 from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.testbeds import library
+from capsize.campaign.testbeds.library import WithLibrary, simulated_library, with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.simulated import RUNS
 from capsize.campaign.trial import Trial, TrialResult

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
+from capsize.analysis.ambiguity.checked_log import CheckedLog
 from capsize.cli import invoke
-from capsize.cli.checking.ambiguity.checked_log import CheckedLog
 
 Record = dict[str, Any]
 

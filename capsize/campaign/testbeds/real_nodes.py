@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, names_of
-from capsize.campaign.hunt.coverage_points import situations
+from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.backends.choose import place_of
 from capsize.cluster.loading.find import make

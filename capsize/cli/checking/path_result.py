@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.cli.checking.ambiguity.doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
+from capsize.analysis.ambiguity.doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
 from capsize.cli.checking.notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from capsize.cli.checking.reading import Kind
     from capsize.cli.checking.refusal import Refusal
     from capsize.history.formats.mapping.options import Chosen
+    from capsize.report.result import Result
 
 Progress = Callable[[int, int], None]
 
@@ -38,7 +39,7 @@ class PathResult:
     """The verdict on one path, or an error.
 
     If a whole run was judged, `run` is its folder. Else `history`, and `options`, the command-line words that select
-    the checker, are kept for the report. `seconds` are the times to read and to judge. `report` is the written report.
+    the checker, are kept for the report. `report` is the written report.
     """
 
     path: Path
@@ -48,7 +49,8 @@ class PathResult:
     model: str = ""
     operations: int = 0
     keys: int = 0
-    seconds: tuple[float, float] = (0.0, 0.0)
+    read_s: float = 0.0
+    check_s: float = 0.0
     run: Path | None = None
     history: History | None = None
     options: tuple[str, ...] = ()
@@ -57,6 +59,8 @@ class PathResult:
     kinds: tuple[Kind, ...] = ()
     """How the log was read, if that took options or a function."""
     refusal: Refusal | None = None
+    traceback: str | None = None
+    """The traceback, if the error is a bug of capsize or of the user's checker."""
 
     @property
     def word(self) -> str:
@@ -73,7 +77,7 @@ class PathResult:
             self.model,
             f"{count(self.operations, 'operation')} on {count(self.keys, 'key')}",
             "+".join(figures.get("engines", {})),
-            f"read {self.seconds[0]:.2f} s, judged {self.seconds[1]:.2f} s",
+            f"read {self.read_s:.2f} s, judged {self.check_s:.2f} s",
         ]
         lines = [first_line(self.word, *facts)]
         lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
@@ -104,6 +108,21 @@ class PathResult:
         if self.report is not None:
             figures["report"] = str(self.report)
         return data | figures | {"verdict": self.verdict.to_json()}
+
+    def to_test_case(self) -> Result:
+        """Return the result for JUnit XML and the summary of a CI job."""
+        from capsize.report.result import Result
+
+        known = (("model", self.model), ("operations", f"{self.operations:,}"))
+        return Result(
+            suite=f"check.{self.model or 'history'}",
+            name=str(self.path),
+            verdict=self.verdict,
+            error=self.error,
+            seconds=self.read_s + self.check_s,
+            repeat=f"capsize check {self.path}",
+            facts=() if self.verdict is None else known,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,8 +214,8 @@ def analyze_path(
     except Exception as error:  # a bug of capsize must not stop the other files
         import traceback
 
-        traceback.print_exc()
-        return PathResult(path, error=f"{path}: the checker broke: {in_words(error)}{line_of(error)}")
+        message = f"{path}: the checker broke: {in_words(error)}{line_of(error)}"
+        return PathResult(path, error=message, traceback=traceback.format_exc())
 
 
 def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | None:
@@ -242,8 +261,18 @@ def _judge_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
     def take(verdict: Verdict) -> None:
         figures = verdict.figures.get("health", {})  # a time limit may end before they are known
         operations, keys = int(figures.get("operations", 0)), int(figures.get("keys", 0))
-        seconds = (0.0, time.perf_counter() - began)
-        on_verdict(PathResult(path, verdict, "", verdict.exit_code, workload, operations, keys, seconds, run))
+        on_verdict(
+            PathResult(
+                path,
+                verdict,
+                exit_code=verdict.exit_code,
+                model=workload,
+                operations=operations,
+                keys=keys,
+                check_s=time.perf_counter() - began,
+                run=run,
+            )
+        )
 
     return request.judged(
         lambda budget, early: judge(run, checker=request.checker, budget=budget, on_verdict=early), take
@@ -282,20 +311,18 @@ def _judge_file(
 
     def take(verdict: Verdict) -> None:
         keys = int(verdict.figures.get("keys") or len(history.keys()))
-        seconds = (read_s, time.perf_counter() - began - read_s)
         on_verdict(
             PathResult(
                 path,
                 verdict,
-                "",
-                verdict.exit_code,
-                criterion.name,
-                len(history),
-                keys,
-                seconds,
-                None,
-                history,
-                (*history.options, *criterion.options),
+                exit_code=verdict.exit_code,
+                model=criterion.name,
+                operations=len(history),
+                keys=keys,
+                read_s=read_s,
+                check_s=time.perf_counter() - began - read_s,
+                history=history,
+                options=(*history.options, *criterion.options),
                 kinds=kinds,
             )
         )
@@ -315,9 +342,9 @@ def _refuse_if_in_doubt(
     path: Path, request: Request, format: str, history: History, criterion: ConsistencyModel, *, valid: bool
 ) -> None:
     """Raise HistoryError if a reading that the user has not ruled out gives the opposite verdict."""
+    from capsize.analysis.ambiguity.alternatives import refuse_if_in_doubt
+    from capsize.analysis.ambiguity.checked_log import CheckedLog
     from capsize.checker.budget import Budget
-    from capsize.cli.checking.ambiguity.alternatives import refuse_if_in_doubt
-    from capsize.cli.checking.ambiguity.checked_log import CheckedLog
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
     if not valid and format == "operations" and not request.model:

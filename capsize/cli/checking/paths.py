@@ -105,7 +105,7 @@ def check_histories(
     given = [text for flag, value in given_options if value for text in (flag, value)]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *(["--write"] if write else [])])
     if ci_output.wanted(junit, summary):
-        results = [ci_output.of_path_result(judgement) for judgement in judged]
+        results = [judgement.to_test_case() for judgement in judged]
         ci_output.deliver(results, title="capsize check", repeat=repeat, junit=junit, summary=summary)
     if as_json:
         files = [judgement.to_json() for judgement in judged]
@@ -140,6 +140,8 @@ def _check(
 
     with progress:
         judgement = judge(path, on_verdict=print_headline, progress=progress.keys)
+    if judgement.traceback is not None:
+        print(judgement.traceback, end="", file=sys.stderr)
     judgement = _with_report(judgement, report, write=write, alone=alone)
     if not as_json:
         _print(judgement.lines()[len(headline) :])

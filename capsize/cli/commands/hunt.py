@@ -16,9 +16,9 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from capsize.campaign.hunt.library import with_library
 from capsize.campaign.hunt.loop import Hunt, Limits, claim_folder
 from capsize.campaign.hunt.search import Testbed
+from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.workers import open_workers

@@ -227,7 +227,7 @@ def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str:
 
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
     """Return the testbed for the system's library. Options that the system does not know are settings of the core."""
-    from capsize.campaign.hunt.library import simulated_library
+    from capsize.campaign.testbeds.library import simulated_library
 
     own = {name: value for name, value in pairs.items() if name in load(system).options}
     return simulated_library(system, own, fixed={name: pairs[name] for name in pairs if name not in own}, **given)

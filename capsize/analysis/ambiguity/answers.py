@@ -21,7 +21,7 @@ from capsize.history.interning import NONE
 from capsize.history.operation import OK
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.ambiguity.checked_log import CheckedLog
+    from capsize.analysis.ambiguity.checked_log import CheckedLog
 
 MAX_WORDS = 3
 """More answers that no client wrote are corrupt data, not a program's words."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations, islice
 from typing import TYPE_CHECKING, Any
 
-from capsize.cli.checking.ambiguity.answers import explaining_words, seen_values, written_values
+from capsize.analysis.ambiguity.answers import explaining_words, seen_values, written_values
 from capsize.history.columns import History
 from capsize.history.formats.mapping.field_names import part_of, unit_of
 from capsize.history.formats.mapping.options import READS, Chosen, fields_beside, open_part, spellings
@@ -14,7 +14,7 @@ from capsize.history.formats.mapping.vocabulary import EXPIRY, plain
 from capsize.history.interning import NONE
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.ambiguity.checked_log import CheckedLog
+    from capsize.analysis.ambiguity.checked_log import CheckedLog
 
 MAX_READINGS = 40
 """Each reading of the fields reads the file again."""

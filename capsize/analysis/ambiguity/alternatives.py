@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from capsize.cli.checking.ambiguity.answers import (
+from capsize.analysis.ambiguity.answers import (
     question_on_counts,
     question_on_encoding,
     question_on_words,
     question_on_zeros,
 )
-from capsize.cli.checking.ambiguity.checked_log import CheckedLog
-from capsize.cli.checking.ambiguity.fields import open_fields, question_on_expiry, question_on_fields
-from capsize.cli.checking.ambiguity.outcomes import (
+from capsize.analysis.ambiguity.checked_log import CheckedLog
+from capsize.analysis.ambiguity.fields import open_fields, question_on_expiry, question_on_fields
+from capsize.analysis.ambiguity.outcomes import (
     question_on_conditions,
     question_on_denied_reads,
     question_on_errors,

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from capsize.cli.checking.ambiguity.answers import is_number
-from capsize.cli.checking.ambiguity.fields import SAMPLED, leaves
+from capsize.analysis.ambiguity.answers import is_number
+from capsize.analysis.ambiguity.fields import SAMPLED, leaves
 from capsize.history.columns import History
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.options import READS, blank, open_part, open_word, segments
@@ -24,7 +24,7 @@ from capsize.history.interning import NONE
 from capsize.history.operation import INFO, OK
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.ambiguity.checked_log import CheckedLog
+    from capsize.analysis.ambiguity.checked_log import CheckedLog
 
 MAX_MARKS = 4
 """A field with more different values is no flag or status."""
