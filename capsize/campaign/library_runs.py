@@ -1,7 +1,7 @@
 """Simulates the Raft library of a run's system while the run goes on: `python -m capsize.campaign.library_runs FOLDER`.
 
 `capsize.run.library` starts this program for each run whose faults the user did not choose. It writes the sums to
-`library.json` in the run's folder after each group of runs, in the form of `capsize simulate --json`. The first invalid
+`library.json` in the run's folder after each batch of runs, in the form of `capsize simulate --json`. The first invalid
 run ends it, and is kept in the folder `library`, with a report of its own.
 """
 
@@ -20,19 +20,19 @@ from typing import Any, NoReturn
 
 import psutil
 
-from capsize.campaign.testbeds.library import TOGETHER, simulated_library
+from capsize.campaign.testbeds.library import BATCH_SIZE, simulated_library
 from capsize.campaign.testbeds.simulated import SimulatedCore, close
-from capsize.campaign.trial import TrialResult
+from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, in_words
 from capsize.history import store
 from capsize.run.library import DONE, FOLDER, RUNS, SUMS
 from capsize.seed import stream
 
-IDLE = 19
+IDLE_NICENESS = 19
 """The priority of the simulation: the cluster comes first."""
-SCRIPTED = 4
-"""One of so many groups follows scripts, after the first ones have played each script as it is."""
+SCRIPTS_EVERY = 4
+"""Every n-th batch plays scripts with a fault, after the first batches have played each script as it is."""
 SIGNAL_WHEN_PARENT_ENDS = 1
 """PR_SET_PDEATHSIG of Linux's prctl."""
 
@@ -49,7 +49,7 @@ def simulate(folder: Path) -> None:
     sums: dict[str, Any] = {"version": store.VERSION, "command": "simulate"}
     try:
         testbed = simulated_library(config.system, config.options)
-        _step_back(testbed)
+        _lower_priority(testbed)
         try:
             _simulate(testbed, stream(config.seed, "library").randrange(1, 1 << 31), folder, sums)
         finally:
@@ -62,20 +62,20 @@ def simulate(folder: Path) -> None:
 
 
 def _simulate(testbed: SimulatedCore, first: int, folder: Path, sums: dict[str, Any]) -> None:
-    """Play the scripts and draw runs at random, in turn."""
+    """Play the scripts and generate random runs, in turn."""
     figures = Counter[str]()
     found: list[dict[str, Any]] = []
     invalid: TrialResult | None = None
-    scripted = testbed.beginning()
-    drawn = played = 0
+    scripted = testbed.first_trials()
+    generated = played = 0
     plain = True
     for turn in count():
-        trials = list(islice(scripted, TOGETHER)) if plain or turn % SCRIPTED == 0 else []
-        plain = bool(trials) and not trials[-1].options["wrong"]
+        trials = list(islice(scripted, BATCH_SIZE)) if plain or turn % SCRIPTS_EVERY == 0 else []
+        plain = bool(trials) and not _has_fault(trials[-1])
         played += len(trials)
         if not trials:
-            trials = [testbed.draw(first + number) for number in range(drawn, drawn + TOGETHER)]
-            drawn += TOGETHER
+            trials = [testbed.draw(first + number) for number in range(generated, generated + BATCH_SIZE)]
+            generated += BATCH_SIZE
         for result in testbed.execute_all(trials):
             figures.update(result.figures)
             if result.valid is not True:
@@ -85,26 +85,30 @@ def _simulate(testbed: SimulatedCore, first: int, folder: Path, sums: dict[str, 
         sums |= {
             "core": testbed.about,
             "first_seed": first,
-            "runs": drawn + played,
+            "runs": generated + played,
             **figures,
             "found": found,
-            "repeat": shlex.join([*testbed.simulate, "--seed", str(first), "--runs", str(drawn)]),
+            "repeat": shlex.join([*testbed.simulate, "--seed", str(first), "--runs", str(generated)]),
             "report": None,
         }
         if invalid is not None:
             sums["repeat"] = testbed.repeat(invalid.trial)
         store.write_json(folder / SUMS, sums)
-        if drawn >= RUNS or invalid is not None:
+        if generated >= RUNS or invalid is not None:
             break
     if invalid is not None:
         testbed.keep(invalid.trial, folder / FOLDER, sums["repeat"])
         sums["report"] = f"{FOLDER}/{store.REPORT}"
 
 
-def _step_back(testbed: SimulatedCore) -> None:
+def _has_fault(trial: Trial) -> bool:
+    return isinstance(trial, ScriptTrial) and bool(trial.injected)
+
+
+def _lower_priority(testbed: SimulatedCore) -> None:
     """From now on, run only when a processor is idle: even with a low priority, the cluster's answers are delayed."""
     close(testbed.core)  # the driver starts again with this priority, too
-    psutil.Process().nice(IDLE)
+    psutil.Process().nice(IDLE_NICENESS)
     if sys.platform == "linux":
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
 

@@ -24,14 +24,15 @@ TRIAL = "trial.json"
 class Trial:
     """Everything that repeats one run of a hunt.
 
-    `options` holds what its testbed drew: the cluster's size, settings, the load. Only that testbed reads it.
+    `options` holds what its testbed generated, as trial.json has it: the cluster's size, settings, the load. The
+    subclasses are the trials that are not simply generated from their seed.
     """
 
     seed: int
     options: Mapping[str, Any]
     schedule: Schedule
     generation: int = field(default=0, compare=False)
-    """The generation of the hunt that it was drawn for."""
+    """The generation of the hunt that it was generated for."""
 
     @property
     def name(self) -> str:
@@ -44,8 +45,10 @@ class Trial:
         """The number of its faults, and of its requests and disturbed messages if they were chosen one by one."""
         parts = [count(len(self.schedule.steps), "fault")]
         only, disturbed = self.options.get("load", {}).get("only"), self.options.get("disturbed")
-        parts += [] if disturbed is None else [count(len(disturbed), "disturbed message")]
-        parts += [] if only is None else [count(len(only), "request")]
+        if disturbed is not None:
+            parts.append(count(len(disturbed), "disturbed message"))
+        if only is not None:
+            parts.append(count(len(only), "request"))
         return ", ".join(parts)
 
     def to_json(self) -> dict[str, Any]:
@@ -57,11 +60,61 @@ class Trial:
             "lineage": {"generation": self.generation},
         }
 
-    @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> Trial:
-        """Return the trial that `to_json` wrote; raises UsageError for an invalid schedule."""
+    @staticmethod
+    def from_json(data: Mapping[str, Any]) -> Trial:
+        """Return the trial that `to_json` wrote, in its own class. Raises UsageError for an invalid schedule."""
         schedule = parse(json.dumps(data["schedule"]), where="the trial's schedule")
-        return cls(data["seed"], dict(data["options"]), schedule, data.get("lineage", {}).get("generation", 0))
+        options = dict(data["options"])
+        kind = next((kind for key, kind in _CLASS_BY_OPTION.items() if key in options), Trial)
+        return kind(data["seed"], options, schedule, data.get("lineage", {}).get("generation", 0))
+
+
+@dataclass(frozen=True, slots=True)
+class ScriptTrial(Trial):
+    """A simulated run of a script (docs/scripts.md). Its seed is only its number among the runs of that script."""
+
+    @property
+    def script_name(self) -> str:
+        """The name of the script, or of its file."""
+        return str(self.options["script"])
+
+    @property
+    def script_text(self) -> str:
+        """The script itself, so that the trial repeats even if the file changes."""
+        return str(self.options["text"])
+
+    @property
+    def injected(self) -> dict[int, int]:
+        """The injected faults: the index of a decision, and the alternative that is taken there."""
+        return {int(index): choice for index, choice in self.options["wrong"].items()}
+
+
+@dataclass(frozen=True, slots=True)
+class LibraryTrial(Trial):
+    """Simulated runs of a system's Raft library, in a hunt on real nodes: a batch of them, or one run of a batch."""
+
+    @property
+    def runs(self) -> int:
+        """The number of runs. Those of a batch are generated from its seed."""
+        return int(self.options["runs"])
+
+    @classmethod
+    def batch(cls, seed: int, runs: int) -> LibraryTrial:
+        """Return a trial that stands for several runs."""
+        return cls(seed, {"runs": runs}, Schedule((), seed))
+
+    def member(self, trial: Trial) -> LibraryTrial:
+        """Return a generated trial as one run of this batch."""
+        return LibraryTrial(trial.seed, {**trial.options, "runs": 1}, trial.schedule, self.generation)
+
+
+@dataclass(frozen=True, slots=True)
+class LegacyTrial(Trial):
+    """A trial of the earlier simulator. It must be translated before it runs (testbeds/legacy_trials.py)."""
+
+
+_CLASS_BY_OPTION: Mapping[str, type[Trial]] = {"script": ScriptTrial, "settings": LegacyTrial, "runs": LibraryTrial}
+"""trial.json does not name the class; each has an option that no other has."""
 
 
 def read_trial(path: Path) -> Trial:
@@ -79,7 +132,7 @@ class TrialResult:
     trial: Trial
     valid: bool | Literal["unknown"]
     alarms: tuple[str, ...] = ()
-    """What was wrong, each once: names of anomalies, or numbers of Raft's rules."""
+    """What was wrong, each once: names of anomalies, or ids of Raft invariants."""
     situations: tuple[str, ...] = ()
     """Sentences, each once: "kill of the leader while one leads"."""
     seconds: float = 0.0
@@ -87,8 +140,8 @@ class TrialResult:
     """The run's folder, relative to the hunt's; empty where the trial alone repeats everything."""
     missing: str = ""
     """Why the run proved nothing, if it did not."""
-    drawn: str = ""
-    """The name of the trial that the hunt drew, if it stood for several runs, of which this is one."""
+    batch: str | None = None
+    """The name of the batch, if this is one run of a `LibraryTrial`."""
     because: tuple[str, ...] = ()
     """The reasons for the alarms. They are not written to files: the verdict of the run has them."""
     figures: Mapping[str, int] = field(default_factory=dict[str, int])
@@ -96,23 +149,28 @@ class TrialResult:
     script: str = ""
     """The script that was played, and the fault in it."""
     succeeded: tuple[str, ...] = ()
-    fruitless: tuple[str, ...] = ()
-    """The kinds of requests that succeeded, and those that not even the healed cluster carried out; not written."""
+    never_succeeded: tuple[str, ...] = ()
+    """The kinds of requests that succeeded, and those that failed even after healing; not written."""
     aliases: tuple[str, ...] = ()
     """All names by which `--ignore` can call its anomalies, such as those of known bugs; not written."""
 
     @property
-    def answers(self) -> str:
-        """The name of the drawn trial that this is the result of."""
-        return self.drawn or self.trial.name
+    def trial_name(self) -> str:
+        """The name of the trial that the hunt submitted."""
+        return self.batch or self.trial.name
+
+    @property
+    def exact(self) -> bool:
+        """Whether the trial alone repeats the run exactly, as on the simulator."""
+        return not self.evidence
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The names of the anomalies, each once, also where an alarm is the number of a rule."""
+        """The names of the anomalies, each once, also where an alarm is the id of an invariant."""
         return tuple(dict.fromkeys(map(anomaly_name, self.alarms)))
 
     def first_of(self, names: Iterable[str]) -> str | None:
-        """Return the first of these names of anomalies or known bugs, or numbers of rules, that the run showed."""
+        """Return the first of these names of anomalies or known bugs, or ids of invariants, that the run showed."""
         return first_ignored(names, (*self.alarms, *self.names, *self.aliases))
 
     @property
@@ -132,7 +190,7 @@ class TrialResult:
             "seconds": round(self.seconds, 3),
             "evidence": self.evidence,
             "missing": self.missing,
-            **({"drawn": self.drawn} if self.drawn else {}),
+            **({"drawn": self.batch} if self.batch else {}),
         }
 
     @classmethod
@@ -146,5 +204,5 @@ class TrialResult:
             data["seconds"],
             data["evidence"],
             data.get("missing", ""),
-            data.get("drawn", ""),
+            data.get("drawn"),
         )

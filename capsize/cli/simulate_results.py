@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
 from capsize.report.result import Result
@@ -30,16 +30,16 @@ class Results:
         self.ignored = Counter[str]()
         self.interrupted = ""
         """The signal that ended the runs, in a sentence."""
-        self.gone = ""
+        self.gone: str | None = None
         """The finding that a repeated trial no longer shows, in a sentence."""
         self._suspects: list[TrialResult] = []
-        self._fruitless = NeverSucceeded({})
+        self._never_succeeded = NeverSucceeded()
 
     def add(self, result: TrialResult) -> bool:
         """Count a run; return whether it shows a finding that no earlier one showed."""
         self.trials.append(result.trial)
         self.figures.update(result.figures)
-        self._fruitless.add(result)
+        self._never_succeeded.add(result)
         if name := result.first_of(self._ignore):
             self.ignored[name] += 1
             return False
@@ -57,7 +57,7 @@ class Results:
     @property
     def proved(self) -> bool:
         """Whether most runs proved something, and each kind of request succeeded. Other weak runs are a note."""
-        return 2 * len(self.weak) < len(self.trials) and not self._fruitless.kinds
+        return 2 * len(self.weak) < len(self.trials) and not self._never_succeeded.kinds
 
     @property
     def exit_code(self) -> int:
@@ -70,7 +70,7 @@ class Results:
         notes = [f"ignored {name} in {count(number, 'run')}" for name, number in self.ignored.items()]
         notes += [
             f"no {kind} request succeeded in any of the {runs:,} runs that sent some; `capsize hunt` asks why"
-            for kind, runs in self._fruitless.kinds.items()
+            for kind, runs in self._never_succeeded.kinds.items()
         ]
         return [*notes, *filter(None, (self.gone, self.interrupted))]
 
@@ -108,7 +108,7 @@ class Results:
         parts = [f"{number:,} {word}" for word, number in numbers.items() if number]
         summary = "all valid" if valid == len(trials) else ", ".join(parts)
         sums = ", ".join(f"{number:,} {name}" for name, number in self.figures.items())
-        scripts = list(dict.fromkeys(trial.options["script"] for trial in trials if "script" in trial.options))
+        scripts = list(dict.fromkeys(trial.script_name for trial in trials if isinstance(trial, ScriptTrial)))
         first, last = trials[0].seed, trials[-1].seed
         which = f"seed {first}" if first == last else ", ".join(scripts) or f"seeds {first} to {last}"
         kinds = _by_kind(self.invalid if self.proved else [*self.invalid, *weak])

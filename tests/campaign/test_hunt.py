@@ -12,10 +12,12 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign.hunt.loop import FINDINGS, GENERATION, HUNT, Hunt, Limits, claim_folder, folder_of
+from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, choose_folder, claim_folder
+from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.cli import invoke
-from capsize.cli.commands.hunt import as_text
+from capsize.cli.commands.hunt import as_text, note_on_unknown_runs
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -41,7 +43,7 @@ def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     return waited
 
 
-class Table:
+class Table(Testbed):
     """Breaks "lost-write" when a kill and a split come together, "stale-read" too when a pause does."""
 
     def __init__(self, *, flaky: bool = False, stop_after: int = 1 << 30) -> None:
@@ -87,14 +89,22 @@ def hunt(folder: Path, testbed: Table, **more: object) -> Hunt:
     return Hunt(folder, testbed, seed=7, asked=ASKED, **more)  # type: ignore[arg-type]
 
 
+def run_until_first_finding(made: Hunt) -> str:
+    for runs in range(1, 70):
+        ended = made.run(Limits(3600, runs=runs))
+        if made.findings:
+            return ended
+    raise AssertionError("no finding")
+
+
 def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tmp_path: Path) -> None:
     made = hunt(tmp_path / "hunt", Table())
-    assert made.go_on(Limits(60, runs=70)) == "all runs done"
+    assert made.run(Limits(3600, runs=70)) == "all runs done"
     (finding,) = made.findings
     assert finding.name == "lost-write"
     assert {step.kind for step in finding.best.trial.schedule.steps} == {"kill", "halves"}
     assert not finding.open
-    assert finding.beside["stale-read"] > 0
+    assert finding.other_anomalies["stale-read"] > 0
     assert made.exit_code == 1
     assert made.runs == 70
     text = (finding.folder / "issue.md").read_text()
@@ -108,7 +118,7 @@ def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Pat
             return replace(super().execute(trial), valid=False, alarms=("lost-write",))
 
     lines: list[str] = []
-    hunt(tmp_path / "hunt", Broken(), say=lines.append).go_on(Limits(60, runs=1))
+    hunt(tmp_path / "hunt", Broken(), say=lines.append).run(Limits(3600, runs=1))
     ending = [line for line in lines if line.startswith("ending")]
     assert ending == ["ending    all runs done; finishing one repetition of 1 new finding"]
 
@@ -116,9 +126,9 @@ def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Pat
 def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None:
     lines: list[str] = []
     made = hunt(tmp_path / "hunt", Table(), say=lines.append)
-    made.go_on(Limits(60, runs=1))
-    made._data["seconds"] = 50.0
-    made.go_on(Limits(60, runs=2))
+    made.run(Limits(3600, runs=1))
+    made.state.seconds = 50.0
+    made.run(Limits(60, runs=2))
     assert "ending    the time limit will be reached during the next run, which takes about 50 s" in lines
 
 
@@ -132,7 +142,7 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
             return result if "legs" in trial.options["options"] else replace(result, valid=True, alarms=())
 
     made = hunt(tmp_path / "hunt", Laid())
-    made.go_on(Limits(60, runs=70))
+    made.run(Limits(3600, runs=70))
     (finding,) = made.findings
     assert finding.best.trial.options == {"options": {"legs": "3"}, "nodes": 3}
     assert (finding.folder / "issue.md").read_text().startswith("# a table legs=3: ")
@@ -144,13 +154,13 @@ def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_
             return TrialResult(trial, "unknown", missing="none of 9 incr operations succeeded: there is no incr")
 
     made = hunt(tmp_path / "mute", Mute())
-    made.go_on(Limits(600, runs=3))
-    assert made.proved_nothing == (
+    made.run(Limits(600, runs=3))
+    assert note_on_unknown_runs(made) == (
         "3 of 3 runs proved nothing; the last one: none of 9 incr operations succeeded: there is no incr"
     )
     made = hunt(tmp_path / "table", Table())
-    made.go_on(Limits(600, runs=3))
-    assert made.proved_nothing == ""
+    made.run(Limits(600, runs=3))
+    assert note_on_unknown_runs(made) is None
 
 
 class Rule(Table):
@@ -164,7 +174,7 @@ class Rule(Table):
 def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: Path) -> None:
     lines: list[str] = []
     made = hunt(tmp_path / "hunt", Rule(), say=lines.append)
-    made.go_on(Limits(60, runs=40))
+    made.run(Limits(3600, runs=40))
     (finding,) = made.findings
     assert (finding.name, finding.folder.name) == ("committed-without-a-majority", "committed-without-a-majority")
     assert any(line.startswith("found     committed-without-a-majority, in run") for line in lines)
@@ -180,15 +190,15 @@ def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_pat
             return replace(result, alarms=(name,) if result.alarms else ())
 
     made = hunt(tmp_path, Polled())
-    made.go_on(Limits(60, runs=64))
+    made.run(Limits(3600, runs=64))
     (finding,) = made.findings
     assert finding.runs > 1
-    assert not finding.beside
+    assert not finding.other_anomalies
 
 
 def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repeat_it(tmp_path: Path) -> None:
     made = hunt(tmp_path, Rule())
-    text = as_text(made, made.go_on(Limits(60, runs=40)), 9.0, "capsize hunt")
+    text = as_text(made, made.run(Limits(3600, runs=40)), 9.0, "capsize hunt")
     _, found, means, issue, repeat, again = text.splitlines()
     assert found.startswith("  committed-without-a-majority  comes back each time · seen in ")
     assert found.endswith("2 faults")
@@ -219,7 +229,7 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
     testbed = Refusing()
     testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
-    made.go_on(Limits(60, runs=40))
+    made.run(Limits(3600, runs=40))
     (finding,) = made.findings
     assert finding.sentence == "n1 and n2 refused committed requests."
     assert "a table: n1 and n2 refused committed requests\n" in (finding.folder / store.ISSUE).read_text()
@@ -230,21 +240,20 @@ def test_a_hunt_that_ended_early_says_that_fewer_faults_may_be_enough(tmp_path: 
     testbed = Table()
     testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
-    while not made.findings:
-        ended = made.go_on(Limits(60, runs=made.runs + 1))
+    ended = run_until_first_finding(made)
     assert as_text(made, ended, 9.0, "capsize hunt").splitlines()[1].endswith(" · not fully minimized")
 
 
 @pytest.mark.parametrize("word", ["I16", "committed-without-a-majority"])
 def test_a_broken_rule_is_ignored_by_name_and_by_number(tmp_path: Path, word: str) -> None:
     made = hunt(tmp_path / "hunt", Rule(), ignore=[word])
-    made.go_on(Limits(60, runs=40))
+    made.run(Limits(3600, runs=40))
     assert made.findings == []
 
 
 def test_an_ignored_finding_hides_no_other(tmp_path: Path) -> None:
     made = hunt(tmp_path / "hunt", Table(), ignore=["lost-write"])
-    made.go_on(Limits(60, runs=64))
+    made.run(Limits(3600, runs=64))
     assert made.findings == []
     assert made.exit_code == 0
 
@@ -253,7 +262,7 @@ def test_what_comes_back_now_and_then_is_told_as_that(tmp_path: Path) -> None:
     testbed = Table(flaky=True)
     testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
-    made.go_on(Limits(60, runs=70))
+    made.run(Limits(3600, runs=70))
     (finding,) = made.findings
     assert finding.confirmed.tries == 5
     assert {step.kind for step in finding.best.trial.schedule.steps} == {"kill", "halves"}
@@ -265,7 +274,7 @@ def test_the_smallest_schedule_is_repeated_as_often_as_the_whole_one(tmp_path: P
     testbed = Table()
     testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
-    made.go_on(Limits(60, runs=70))
+    made.run(Limits(3600, runs=70))
     (finding,) = made.findings
     assert not finding.open
     assert "it came back in 5 of 5 tries; with those below, in 5 of 5." in (finding.folder / "issue.md").read_text()
@@ -275,8 +284,7 @@ def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) ->
     testbed = Table(flaky=True, stop_after=1 << 30)
     testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
-    while not made.findings:
-        made.go_on(Limits(60, runs=made.runs + 1))
+    run_until_first_finding(made)
     (finding,) = made.findings
     repeated = sum(testbed.executed.values()) - made.runs
     assert finding.confirmed.tries == repeated == 1, "a hunt that ends repeats a new finding once"
@@ -287,19 +295,19 @@ def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) ->
 @pytest.mark.parametrize("comes_back", [False, True])
 def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Path, comes_back: bool) -> None:
     class Slow(Table):
-        accused = 0
+        invalid_runs = 0
 
         def execute(self, trial: Trial) -> TrialResult:
             result = super().execute(trial)
-            if not result.alarms or (self.accused and not comes_back):
+            if not result.alarms or (self.invalid_runs and not comes_back):
                 return replace(result, valid=True, alarms=())
-            self.accused += 1
+            self.invalid_runs += 1
             return replace(result, alarms=("did-not-recover",))
 
     testbed = Slow()
     testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
-    made.go_on(Limits(60, runs=40))
+    made.run(Limits(3600, runs=40))
     assert [finding.name for finding in made.findings] == ["did-not-recover"]
     assert (made.exit_code, len(made.confirmed)) == ((1, 1) if comes_back else (0, 0))
     assert f"{len(made.confirmed)} finding" in made.status()
@@ -315,7 +323,7 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
 
     testbed = Mistaken()
     with pytest.raises(UsageError, match="does not speak"):
-        hunt(tmp_path / "hunt", testbed).go_on(Limits(60))
+        hunt(tmp_path / "hunt", testbed).run(Limits(60))
     assert testbed.tried == 1
 
 
@@ -323,14 +331,14 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
 def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Path, ended_after: int) -> None:
     table = Table()
     whole = hunt(tmp_path / "whole", table)
-    whole.go_on(Limits(60, runs=70))
+    whole.run(Limits(3600, runs=70))
     first = Table(stop_after=ended_after)
     with pytest.raises(KeyboardInterrupt):
-        hunt(tmp_path / "killed", first).go_on(Limits(60, runs=70))
+        hunt(tmp_path / "killed", first).run(Limits(3600, runs=70))
     second = Table()
     again = hunt(tmp_path / "killed", second)
-    assert again.went_on
-    again.go_on(Limits(60, runs=70))
+    assert again.resumed
+    again.run(Limits(3600, runs=70))
     assert first.executed + second.executed == table.executed
     assert again.runs == whole.runs == 70
     assert list(again.search.lines()) == list(whole.search.lines())
@@ -338,7 +346,7 @@ def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Pat
 
 
 def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) -> None:
-    hunt(tmp_path, Table()).go_on(Limits(60, runs=31))
+    hunt(tmp_path, Table()).run(Limits(3600, runs=31))
     for path in (tmp_path / FINDINGS / "lost-write").iterdir():
         path.unlink()
     with (tmp_path / GENERATION).open("a") as file:
@@ -350,7 +358,7 @@ def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path)
     testbed = Table()
     testbed.root = tmp_path
     made = hunt(tmp_path, testbed)
-    made.go_on(Limits(60, runs=70, disk_bytes=10_000))
+    made.run(Limits(3600, runs=70, disk_bytes=10_000))
     kept = {path.parent.name for path in tmp_path.glob(f"*/{store.RUN}")}
     assert 3 <= len(kept) <= 11
     assert max(path.name for path in tmp_path.glob("2*")) in kept, "`latest` leads to it"
@@ -358,10 +366,10 @@ def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path)
 
 
 def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.campaign.hunt.loop.FREE_BYTES", 1 << 60)
+    monkeypatch.setattr("capsize.campaign.hunt.folder.FREE_BYTES", 1 << 60)
     testbed = Table()
     testbed.root = tmp_path
-    hunt(tmp_path, testbed, ignore=["lost-write"]).go_on(Limits(60, runs=9))
+    hunt(tmp_path, testbed, ignore=["lost-write"]).run(Limits(3600, runs=9))
     assert len([*tmp_path.glob(f"*/{store.RUN}")]) == 1
 
 
@@ -378,8 +386,8 @@ def test_trials_that_cannot_be_carried_out_end_the_hunt_only_in_a_row(tmp_path: 
 
     made = hunt(tmp_path / "broken", Broken())
     with pytest.raises(BackendError, match="in a row"):
-        hunt(tmp_path / "gone", Gone()).go_on(Limits(60, runs=30))
-    made.go_on(Limits(60, runs=5))
+        hunt(tmp_path / "gone", Gone()).run(Limits(3600, runs=30))
+    made.run(Limits(3600, runs=5))
     assert made.runs == 5
 
 
@@ -394,7 +402,7 @@ def test_a_hunt_outlasts_an_engine_that_is_away_for_minutes(tmp_path: Path, paus
             return super().execute(trial)
 
     made = hunt(tmp_path, Restarting())
-    assert made.go_on(Limits(900, runs=4)) == "all runs done"
+    assert made.run(Limits(900, runs=4)) == "all runs done"
     assert made.runs == 4
     assert pauses == sorted(pauses)
     assert sum(pauses) > 400
@@ -406,14 +414,14 @@ def test_a_hunt_that_never_ran_a_trial_does_not_wait(tmp_path: Path, pauses: lis
             raise BackendError("the engine is gone")
 
     with pytest.raises(BackendError, match="in a row"):
-        hunt(tmp_path, Gone()).go_on(Limits(900, runs=4))
+        hunt(tmp_path, Gone()).run(Limits(900, runs=4))
     assert pauses == []
 
 
 def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
     tmp_path: Path, pauses: list[float], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.campaign.hunt.loop.WRITE_S", -1.0)
+    monkeypatch.setattr("capsize.campaign.hunt.loop.SAVE_EVERY_S", -1.0)
     write = store.write_json
 
     def full(path: Path, data: dict[str, Any]) -> None:
@@ -423,7 +431,7 @@ def test_a_hunt_outlasts_a_disk_that_is_full_for_a_while(
 
     monkeypatch.setattr(store, "write_json", full)
     made = hunt(tmp_path, Table())
-    assert made.go_on(Limits(900, runs=4)) == "all runs done"
+    assert made.run(Limits(900, runs=4)) == "all runs done"
     assert len(pauses) == 1
 
 
@@ -457,10 +465,10 @@ def test_a_signal_ends_it_and_the_trial_is_done_again(tmp_path: Path) -> None:
             return super().execute(trial)
 
     made = hunt(tmp_path, Ended())
-    assert made.go_on(Limits(60, runs=9)) == "SIGINT"
+    assert made.run(Limits(3600, runs=9)) == "SIGINT"
     assert made.runs == 3
     again = hunt(tmp_path, Table())
-    again.go_on(Limits(60, runs=9))
+    again.run(Limits(3600, runs=9))
     assert again.runs == 9
 
 
@@ -476,16 +484,16 @@ def test_a_signal_that_a_run_takes_before_its_load_begins_ends_the_hunt_too(tmp_
                 return super().execute(trial)
 
     testbed = Signalled()
-    assert hunt(tmp_path / "hunt", testbed).go_on(Limits(60, runs=9)) == "SIGTERM"
+    assert hunt(tmp_path / "hunt", testbed).run(Limits(3600, runs=9)) == "SIGTERM"
     assert testbed.executed.total() == 3
 
 
 def test_the_same_question_goes_on_and_another_one_begins_anew(tmp_path: Path) -> None:
     def folder(asked: dict[str, str], runs: int) -> str:
-        return folder_of(tmp_path, "hunt-table", asked, 60, runs).name
+        return choose_folder(tmp_path, "hunt-table", asked, 60, runs).name
 
     assert folder(ASKED, 9) == "hunt-table"
-    hunt(tmp_path / "hunt-table", Table()).go_on(Limits(60, runs=9))
+    hunt(tmp_path / "hunt-table", Table()).run(Limits(3600, runs=9))
     data = json.loads((tmp_path / "hunt-table" / "hunt.json").read_text())
     assert folder(ASKED, 20) == "hunt-table-2"  # this process owns it, and lives
     store.write_json(tmp_path / "hunt-table" / "hunt.json", data | {"owner": ""})
@@ -512,9 +520,9 @@ def test_a_hunt_that_was_killed_during_its_first_run_is_continued(tmp_path: Path
             raise KeyboardInterrupt
 
     first = hunt(folder, Killed())
-    assert not first.went_on
+    assert not first.resumed
     with pytest.raises(KeyboardInterrupt):
-        first.go_on(Limits(60, runs=9))
+        first.run(Limits(3600, runs=9))
     store.write_json(folder / HUNT, during_the_run | {"owner": ""})  # the process is dead
     assert claim_folder(tmp_path, "hunt-table", ASKED, 60, 9) == folder
-    assert hunt(folder, Table()).went_on
+    assert hunt(folder, Table()).resumed

@@ -15,7 +15,7 @@ import pytest
 
 from capsize.campaign.batches import Groups
 from capsize.campaign.hunt.loop import Hunt, Limits
-from capsize.campaign.hunt.never_succeeded import RUNS, NeverSucceeded
+from capsize.campaign.hunt.never_succeeded import MIN_RUNS, NeverSucceeded
 from capsize.campaign.testbeds.fingerprint import GONE, fingerprint_of, why_gone
 from capsize.campaign.testbeds.simulated import close, simulated_core
 from capsize.campaign.trial import Trial, TrialResult
@@ -49,15 +49,15 @@ def core(tmp_path: Path) -> Iterator[Core]:
     close(made.command)
 
 
-def test_a_kind_of_request_is_accused_after_several_runs_and_only_if_no_run_had_a_success() -> None:
-    vain, counted = replace(RESULT, fruitless=("cas", "members")), NeverSucceeded({})
+def test_a_kind_of_request_is_a_finding_after_several_runs_and_only_if_no_run_had_a_success() -> None:
+    vain, counted = replace(RESULT, never_succeeded=("cas", "members")), NeverSucceeded()
     counted.add(replace(RESULT, succeeded=("cas",)))
-    for _ in range(RUNS):
-        assert counted.accused(vain) is None
+    for _ in range(MIN_RUNS):
+        assert counted.as_invalid(vain) is None
         counted.add(vain)
-    accused = counted.accused(vain)
-    assert accused is not None
-    assert accused.alarms == ("never-succeeded-members",)
+    invalid = counted.as_invalid(vain)
+    assert invalid is not None
+    assert invalid.alarms == ("never-succeeded-members",)
 
 
 @pytest.mark.slow
@@ -93,17 +93,17 @@ def test_a_finding_that_a_corrected_driver_does_not_show_is_gone(
     assert "  note    crashed-counters is gone since the driver changed" in capsys.readouterr().out
     folder = Path(finding["folder"])
 
-    def go_on() -> Hunt:
+    def resume() -> Hunt:
         again = Hunt(folder.parents[1], simulated_core(core.command, faults=["kill"], nodes=1), seed=1, asked={})
-        again.go_on(Limits(600, runs=again.runs + 1))
+        again.run(Limits(600, runs=again.runs + 1))
         return again
 
-    corrected = go_on()
+    corrected = resume()
     assert corrected.exit_code == 0
     assert f"  note    crashed-counters is {GONE}" in as_text(corrected, "", 1.0, "")
     assert GONE in (folder / "issue.md").read_text()
     core.write(READ, f'        if f == "incr":\n            raise ValueError("no counters")\n{READ}')
-    assert [one.status for one in go_on().confirmed] == ["comes back each time"]
+    assert [one.status for one in resume().confirmed] == ["comes back each time"]
 
 
 def test_the_driver_is_blamed_only_if_it_changed_or_capsize_did_not(tmp_path: Path) -> None:
@@ -112,7 +112,7 @@ def test_the_driver_is_blamed_only_if_it_changed_or_capsize_did_not(tmp_path: Pa
     then = fingerprint_of(str(module))
     older = {**then, "capsize": "earlier"}
     assert why_gone("stale-read", RESULT, older, then) == "gone since capsize or the driver changed"
-    assert why_gone("stale-read", replace(RESULT, alarms=("stale-read",)), then, then) == ""
+    assert why_gone("stale-read", replace(RESULT, alarms=("stale-read",)), then, then) is None
     module.write_bytes(b"two")
     assert why_gone("stale-read", RESULT, older, fingerprint_of(str(module))) == GONE
 
@@ -126,11 +126,11 @@ def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_
     testbed = simulated_core(core.command, faults=["kill"])
     hang.touch()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    assert hunt.go_on(Limits(600), Groups(InProcess()) if grouped else InProcess()) == "SIGTERM"
+    assert hunt.run(Limits(600), Groups(InProcess()) if grouped else InProcess()) == "SIGTERM"
     assert (hunt.runs, hunt.findings) == (0, []), "it did not wait until the driver counts as hung"
     hang.unlink()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    assert hunt.go_on(Limits(600, runs=1)) == "all runs done"
+    assert hunt.run(Limits(600, runs=1)) == "all runs done"
     assert (hunt.runs, hunt.findings) == (1, [])
 
 
@@ -142,12 +142,12 @@ def test_a_signal_does_not_wait_for_a_report_and_the_next_session_writes_it(core
     core.write(READ, f"{hangs}{READ}            raise KeyError(f)\n")
     testbed = simulated_core(core.command, faults=["kill"])
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={}, say=lambda line: "found" in line and hang.touch())
-    assert hunt.go_on(Limits(600)) == "SIGTERM"
+    assert hunt.run(Limits(600)) == "SIGTERM"
     (finding,) = hunt.findings
     assert not (finding.run(finding.best) / "report.html").exists()
     assert as_text(hunt, "SIGTERM", 1.0, "").startswith("FOUND")
     hang.unlink()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
-    hunt.go_on(Limits(600, runs=1))
+    hunt.run(Limits(600, runs=1))
     assert [one.name for one in hunt.confirmed] == [finding.name]
     assert (finding.run(hunt.findings[0].best) / "report.html").exists()

@@ -11,8 +11,8 @@ from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds import library
 from capsize.campaign.testbeds.library import WithLibrary, simulated_library, with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
-from capsize.campaign.testbeds.simulated import RUNS
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.testbeds.testbed import Testbed
+from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.errors import UsageError
@@ -26,7 +26,7 @@ def nodes(system: str = SYSTEM, **options: str) -> RealNodes:
     return RealNodes(config, {}, Path("store"))
 
 
-class Stale:
+class Stale(Testbed):
     """Real nodes on which every run shows the same anomaly."""
 
     about = "real nodes"
@@ -48,15 +48,15 @@ class Stale:
 def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(library, "TOGETHER", 6)
+    monkeypatch.setattr(library, "BATCH_SIZE", 6)
     real: Any = Stale()
     testbed = WithLibrary(real, simulated_library(SYSTEM, {"depth": "2"}, faults=["power-loss"], nodes=3))
     hunt = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
-    hunt.go_on(Limits(60, runs=6))
+    hunt.run(Limits(60, runs=6))
     names = sorted(finding.folder.name for finding in hunt.confirmed)
     assert names == ["library-stale-read", "lost-write"]
     (found,) = [finding for finding in hunt.confirmed if finding.exact]
-    assert hunt.command(found) == f"capsize simulate --system {SYSTEM} --trial {found.folder / 'trial.json'}"
+    assert hunt.triage.command(found) == f"capsize simulate --system {SYSTEM} --trial {found.folder / 'trial.json'}"
     assert (tmp_path / "hunt" / "library-stale-read" / "report.html").exists()
     again = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
     assert again.runs == hunt.runs, "a trial that stands for several runs has its result after an interruption"
@@ -78,7 +78,7 @@ def test_named_faults_hold_for_the_library_too() -> None:
     assert made.library.words == ("kill",)
     assert made.library.fixed == {"mistake": "no-sync"}
     drawn = [made.draw(seed) for seed in range(40)]
-    assert 4 < sum(RUNS in trial.options for trial in drawn) < 20
+    assert 4 < sum(isinstance(trial, LibraryTrial) for trial in drawn) < 20
 
 
 def test_a_system_without_a_library_is_refused() -> None:

@@ -10,7 +10,8 @@ import pytest
 
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.matrix import matrix
-from capsize.campaign.testbeds.real_nodes import anomaly_names, real_nodes, situations, why_unknown
+from capsize.campaign.testbeds.coverage_points import situations
+from capsize.campaign.testbeds.real_nodes import anomaly_names, real_nodes, why_unknown
 from capsize.cli.options import run_config
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.loading.find import system_words
@@ -106,7 +107,7 @@ def test_settings_of_the_system_are_drawn_where_none_are_asked_for(tmp_path: Pat
 def test_nobody_is_asked_for_what_its_clients_lack(tmp_path: Path) -> None:
     def workloads(system: str) -> set[str]:
         testbed, _ = real_nodes(RunConfig(seed=1, system=system, faults=("kill",), backend="local"), {}, tmp_path)
-        return set(testbed.drawn["workload"])
+        return set(testbed.choices["workload"])
 
     assert "txn-append" in workloads("raft")
     assert "txn-append" not in workloads("nats")
@@ -155,9 +156,9 @@ def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_su
 ) -> None:
     base = RunConfig(seed=1, system="maelstrom", backend="local", options={"bin": "echo"})
     testbed, _ = real_nodes(base, {}, tmp_path)
-    assert testbed.drawn["workload"] == ("register",)
+    assert testbed.choices["workload"] == ("register",)
     named, _ = real_nodes(replace(base, workload="g-set,lin-kv"), {"workload": "g-set,lin-kv"}, tmp_path)
-    assert named.drawn["workload"] == ("g-set", "lin-kv")
+    assert named.choices["workload"] == ("g-set", "lin-kv")
     steps = [step for seed in range(120) for step in testbed.draw(seed).schedule.steps]
     assert {"partition", "loss", "messages", "pause-process"} <= {step.kind for step in steps}
     assert not [step for step in steps if getattr(step.fault, "duplicate", 0) or "clock" in step.fault.needs]
@@ -188,7 +189,7 @@ def test_a_cluster_of_containers_has_as_many_nodes_as_there_are_containers(conta
 @pytest.mark.docker
 def test_a_hunt_on_containers_draws_no_other_number_of_nodes(containers: RunConfig, tmp_path: Path) -> None:
     testbed, _ = real_nodes(containers, {}, tmp_path)
-    assert "nodes" not in testbed.drawn
+    assert "nodes" not in testbed.choices
     assert testbed.config(testbed.draw(1), tmp_path / "schedule.json").nodes == 4
 
 
@@ -232,5 +233,5 @@ def hunted(program: str, workload: str, root: Path) -> Hunt:
     )
     testbed, _ = real_nodes(base, asked, root)
     made = Hunt(root / "hunt", testbed, seed=1, asked={})
-    made.go_on(Limits(600, runs=3))
+    made.run(Limits(600, runs=3))
     return made

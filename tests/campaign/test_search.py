@@ -7,7 +7,8 @@ import random
 from dataclasses import replace
 from pathlib import Path
 
-from capsize.campaign.hunt.search import GENERATION, Search
+from capsize.campaign.hunt.search import GENERATION_SIZE, Search
+from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
@@ -15,7 +16,7 @@ from capsize.nemesis.trigger import trigger_from_json
 from capsize.seed import stream
 
 
-class Table:
+class Table(Testbed):
     """A testbed without a cluster: a trial comes into the situations that its options name."""
 
     about = "a table"
@@ -23,8 +24,6 @@ class Table:
 
     def command(self, trial: Trial, folder: Path) -> str:
         return ""
-
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None: ...
 
     def draw(self, seed: int) -> Trial:
         rng = stream(seed, "table")
@@ -73,7 +72,7 @@ def test_the_order_in_which_results_come_changes_nothing() -> None:
     first, second = Search(7, table), Search(7, table)
     for number in range(3):
         trials = first.generation(number)
-        assert len({trial.name for trial in trials}) == GENERATION
+        assert len({trial.name for trial in trials}) == GENERATION_SIZE
         assert trials == second.generation(number)
         results = [table.execute(trial) for trial in trials]
         first.learn(results)

@@ -48,7 +48,7 @@ def test_finished_runs_do_not_stay_in_memory(testbed: SimulatedCore) -> None:
 @pytest.mark.slow
 def test_a_lost_write_is_shrunk_to_one_fault_and_few_requests(testbed: SimulatedCore) -> None:
     found = next(one for one in testbed.execute_all(list(map(testbed.draw, range(8)))) if one.alarms)
-    small = testbed.smallest(found.trial, found.alarms[0])
+    small = testbed.shrink(found.trial, found.alarms[0])
     assert small is not None
     assert len(small.trial.schedule.steps) == 1
     assert len(small.trial.options["load"]["only"]) <= 12
@@ -60,13 +60,13 @@ def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
     named = simulated_core(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
     named = replace(named, says=replace(named.says, settings={**named.says.settings, "idle": ["first", "second"]}))
     found = next(one for one in named.execute_all(list(map(named.draw, range(8)))) if one.alarms)
-    small = named.smallest(found.trial, found.alarms[0])
+    small = named.shrink(found.trial, found.alarms[0])
     assert small is not None
     assert small.trial.options["options"] == {"mistake": "no-sync", "idle": "first"}
 
 
 def test_a_core_that_is_not_deterministic_is_refused() -> None:
-    with pytest.raises(AdapterError, match="not deterministic, so nothing can be judged"):
+    with pytest.raises(AdapterError, match="not deterministic, so nothing can be checked"):
         simulated_core(PROGRAM, fixed={"mistake": "clock"})
 
 

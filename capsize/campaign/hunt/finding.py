@@ -25,13 +25,14 @@ from capsize.text.formatting import count
 FILE = "finding.json"
 BY_TIME = STALLS - {LEFT_BEHIND}
 """Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
-CONFIRMED_BY = 5
+CONFIRMING_TRIES = 5
 """Repetitions of the whole schedule, and of the smallest one, that measure how often a finding comes back; one on the
 simulator."""
-MISSED = 0.1
+MAX_MISS_RATE = 0.1
 """Accepted probability that the shrinker rejects a smaller schedule which fails as often as the whole one."""
-TRIES_A_CANDIDATE, MAX_TRIES = 8, 120
-"""Most tries of one smaller schedule, and of all schedules of a finding."""
+MAX_TRIES_PER_CANDIDATE = 8
+MAX_TRIES = 120
+"""Of all schedules of a finding."""
 UNTRIED = Tally(0, 0)
 
 
@@ -51,7 +52,7 @@ class HuntFinding:
     first: TrialResult
     runs: int = 0
     """Runs of the hunt that showed it, without repetitions."""
-    beside: Counter[str] = field(default_factory=Counter[str])
+    other_anomalies: Counter[str] = field(default_factory=Counter[str])
     """Other anomalies of those runs, with the number of runs."""
     smallest: TrialResult | None = None
     """The smallest try that showed it again."""
@@ -64,8 +65,8 @@ class HuntFinding:
     sentence: str = ""
     """What went wrong."""
     found_with: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The stamp of a simulated testbed."""
-    gone: str = ""
+    """The fingerprint of a simulated testbed."""
+    gone: str | None = None
     """Why its trial no longer shows it, if it does not."""
 
     @property
@@ -81,14 +82,14 @@ class HuntFinding:
     @property
     def exact(self) -> bool:
         """Whether its trials repeat exactly: those of the simulator do."""
-        return not self.first.evidence
+        return self.first.exact
 
     def run(self, result: TrialResult) -> Path:
         """Return the folder of one of its runs."""
         return self.folder.parents[1] / (result.evidence or self.folder.name)
 
     @property
-    def accuses(self) -> bool:
+    def is_confirmed(self) -> bool:
         """Whether it counts against the system. An anomaly that a busy machine can cause must come back first."""
         return not self.gone and (self.exact or self.name not in BY_TIME or self.confirmed.came_back > 0)
 
@@ -103,7 +104,7 @@ class HuntFinding:
             return "comes back each time" if self.confirmed.came_back else "did not come back"
         return f"came back in {self.confirmed.came_back} of {count(self.confirmed.tries, 'try', 'tries')}"
 
-    def take_smallest(self, result: TrialResult | None) -> None:
+    def record_smallest(self, result: TrialResult | None) -> None:
         """Save the smallest result that the testbed found by itself; None: the finding did not come back."""
         self.open = False
         self.confirmed = self.tally = Tally(int(result is not None), 1)
@@ -118,7 +119,7 @@ class HuntFinding:
             return None
         memory = Memory(self.folder / "shrink.json")
         whole = Candidate.of(self.first.trial)
-        repeated = _shrinker(memory, 1 if self.exact else CONFIRMED_BY)
+        repeated = _shrinker(memory, 1 if self.exact else CONFIRMING_TRIES)
         try:
             self.confirmed = repeated.tally(whole, all_tries=True)
             if self.confirmed.came_back and memory.count < MAX_TRIES:
@@ -136,9 +137,13 @@ class HuntFinding:
     def _tries(self) -> int:
         """Return how many tries each smaller schedule gets: more if the whole schedule fails rarely."""
         missing = 1 - self.confirmed.came_back / self.confirmed.tries
-        return 1 if missing <= MISSED else min(TRIES_A_CANDIDATE, math.ceil(math.log(MISSED) / math.log(missing)))
+        return (
+            1
+            if missing <= MAX_MISS_RATE
+            else min(MAX_TRIES_PER_CANDIDATE, math.ceil(math.log(MAX_MISS_RATE) / math.log(missing)))
+        )
 
-    def take(self, result: TrialResult) -> None:
+    def record_try(self, result: TrialResult) -> None:
         """Save the result of a try."""
         came_back = self.name in result.names
         candidate = Candidate.of(result.trial)
@@ -154,26 +159,29 @@ class HuntFinding:
     def write(self) -> None:
         """Write finding.json, and the smallest schedule beside it."""
         store.write_text(self.folder / store.SCHEDULE, self.best.trial.schedule.to_text())
-        stamp = {"finding": self.name, "found_with": dict(self.found_with)} if self.found_with else {}
-        store.write_json(self.folder / TRIAL, {"version": store.VERSION, **self.best.trial.to_json(), **stamp})
-        store.write_json(
-            self.folder / FILE,
-            {
-                "version": 1,
-                "name": self.name,
-                "sentence": self.sentence,
-                "status": self.status,
-                "runs": self.runs,
-                "beside": dict(self.beside),
-                "open": self.open,
-                "found_with": dict(self.found_with),
-                "gone": self.gone,
-                "confirmed": [self.confirmed.came_back, self.confirmed.tries],
-                "tally": [self.tally.came_back, self.tally.tries],
-                "first": self.first.to_json(),
-                "smallest": self.smallest and self.smallest.to_json(),
-            },
-        )
+        trial = {"version": store.VERSION, **self.best.trial.to_json()}
+        if self.found_with:
+            trial |= {"finding": self.name, "found_with": dict(self.found_with)}
+        store.write_json(self.folder / TRIAL, trial)
+        store.write_json(self.folder / FILE, self.to_json())
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the content of finding.json."""
+        return {
+            "version": 1,
+            "name": self.name,
+            "sentence": self.sentence,
+            "status": self.status,
+            "runs": self.runs,
+            "beside": dict(self.other_anomalies),
+            "open": self.open,
+            "found_with": dict(self.found_with),
+            "gone": self.gone or "",
+            "confirmed": [self.confirmed.came_back, self.confirmed.tries],
+            "tally": [self.tally.came_back, self.tally.tries],
+            "first": self.first.to_json(),
+            "smallest": self.smallest and self.smallest.to_json(),
+        }
 
     @classmethod
     def read(cls, folder: Path) -> HuntFinding:
@@ -181,16 +189,16 @@ class HuntFinding:
         data: Mapping[str, Any] = store.read_json(folder / FILE)
         return cls(
             folder,
-            TrialResult.from_json(data["first"]),
-            data["runs"],
-            Counter(data["beside"]),
-            data["smallest"] and TrialResult.from_json(data["smallest"]),
-            Tally(*data["confirmed"]),
-            Tally(*data["tally"]),
-            data["open"],
-            data.get("sentence", ""),
-            data.get("found_with", {}),
-            data.get("gone", ""),
+            first=TrialResult.from_json(data["first"]),
+            runs=data["runs"],
+            other_anomalies=Counter(data["beside"]),
+            smallest=data["smallest"] and TrialResult.from_json(data["smallest"]),
+            confirmed=Tally(*data["confirmed"]),
+            tally=Tally(*data["tally"]),
+            open=data["open"],
+            sentence=data.get("sentence", ""),
+            found_with=data.get("found_with", {}),
+            gone=data.get("gone") or None,
         )
 
 

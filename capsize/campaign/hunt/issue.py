@@ -17,12 +17,12 @@ from capsize.report.stored import FINDING, StoredRun
 from capsize.text.formatting import count, visible
 
 
-def issue(finding: HuntFinding, system: str, command: str) -> str:
+def issue_text(finding: HuntFinding, system: str, command: str) -> str:
     """Return the issue in Markdown. `system` describes what was tested; `command` repeats the finding."""
     best = finding.best
     system = " ".join([system, *(f"{name}={value}" for name, value in best.trial.options.get(SETTINGS, {}).items())])
     run = StoredRun.read(finding.run(best))
-    anomaly = _seen(run.verdict, finding.name)
+    anomaly = _named_anomaly(run.verdict, finding.name)
     deed = without_rule(next(iter(anomaly.because), finding.name))
     title = finding.sentence or meaning_of(anomaly.name, anomaly.details).sentence or deed
     lines = [f"# {system}: {title.rstrip('.')}", *known_bugs([anomaly]), *proof(anomaly)]
@@ -31,16 +31,16 @@ def issue(finding: HuntFinding, system: str, command: str) -> str:
     if finding.exact:
         name, text = TRIAL, json.dumps(best.trial.to_json())
     lines += [*to_repeat(command, file=name, text=text), *where(system, run.facts)]
-    if finding.beside:
-        others = ", ".join(f"{anomaly_name(name)} ({runs})" for name, runs in finding.beside.most_common(8))
+    if finding.other_anomalies:
+        others = ", ".join(f"{anomaly_name(name)} ({runs})" for name, runs in finding.other_anomalies.most_common(8))
         lines += ["", f"The same runs also showed: {others}. Whether they have the same cause is unknown."]
     return "\n".join(lines) + "\n"
 
 
-def what_was_seen(finding: HuntFinding) -> str:
+def describe_finding(finding: HuntFinding) -> str:
     """Return what went wrong in the finding's smallest run, in one sentence, or else what its anomaly means."""
     for chapter in StoredRun.read(finding.run(finding.best)).story.chapters:
-        if chapter.sentence and chapter.sums_up and _is_called(chapter.lead, finding.name):
+        if chapter.sentence and chapter.sums_up and _has_name(chapter.lead, finding.name):
             return visible(chapter.sentence, 300)
     return meaning_of_finding(finding.name)
 
@@ -80,14 +80,14 @@ def _how_often(finding: HuntFinding) -> str:
     return f"{seen} {again}{smaller}."
 
 
-def _seen(verdict: Verdict, name: str) -> Anomaly:
+def _named_anomaly(verdict: Verdict, name: str) -> Anomaly:
     """Return the anomaly that gave a finding its name; without anomalies, one with the reasons of all axes."""
-    called = [anomaly for anomaly in verdict.anomalies if _is_called(anomaly, name)]
+    called = [anomaly for anomaly in verdict.anomalies if _has_name(anomaly, name)]
     if verdict.anomalies:  # the explanation may have given the anomaly a more specific name
         return (called or verdict.anomalies)[0]
     return Anomaly(name, tuple(visible(why, 600) for finding in verdict.axes.values() for why in finding.because))
 
 
-def _is_called(anomaly: Anomaly, name: str) -> bool:
+def _has_name(anomaly: Anomaly, name: str) -> bool:
     """Return whether a hunt gives this name to a finding with the anomaly."""
     return name in map(anomaly_name, anomaly_names(Verdict("", {}, (anomaly,))))

@@ -6,37 +6,38 @@ and so shows which faults and settings it takes.
 
 from __future__ import annotations
 
-from dataclasses import replace
-from typing import Any
+from dataclasses import dataclass, field, replace
 
 from capsize.campaign.trial import TrialResult
 from capsize.simulator.judge import NEVER
 
-RUNS = 5
-"""So many runs must have asked a healed cluster in vain."""
+MIN_RUNS = 5
+"""A finding needs this many runs in which the request failed even after all faults were healed."""
 
 
+@dataclass(slots=True)
 class NeverSucceeded:
-    """Counts in `kept`, a JSON object: for each kind the runs without a success, or None once one had one."""
+    """Counts the runs in which a kind of request never succeeded."""
 
-    def __init__(self, kept: dict[str, Any]) -> None:
-        self._runs = kept
+    runs: dict[str, int | None] = field(default_factory=dict[str, int | None])
+    """The number of such runs for each kind; None once it has succeeded in any run."""
 
     def add(self, result: TrialResult) -> None:
         """Count a run."""
-        self._runs.update(dict.fromkeys(result.succeeded))
-        for kind in result.fruitless:
-            if self._runs.setdefault(kind, 0) is not None:
-                self._runs[kind] += 1
+        self.runs.update(dict.fromkeys(result.succeeded))
+        for kind in result.never_succeeded:
+            runs = self.runs.get(kind, 0)
+            if runs is not None:
+                self.runs[kind] = runs + 1
 
     @property
     def kinds(self) -> dict[str, int]:
-        """The kinds that succeeded in no run, with the number of runs that asked for them."""
-        return {kind: runs for kind, runs in self._runs.items() if runs is not None and runs >= RUNS}
+        """The kinds that succeeded in no run, with the number of runs that sent them."""
+        return {kind: runs for kind, runs in self.runs.items() if runs is not None and runs >= MIN_RUNS}
 
-    def accused(self, result: TrialResult) -> TrialResult | None:
-        """Return the run as a finding, if it lacks a kind of request that all runs lacked. Its trial repeats that."""
-        kind = next((kind for kind in result.fruitless if kind in self.kinds), None)
+    def as_invalid(self, result: TrialResult) -> TrialResult | None:
+        """Return the run as an invalid one if it sent one of `kinds`, else None. Its trial then requires a success."""
+        kind = next((kind for kind in result.never_succeeded if kind in self.kinds), None)
         if kind is None:
             return None
         trial = replace(result.trial, options={**result.trial.options, "must_succeed": kind})

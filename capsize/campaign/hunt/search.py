@@ -1,110 +1,33 @@
-"""Draws the trials of a hunt, in generations of 32.
+"""Generates the trials of a hunt, in generations of 32.
 
-    testbed.draw(seed) -> Trial          faults, their weights, sizes, settings and load, all drawn anew
+    testbed.draw(seed) -> Trial          faults, their weights, sizes, settings and load, all at random
     search.generation(n) -> 32 trials    may run in any order, on any number of workers
     testbed.execute(trial) -> TrialResult
     search.learn(results)                a whole generation at once
 
 Each trial leaves some faults out and weighs the others anew: swarm testing (Groce et al., ISSTA 2012). The trials of a
-generation depend only on the hunt's seed and the generation's number, so an interrupted hunt can draw them again.
+generation depend only on the hunt's seed and the generation's number, so an interrupted hunt can generate them again.
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
-from pathlib import Path
-from typing import Protocol, runtime_checkable
 
+from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.seed import stream
 
-GENERATION = 32
-BEGINNING = 16
-"""So many trials of a generation come from the beginning that a testbed proposes, until that is used up."""
-
-
-class Testbed(Protocol):
-    """Draws and runs trials: on the simulator, or on real nodes. It is sent to workers, so it can be pickled."""
-
-    @property
-    def about(self) -> str:
-        """The system under test, in words."""
-        ...
-
-    @property
-    def faults(self) -> tuple[str, ...]:
-        """The faults that trials are drawn from."""
-        ...
-
-    def draw(self, seed: int) -> Trial:
-        """Return a new trial; the same for the same seed."""
-        ...
-
-    def execute(self, trial: Trial) -> TrialResult:
-        """Run a trial and judge it. Raises CapsizeError if it cannot run at all."""
-        ...
-
-    def command(self, trial: Trial, folder: Path) -> str:
-        """Return the command that repeats the trial whose `TRIAL` and schedule are in `folder`."""
-        ...
-
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
-        """Write a trial that left no folder as a run of the store, with its report."""
-        ...
-
-
-@runtime_checkable
-class Shrinks(Protocol):
-    """A testbed whose trials repeat exactly, and that shrinks them by itself."""
-
-    def smallest(self, trial: Trial, name: str) -> TrialResult | None:
-        """Return the smallest trial that still shows the anomaly `name`; None if the trial itself does not."""
-        ...
-
-
-@runtime_checkable
-class Fingerprinted(Protocol):
-    """A testbed whose trials repeat exactly until its stamp changes."""
-
-    def stamp(self) -> Mapping[str, str]: ...
-
-
-@runtime_checkable
-class Begins(Protocol):
-    """A testbed that proposes the first trials of each hunt."""
-
-    def beginning(self) -> Iterator[Trial]:
-        """Yield these trials, always the same."""
-        ...
-
-
-@runtime_checkable
-class Combines(Protocol):
-    """A testbed that consists of several."""
-
-    def part(self, trial: Trial) -> Testbed:
-        """Return the testbed that drew the trial."""
-        ...
-
-
-@dataclass(frozen=True, slots=True)
-class Smallest:
-    """The task to shrink a trial with the anomaly `name`."""
-
-    testbed: Shrinks
-    name: str
-
-    def execute(self, trial: Trial, /) -> TrialResult | None:
-        """Return the smallest trial; None if the anomaly does not come back."""
-        return self.testbed.smallest(trial, self.name)
+GENERATION_SIZE = 32
+FIRST_TRIALS = 16
+"""How many trials of a generation come from the testbed's `first_trials`, until these are used up."""
 
 
 class Search:
-    """Draws generations, and counts the situations that their runs were in.
+    """Generates the trials of each generation, and counts the situations that their runs reached.
 
     A hunt writes `lines()` after each generation. If it is interrupted, it gives them to `restore` and continues with
     `generation(search.learned)`.
@@ -121,16 +44,18 @@ class Search:
     def generation(self, number: int) -> list[Trial]:
         """Return the trials of a generation, counted from 0, as they will be read from a file.
 
-        Otherwise 1377 in a drawn trial is 1377.0 after an interruption, and the trial looks like another one.
+        Otherwise 1377 in a generated trial is 1377.0 after an interruption, and the trial looks like another one.
         """
-        first = self._beginning[number * BEGINNING : (number + 1) * BEGINNING]
-        seeds = (stream(self.seed, "trial", number, place).getrandbits(48) for place in range(GENERATION - len(first)))
+        first = self._first_trials[number * FIRST_TRIALS : (number + 1) * FIRST_TRIALS]
+        seeds = (
+            stream(self.seed, "trial", number, index).getrandbits(48) for index in range(GENERATION_SIZE - len(first))
+        )
         trials = (replace(trial, generation=number) for trial in (*first, *map(self.testbed.draw, seeds)))
         return [Trial.from_json(json.loads(json.dumps(trial.to_json()))) for trial in trials]
 
     @cached_property
-    def _beginning(self) -> Sequence[Trial]:
-        return tuple(self.testbed.beginning()) if isinstance(self.testbed, Begins) else ()
+    def _first_trials(self) -> Sequence[Trial]:
+        return tuple(self.testbed.first_trials())
 
     def learn(self, results: Sequence[TrialResult]) -> None:
         """Count the situations of one finished generation. Trials that could not run are missing from `results`."""

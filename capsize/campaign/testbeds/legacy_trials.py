@@ -6,10 +6,9 @@ They cannot be repeated event for event: sizes, settings, load and most faults a
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
-from capsize.campaign.trial import Trial
+from capsize.campaign.trial import LegacyTrial, Trial
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.drivers.reference import OWN_PLACES
 from capsize.simulator.nemesis import why_not
@@ -18,16 +17,12 @@ LENGTH_S = 18.0
 """How long their load lasted."""
 
 
-def is_earlier(trial: Trial) -> bool:
-    """Return whether the earlier simulator wrote this trial."""
-    return "settings" in trial.options
-
-
-def translated(trial: Trial) -> tuple[Trial, tuple[str, ...]]:
-    """Return such a trial with today's options, and the faults that had to be left out, each once."""
+def translate_legacy(trial: LegacyTrial) -> tuple[Trial, tuple[str, ...]]:
+    """Return the trial with today's options, and the faults that had to be left out, each once."""
     left_out = dict.fromkeys(step.fault.word for step in trial.schedule.steps if why_not(step, OWN_PLACES))
     steps = tuple(step for step in trial.schedule.steps if not why_not(step, OWN_PLACES))
-    return replace(trial, options=_options(trial.options), schedule=Schedule(steps, trial.schedule.seed)), (*left_out,)
+    schedule = Schedule(steps, trial.schedule.seed)
+    return Trial(trial.seed, _options(trial.options), schedule, trial.generation), tuple(left_out)
 
 
 def _options(old: Mapping[str, Any]) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """The Raft library of a system in virtual time, beside its real nodes: it shares the time of their hunt.
 
-Mistakes in votes and log conflicts can escape every run on real nodes, and show within seconds on the simulator. The
+Bugs in votes and log conflicts can escape every run on real nodes, and show within seconds on the simulator. The
 system's adapter builds the library's driver (`System.library`).
 """
 
@@ -11,27 +11,26 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.hunt.search import Testbed
 from capsize.campaign.testbeds.real_nodes import RealNodes
-from capsize.campaign.testbeds.simulated import RUNS, SimulatedCore, driver, simulated_core
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.testbeds.simulated import SimulatedCore, driver, simulated_core
+from capsize.campaign.testbeds.testbed import Testbed
+from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import library_words
 from capsize.errors import CapsizeError, UsageError
-from capsize.nemesis.schedule import Schedule
 from capsize.seed import stream
 
-SHARE = 0.3
+LIBRARY_SHARE = 0.3
 """The part of the trials that go to the library. They take less time than those on real nodes."""
-TOGETHER = 16
+BATCH_SIZE = 16
 
 
 def simulated_library(
-    system: str, options: Mapping[str, str], *, fixed: Mapping[str, str] | None = None, **drawn_from: Any
+    system: str, options: Mapping[str, str], *, fixed: Mapping[str, str] | None = None, **arguments: Any
 ) -> SimulatedCore:
     """Return the testbed for the library of a system, built if necessary.
 
-    `fixed` has settings of the driver that the user chose; `drawn_from` has further arguments of `simulated_core`.
+    `fixed` has settings of the driver that the user chose; `arguments` has further arguments of `simulated_core`.
 
     Raises UsageError if its adapter has none, AdapterError with one line if it cannot be built.
     """
@@ -44,12 +43,12 @@ def simulated_library(
     library = adapter.library()
     known = driver(library.core).core.about.settings
     usual = {name: value for name, value in library.settings.items() if name in known}
-    testbed = simulated_core(library.core, fixed={**usual, **(fixed or {})}, **drawn_from)
+    testbed = simulated_core(library.core, fixed={**usual, **(fixed or {})}, **arguments)
     return replace(testbed, named=library_words(system, adapter))
 
 
 @dataclass(frozen=True, slots=True)
-class WithLibrary:
+class WithLibrary(Testbed):
     """A `Testbed` of two: most trials run on real nodes, the others simulate the library."""
 
     nodes: RealNodes
@@ -66,26 +65,26 @@ class WithLibrary:
         return self.nodes.faults
 
     def draw(self, seed: int) -> Trial:
-        """Return a trial on real nodes, or one that stands for several simulated runs."""
-        if stream(seed, "library").random() < SHARE:
-            return Trial(seed, {RUNS: TOGETHER}, Schedule((), seed))
+        """Return a trial on real nodes, or a batch of simulated runs."""
+        if stream(seed, "library").random() < LIBRARY_SHARE:
+            return LibraryTrial.batch(seed, BATCH_SIZE)
         return self.nodes.draw(seed)
 
-    def part(self, trial: Trial) -> Testbed:
-        """Return the testbed of the two that drew the trial."""
-        return self.library if RUNS in trial.options else self.nodes
+    def testbed_for(self, trial: Trial) -> Testbed:
+        """Return the testbed that runs the trial."""
+        return self.library if isinstance(trial, LibraryTrial) else self.nodes
 
     def execute(self, trial: Trial) -> TrialResult:
         """Run a trial on its testbed."""
-        return self.part(trial).execute(trial)
+        return self.testbed_for(trial).execute(trial)
 
     def command(self, trial: Trial, folder: Path) -> str:
         """Return the command that repeats the trial."""
-        return self.part(trial).command(trial, folder)
+        return self.testbed_for(trial).command(trial, folder)
 
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
         """Write a trial that left no folder as a run of the store."""
-        self.part(trial).keep(trial, folder, repeat)
+        self.testbed_for(trial).keep(trial, folder, repeat)
 
 
 def with_library(nodes: RealNodes, given: Mapping[str, Any], say: Callable[[str], object]) -> RealNodes | WithLibrary:

@@ -1,4 +1,4 @@
-"""Real nodes as the testbed of a hunt: how trials are drawn, run and judged."""
+"""Real nodes as the testbed of a hunt: how trials are generated, run and checked."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Any
 
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, names_of
 from capsize.campaign.testbeds.coverage_points import situations
+from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.backends.choose import place_of
 from capsize.cluster.loading.find import make
@@ -27,7 +28,7 @@ from capsize.run.runner import run
 from capsize.seed import stream
 from capsize.simulator.judge import NEVER
 
-DRAWN: Mapping[str, tuple[Any, ...]] = {
+CHOICES: Mapping[str, tuple[Any, ...]] = {
     "workload": (),
     "nodes": (3, 3, 4, 5, 5, 5),
     "time_limit_s": (8.0, 12.0, 20.0),
@@ -35,23 +36,24 @@ DRAWN: Mapping[str, tuple[Any, ...]] = {
     "rate": (100.0, 200.0, 400.0),
     "timeout_s": (0.3, 1.0, 2.0),
 }
-"""Fields of a run's config that each trial draws unless the user chose them, with their possible values."""
+"""Fields of a run's config that each trial samples unless the user chose them, with their possible values."""
 
 
 @dataclass(frozen=True, slots=True)
-class RealNodes:
+class RealNodes(Testbed):
     """A `Testbed` on real nodes: each trial is an ordinary run, stored under the hunt's name."""
 
     base: RunConfig
-    """The config that all trials share; trials are drawn from its `faults`."""
-    drawn: Mapping[str, tuple[Any, ...]]
+    """The config that all trials share; trials sample from its `faults`."""
+    choices: Mapping[str, tuple[Any, ...]]
+    """The fields of the config that each trial samples, with their possible values."""
     root: Path
     left_out: tuple[str, ...] = ()
     """Faults that are left out unless the user names them, with the reason."""
 
     @property
     def faults(self) -> tuple[str, ...]:
-        """The faults that trials are drawn from."""
+        """The names of the faults that its trials may contain."""
         return self.base.faults
 
     @property
@@ -62,12 +64,12 @@ class RealNodes:
         return " ".join([self.base.system, *(f"{key}={value}" for key, value in chosen.items() if value)])
 
     def draw(self, seed: int) -> Trial:
-        """Return a new trial: all free fields drawn, and some faults left out."""
-        options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.drawn.items()}
+        """Generate a trial: it samples all free fields, and leaves some faults out."""
+        options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.choices.items()}
         system = make(self.base.system, self.base.options)
-        settings = generate_settings(self._run(seed, options), can_ask).options
-        if drawn := {name: value for name, value in settings.items() if name not in self.base.options}:
-            options["options"] = drawn
+        settings = generate_settings(self._config_for(seed, options), can_ask).options
+        if sampled := {name: value for name, value in settings.items() if name not in self.base.options}:
+            options["options"] = sampled
         kinds = list(choose(self.base.faults or ("none",)))
         if any("monotonic" in kind.needs for kind in kinds) and stream(seed, "clocks").random() < 0.5:
             kinds = [kind for kind in kinds if "clock" not in kind.needs or "monotonic" in kind.needs]
@@ -83,21 +85,18 @@ class RealNodes:
 
     def config(self, trial: Trial, schedule: Path) -> RunConfig:
         """Return the config that runs a trial, with its schedule in the given file."""
-        return replace(self._run(trial.seed, trial.options), schedule=str(schedule))
+        return replace(self._config_for(trial.seed, trial.options), schedule=str(schedule))
 
-    def _run(self, seed: int, drawn: Mapping[str, Any]) -> RunConfig:
-        own = {**drawn.get("options", {}), **self.base.options}
-        return replace(self.base, **{**drawn, "seed": seed, "options": own})
+    def _config_for(self, seed: int, options: Mapping[str, Any]) -> RunConfig:
+        own = {**options.get("options", {}), **self.base.options}
+        return replace(self.base, **{**options, "seed": seed, "options": own})
 
     def command(self, trial: Trial, folder: Path) -> str:
         """Return the command that repeats the trial whose schedule is in `folder`."""
         return replace(self.config(trial, folder / store.SCHEDULE), name="").command()
 
-    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
-        """Do nothing: each run has its folder already."""
-
     def execute(self, trial: Trial) -> TrialResult:
-        """Run a trial and judge it. Raises CapsizeError if it cannot run, EndedEarly after a signal."""
+        """Run a trial and check it. Raises CapsizeError if it cannot run, EndedEarly after a signal."""
         schedule = self.root / self.base.folder_name / "schedules" / f"{trial.name}.json"
         with store.explained(schedule.parent, "make the folder"):
             schedule.parent.mkdir(parents=True, exist_ok=True)
@@ -106,7 +105,7 @@ class RealNodes:
         began = time.monotonic()
         finished = run(config, self.root, argv=(config.command(),), campaign=self.base.folder_name)
         alarms, valid = anomaly_names(finished.verdict), finished.verdict.valid
-        if not served(finished.verdict):  # perhaps it does not support these requests, which is no bug
+        if not any_succeeded(finished.verdict):  # perhaps it does not support these requests, which is no bug
             alarms, valid = (), "unknown"
         if finished.interrupted and not alarms:
             raise EndedEarly(f"interrupted by {finished.interrupted}; run the same command to continue")
@@ -128,27 +127,27 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
 
     Raises Refused or UsageError for a choice that is impossible.
     """
-    drawn = {name: values for name, values in DRAWN.items() if name not in given}
-    drawn["workload"] = tuple(base.workload.split(",")) if "workload" in given else usual_workloads(base)
+    choices = {name: values for name, values in CHOICES.items() if name not in given}
+    choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else usual_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:
-        drawn.pop("nodes", None)
-    base = replace(base, workload=drawn["workload"][0])
-    made = plan_run(replace(base, faults=(DEFAULT,), nodes=min(drawn.get("nodes", (base.nodes,)))))
-    for word in drawn["workload"]:
+        choices.pop("nodes", None)
+    base = replace(base, workload=choices["workload"][0])
+    plan = plan_run(replace(base, faults=(DEFAULT,), nodes=min(choices.get("nodes", (base.nodes,)))))
+    for word in choices["workload"]:
         plan_run(replace(base, workload=word, faults=(DEFAULT,)))
-    backend, why = place_of(made.config, "hunt")
+    backend, why = place_of(plan.config, "hunt")
     if base.faults != (DEFAULT,):
         for word in base.faults:
-            if reason := why_not(word, made, backend):
+            if reason := why_not(word, plan, backend):
                 raise Refused(f"--faults: {reason}")
-        return RealNodes(base, drawn, root), why
-    faults, left_out = usual_faults(made, backend)
-    return RealNodes(replace(base, faults=faults), drawn, root, left_out), why
+        return RealNodes(base, choices, root), why
+    faults, left_out = usual_faults(plan, backend)
+    return RealNodes(replace(base, faults=faults), choices, root, left_out), why
 
 
 # -- results ---------------------------------------------------------------------------------------------------
 def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
-    """Return the anomalies of a run, each once: numbers of Raft's rules, names of others, and "did-not-recover".
+    """Return the anomalies of a run, each once: ids of Raft invariants, names of others, and "did-not-recover".
 
     An unknown verdict has none.
     """
@@ -160,10 +159,10 @@ def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
     return tuple(dict.fromkeys(checks))
 
 
-def served(verdict: Verdict) -> bool:
+def any_succeeded(verdict: Verdict) -> bool:
     """Return whether any operation succeeded.
 
-    >>> served(Verdict("run", {}, figures={"health": {"outcomes": {"txn": {"fail": 9}}}}))
+    >>> any_succeeded(Verdict("run", {}, figures={"health": {"outcomes": {"txn": {"fail": 9}}}}))
     False
     """
     return any(by.get("ok") for by in verdict.figures.get("health", {}).get("outcomes", {}).values())
@@ -171,6 +170,6 @@ def served(verdict: Verdict) -> bool:
 
 def why_unknown(verdict: Verdict) -> str:
     """Return why a run proved nothing. The last reason is the most specific: "none of 9 incr operations succeeded"."""
-    unsaid = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS) if axis in verdict.axes]
-    reasons = [verdict.axes[axis].because for axis in unsaid if verdict.axes[axis].valid is not True]
+    axes = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS) if axis in verdict.axes]
+    reasons = [verdict.axes[axis].because for axis in axes if verdict.axes[axis].valid is not True]
     return next((because[-1] for because in reasons if because), "")

@@ -1,54 +1,67 @@
-"""The runs of scripts: each as it is, and then with each single fault at each place (docs/scripts.md)."""
+"""The runs of scripts: each as it is, and then with each single fault at each decision (docs/scripts.md)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice, zip_longest
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
-from capsize.campaign.testbeds.simulated import SimulatedCore, driver
-from capsize.campaign.trial import Trial
+from capsize.campaign.trial import ScriptTrial, Trial
 from capsize.history.store import read_given
 from capsize.nemesis.schedule import Schedule
+from capsize.simulator.drivers.core import About
+from capsize.simulator.run import Run
 from capsize.simulator.scripts.parser import Script, named_script, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import single_faults
 
 ALL = "all"
 """Stands for all scripts that come with capsize."""
-PROMISING = 48
-"""A hunt begins with so many single faults of each script that marks lines: slow cores make 100 runs a minute."""
+MAX_PROMISING = 48
+"""A hunt begins with this many single faults of each script that marks lines: slow cores make 100 runs a minute."""
 
 
-def chosen_scripts(words: str) -> list[Script]:
+class Simulation(Protocol):
+    """What this module needs of a simulated testbed."""
+
+    @property
+    def says(self) -> About: ...
+
+    @property
+    def fixed(self) -> Mapping[str, Any]: ...
+
+    def run_unchecked(self, trial: Trial) -> Run: ...
+
+
+def chosen_scripts(names: str) -> list[Script]:
     """Return scripts by their names, separated by commas, or the one in a file; `all` for capsize's own.
 
     Raises UsageError.
     """
-    if words == ALL:
+    if names == ALL:
         return list(own_scripts().values())
-    path = Path(words)
+    path = Path(names)
     if path.is_file() or path.suffix or len(path.parts) > 1:
         return [parse(read_given(path, "--scripts"), path.name)]
-    return [named_script(name, "--scripts") for name in words.split(",")]
+    return [named_script(name, "--scripts") for name in names.split(",")]
 
 
-def possible(testbed: SimulatedCore, scripts: Iterable[Script]) -> list[Script]:
+def playable_scripts(testbed: Simulation, scripts: Iterable[Script]) -> list[Script]:
     """Return the scripts without changes of members if the core knows none."""
     return [script for script in scripts if not script.changes_members or "members" in testbed.says.requests]
 
 
-def plain_trials(testbed: SimulatedCore, script: Script) -> list[Trial]:
+def plain_trials(testbed: Simulation, script: Script) -> list[ScriptTrial]:
     """Return the runs of a script without a fault: with the last values of the core's settings, and with the first."""
     values = testbed.says.settings.items()
-    settings = [{name: some[place] for name, some in values} | dict(testbed.fixed) for place in (-1, 0)]
+    settings = [{name: some[index] for name, some in values} | dict(testbed.fixed) for index in (-1, 0)]
     different = settings[: 1 if settings[0] == settings[1] else 2]
     return [_trial(testbed, script, core, {}, seed) for seed, core in enumerate(different)]
 
 
-def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False) -> Iterator[Trial]:
-    """Yield all runs of a script, the most promising first; the seed of each is its place.
+def trials_of(testbed: Simulation, script: Script, *, promising: bool = False) -> Iterator[ScriptTrial]:
+    """Yield all runs of a script, the most promising first; the seed of each is its index.
 
     `promising`: only those without a fault, or the first with one in a line that the script marks.
     """
@@ -60,25 +73,25 @@ def trials_of(testbed: SimulatedCore, script: Script, *, promising: bool = False
     faults = zip_longest(*(single_faults(run.decisions) for run in runs))
     every = ((trial, fault) for both in faults for trial, fault in zip(plain, both, strict=True) if fault is not None)
     weak = sum(decision.alternatives for run in runs for decision in run.decisions if decision.weak)
-    for seed, (trial, fault) in enumerate(islice(every, min(weak, PROMISING) if promising else None), len(plain)):
+    for seed, (trial, fault) in enumerate(islice(every, min(weak, MAX_PROMISING) if promising else None), len(plain)):
         yield _trial(testbed, script, trial.options["options"], fault, seed)
 
 
-def promising(testbed: SimulatedCore) -> Iterator[Trial]:
+def promising(testbed: Simulation) -> Iterator[ScriptTrial]:
     """Yield all scripts as they are, and then their promising runs with a fault, in turn."""
-    scripts = sorted(possible(testbed, own_scripts().values()), key=lambda script: not script.weak)
+    scripts = sorted(playable_scripts(testbed, own_scripts().values()), key=lambda script: not script.weak)
     every = zip_longest(*(trials_of(testbed, script, promising=True) for script in scripts))
     return filter(None, chain.from_iterable(every))
 
 
-def played(testbed: SimulatedCore, trial: Trial) -> Scripted:
-    """Carry out the trial of a script; return the finished run."""
-    (run,) = driver(testbed.core).execute([testbed.start(trial)])
+def played(testbed: Simulation, trial: Trial) -> Scripted:
+    """Simulate the trial of a script; return the finished run."""
+    run = testbed.run_unchecked(trial)
     assert isinstance(run, Scripted)
     return run
 
 
-def _trial(testbed: SimulatedCore, script: Script, core: dict[str, Any], faults: dict[int, int], seed: int) -> Trial:
+def _trial(testbed: Simulation, script: Script, core: dict[str, Any], faults: dict[int, int], seed: int) -> ScriptTrial:
     fresh = testbed.says.fresh_numbers and script.changes_members
     sized = script.with_fresh_numbers() if fresh else script
     options: dict[str, Any] = {
@@ -91,7 +104,7 @@ def _trial(testbed: SimulatedCore, script: Script, core: dict[str, Any], faults:
         "load": {"clients": 0, "patience_ms": 5_000.0, "tries": 2 if "repeated" in testbed.says.accepts else 1},
         "script": script.name,
         "text": script.text,
-        "wrong": {str(place): choice for place, choice in faults.items()},
+        "wrong": {str(index): choice for index, choice in faults.items()},
         **({"fresh_numbers": True} if fresh else {}),
     }
-    return Trial(seed, options, Schedule((), 0))
+    return ScriptTrial(seed, options, Schedule((), 0))

@@ -24,15 +24,16 @@ from typing import Any
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
-from capsize.campaign.testbeds.legacy_trials import is_earlier, translated
+from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.real_nodes import anomaly_names
-from capsize.campaign.trial import TRIAL, Trial, TrialResult
+from capsize.campaign.testbeds.scripts import promising
+from capsize.campaign.testbeds.testbed import Testbed
+from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, ScriptTrial, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE, explained
 from capsize.checker.models import MODELS
 from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
-from capsize.history.store import REPORT
-from capsize.history.store import explained as stored
+from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
@@ -47,10 +48,8 @@ from capsize.simulator.scripts.parser import parse
 from capsize.simulator.scripts.player import Scripted
 
 CHECKED_SEEDS = (1, 2)
-"""The runs that are carried out twice before anything is judged. Always the same: they show the kinds of messages."""
+"""The seeds of the determinism check. They never change, because these runs also show the kinds of messages."""
 CHECKED_S = 2.5
-RUNS = "runs"
-"""The option of a trial that stands for several runs: their number. Each of them has it, too: 1."""
 
 _drivers: dict[tuple[int, str], SideBySide] = {}
 """The drivers, by process and command line: a forked process must not use those of its parent."""
@@ -61,7 +60,7 @@ def open_core(command: str) -> Core:
     return ReferenceRaft() if command == WORD else Driver(command)
 
 
-def give_up_if_ended() -> None:
+def raise_if_interrupted() -> None:
     """Raise EndedEarly if a signal has ended what this thread works for. A simulated run has nothing to clean up."""
     interruption = innermost.get(threading.get_ident())
     if interruption is not None and interruption.by:
@@ -73,7 +72,7 @@ def driver(command: str) -> SideBySide:
     here = os.getpid(), command
     if here not in _drivers:
         width = 1 if command == WORD else WIDTH  # without a pipe, one after the other is faster
-        _drivers[here] = SideBySide(partial(open_core, command), width=width, meanwhile=give_up_if_ended)
+        _drivers[here] = SideBySide(partial(open_core, command), width=width, meanwhile=raise_if_interrupted)
         atexit.register(close, command)
     return _drivers[here]
 
@@ -86,7 +85,7 @@ def close(command: str) -> None:
 
 
 @contextmanager
-def messages_shown(command: str) -> Generator[None, None, None]:
+def show_driver_stderr(command: str) -> Generator[None, None, None]:
     """Copy what the driver of this process writes to its stderr to that of capsize, at the end at the latest."""
     core = driver(command).core
     if isinstance(core, Driver):
@@ -100,22 +99,22 @@ def messages_shown(command: str) -> Generator[None, None, None]:
 
 
 @dataclass(frozen=True, slots=True)
-class SimulatedCore:
+class SimulatedCore(Testbed):
     """A `Testbed` for the core that `core` starts."""
 
     core: str
     says: About
     words: tuple[str, ...]
-    """The faults that trials are drawn from."""
+    """The names of the faults that its trials may contain."""
     kinds: tuple[str, ...] = ()
     """The kinds of messages that the core sends."""
     fixed: Mapping[str, Any] = field(default_factory=dict[str, Any])
-    """Settings of the core that are not drawn."""
+    """Settings of the core that the user fixed."""
     nodes: int | None = None
     operations: int | None = None
     """How many requests all clients send in a run."""
     named: tuple[str, ...] = ()
-    """The words of `capsize simulate` that name the core; () for `--core`."""
+    """The arguments of `capsize simulate` that name the core; () for `--core`."""
 
     @property
     def about(self) -> str:
@@ -126,15 +125,15 @@ class SimulatedCore:
 
     @property
     def faults(self) -> tuple[str, ...]:
-        """The faults that trials are drawn from."""
+        """The names of the faults that its trials may contain."""
         return self.words
 
-    def stamp(self) -> Fingerprint:
-        """Return what tells this driver and this capsize from others."""
+    def fingerprint(self) -> Fingerprint:
+        """Return digests of this driver and this capsize."""
         return fingerprint_of("" if self.core == WORD else self.core)
 
     def draw(self, seed: int) -> Trial:
-        """Return a new trial with everything drawn from the seed, except what the user fixed."""
+        """Generate a trial from the seed, except for what the user fixed."""
         options, schedule = draw(
             seed,
             self.says,
@@ -146,10 +145,8 @@ class SimulatedCore:
         )
         return Trial(seed, options, schedule)
 
-    def beginning(self) -> Iterator[Trial]:
+    def first_trials(self) -> Iterator[Trial]:
         """Yield the most promising runs of all scripts, unless the user chose faults or sizes."""
-        from capsize.campaign.testbeds.scripts import promising  # it needs this class
-
         chosen = self.words != words_for(self.says) or self.nodes is not None or self.operations is not None
         return iter(()) if chosen else promising(self)
 
@@ -158,61 +155,70 @@ class SimulatedCore:
         return replace(trial, options={**trial.options, "options": {**trial.options.get("options", {}), **self.fixed}})
 
     def start(self, trial: Trial, *, record: bool = False) -> Start:
-        """Return what makes the run of a trial."""
-        options, scripted = trial.options, "script" in trial.options
-        settings = settings_from(0 if scripted else trial.seed, options, trial.schedule)
-        if not scripted:
+        """Return a function that creates the run of a trial."""
+        if not isinstance(trial, ScriptTrial):
+            settings = settings_from(trial.seed, trial.options, trial.schedule)
             return lambda handle: Run(settings, self.says, handle=handle, record=record)
-        script = parse(options["text"], options["script"])
-        faults = {int(place): choice for place, choice in options["wrong"].items()}
+        settings = settings_from(0, trial.options, trial.schedule)
+        script, faults = parse(trial.script_text, trial.script_name), trial.injected
         return lambda handle: Scripted(settings, self.says, script, faults, handle=handle, record=record)
 
+    def run_unchecked(self, trial: Trial, *, record: bool = False) -> Run:
+        """Simulate a trial, and return the finished run."""
+        (run,) = driver(self.core).execute([self.start(trial, record=record)])
+        return run
+
     def execute(self, trial: Trial) -> TrialResult:
-        """Simulate a trial and judge it; if it stands for several runs, return the first that shows an anomaly."""
-        if trial.options.get(RUNS, 1) == 1:
-            return self.execute_all([trial])[0]
-        seeds = [stream(trial.seed, "run", nth).getrandbits(48) for nth in range(trial.options[RUNS])]
-        drawn = [replace(self.draw(seed), generation=trial.generation) for seed in seeds]
-        alone = [replace(each, options={**each.options, RUNS: 1}) for each in drawn]
-        results = self.execute_all(alone)
+        """Simulate a trial and check it. For a batch, return the first run that shows an anomaly."""
+        if isinstance(trial, LibraryTrial) and trial.runs != 1:
+            return self._execute_batch(trial)
+        return self.execute_all([trial])[0]
+
+    def _execute_batch(self, batch: LibraryTrial) -> TrialResult:
+        seeds = [stream(batch.seed, "run", number).getrandbits(48) for number in range(batch.runs)]
+        results = self.execute_all([batch.member(self.draw(seed)) for seed in seeds])
         proved = [result for result in results if result.valid != "unknown"]
         shown = next((result for result in results if result.alarms), (proved or results)[0])
         seconds = sum(result.seconds for result in results)
-        return replace(shown, drawn=trial.name, seconds=seconds, situations=())
+        return replace(shown, batch=batch.name, seconds=seconds, situations=())
 
     @uncollected(leaves_cycles=True)
     def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
-        """Simulate trials side by side, and judge them."""
+        """Simulate trials side by side, and check them."""
         began, results = time.monotonic(), dict[int, TrialResult]()
-        places: dict[int, int] = {}
+        indexes: dict[int, int] = {}
 
-        def begin(place: int, start: Start, handle: int) -> Run:
+        def begin(index: int, start: Start, handle: int) -> Run:
             run = start(handle)
-            places[id(run)] = place
+            indexes[id(run)] = index
             return run
 
-        starts = [partial(begin, place, self.start(trial)) for place, trial in enumerate(trials)]
+        starts = [partial(begin, index, self.start(trial)) for index, trial in enumerate(trials)]
         for run in driver(self.core).execute(starts):
-            place = places[id(run)]
-            results[place] = _result(trials[place], run, judge(run), (time.monotonic() - began) / len(trials))
+            index = indexes[id(run)]
+            results[index] = _result(trials[index], run, judge(run), (time.monotonic() - began) / len(trials))
             run.facts.clear()  # no garbage is collected here
-        return [results[place] for place in range(len(trials))]
+        return [results[index] for index in range(len(trials))]
 
-    def smallest(self, trial: Trial, name: str) -> TrialResult | None:
+    def shrink_task(self, anomaly: str) -> ShrinkTask:
+        """Return the task that calls `shrink`."""
+        return ShrinkTask(self, anomaly)
+
+    def shrink(self, trial: Trial, name: str) -> TrialResult | None:
         """Return the smallest trial that still shows the anomaly `name`; None if the trial itself does not."""
-        if "script" in trial.options:  # with one fault at most
+        if isinstance(trial, ScriptTrial):  # with one fault at most
             return self.execute(trial)
-        if is_earlier(trial):
-            trial = self.fixing(translated(trial)[0])
+        if isinstance(trial, LegacyTrial):
+            trial = self.fixing(translate_legacy(trial)[0])
         alike = {name, NOT_LINEARIZABLE}  # with fewer requests, the explanation may give it another name
         first = {} if self.core == WORD else {setting: values[0] for setting, values in self.says.settings.items()}
 
-        def completed(candidate: Candidate) -> Trial:
+        def with_all_settings(candidate: Candidate) -> Trial:
             """A driver need not cope without a setting, so one that is dropped gets its first value."""
             return replace(candidate, settings={**first, **candidate.settings}).applied_to(trial)
 
         def attempt(candidate: Candidate) -> Failing | None:
-            (run,) = driver(self.core).execute([self.start(completed(candidate), record=True)])
+            run = self.run_unchecked(with_all_settings(candidate), record=True)
             verdict = judge(run)
             return None if alike.isdisjoint(anomaly_names(verdict)) else Failing(run, *_evidence(verdict, alike))
 
@@ -223,10 +229,10 @@ class SimulatedCore:
         shrinker = SimulatedShrinker(attempt, whole, failing)
         shrinker.shrink()
         run = shrinker.failing.run
-        return _result(completed(shrinker.best), run, judge(run), time.monotonic() - began)
+        return _result(with_all_settings(shrinker.best), run, judge(run), time.monotonic() - began)
 
-    def check(self, trials: Sequence[Trial]) -> tuple[str, ...]:
-        """Carry out these trials twice; return the kinds of messages that the core sent.
+    def check_determinism(self, trials: Sequence[Trial]) -> tuple[str, ...]:
+        """Run these trials twice; return the kinds of messages that the core sent.
 
         Raises AdapterError with the first difference between two equal runs.
         """
@@ -237,18 +243,18 @@ class SimulatedCore:
 
         starts = [self.start(trial, record=True) for trial in trials]
         if difference := execute_twice(partial(open_core, self.core), starts, note):
-            problem = "the core is not deterministic, so nothing can be judged (docs/simulate.md)"
+            problem = "the core is not deterministic, so nothing can be checked (docs/simulate.md)"
             raise AdapterError(f"--core: {problem}: {difference}")
         return tuple(sorted(kinds))
 
     @property
     def simulate(self) -> tuple[str, ...]:
-        """The words of the command that simulates this core."""
+        """The command that simulates this core."""
         return "capsize", "simulate", *(self.named or (() if self.core == WORD else ("--core", self.core)))
 
     def repeat(self, trial: Trial) -> str:
         """Return the command that repeats a trial by its seed, if nothing was fixed."""
-        script = ("--scripts", trial.options["script"]) if "script" in trial.options else ()
+        script = ("--scripts", trial.script_name) if isinstance(trial, ScriptTrial) else ()
         return shlex.join([*self.simulate, *script, "--seed", str(trial.seed)])
 
     def command(self, trial: Trial, folder: Path) -> str:
@@ -261,7 +267,7 @@ class SimulatedCore:
         from capsize.report.html.page import write_html
 
         # A hunt may use the other driver at the same time.
-        side = SideBySide(partial(open_core, self.core), meanwhile=give_up_if_ended)
+        side = SideBySide(partial(open_core, self.core), meanwhile=raise_if_interrupted)
         try:
             (run,) = side.execute([self.start(trial, record=True)])
         finally:
@@ -280,12 +286,24 @@ class SimulatedCore:
         write_html(folder)
 
     def write_report(self, trial: Trial, path: Path, repeat: str) -> None:
-        """Carry out a trial again, and write its HTML report to this file."""
+        """Run a trial again, and write its HTML report to this file."""
         with TemporaryDirectory() as temporary:
             folder = Path(temporary) / f"seed-{trial.seed}"
             self.keep(trial, folder, repeat)
-            with stored(path, "write the report"):
-                shutil.copyfile(folder / REPORT, path)
+            with store.explained(path, "write the report"):
+                shutil.copyfile(folder / store.REPORT, path)
+
+
+@dataclass(frozen=True, slots=True)
+class ShrinkTask:
+    """A worker's task: shrink a trial that shows the `anomaly`."""
+
+    testbed: SimulatedCore
+    anomaly: str
+
+    def execute(self, trial: Trial, /) -> TrialResult | None:
+        """Return the smallest trial; None if the anomaly does not come back."""
+        return self.testbed.shrink(trial, self.anomaly)
 
 
 def simulated_core(
@@ -311,11 +329,11 @@ def simulated_core(
     if core == WORD:
         check_settings(settings)
         return testbed
-    seen = testbed.check([_beginning(testbed.draw(seed)) for seed in CHECKED_SEEDS])
+    seen = testbed.check_determinism([_shorten(testbed.draw(seed)) for seed in CHECKED_SEEDS])
     return replace(testbed, kinds=says.kinds or seen)
 
 
-def _beginning(trial: Trial) -> Trial:
+def _shorten(trial: Trial) -> Trial:
     """Return the first seconds of a trial."""
     steps = tuple(step for step in trial.schedule.steps if step.at_s < CHECKED_S)
     options = {**trial.options, "time_limit_s": CHECKED_S, "spare": False}
@@ -349,7 +367,7 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
         because=tuple(because[:5]),
         script=run.played,
         succeeded=tuple(sorted(run.successes.succeeded)),
-        fruitless=tuple(run.successes.fruitless),
+        never_succeeded=tuple(run.successes.fruitless),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.landed, "events": run.asked},
     )
 

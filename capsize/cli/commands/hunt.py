@@ -16,11 +16,12 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from capsize.campaign.hunt.loop import Hunt, Limits, claim_folder
-from capsize.campaign.hunt.search import Testbed
+from capsize.campaign.hunt.folder import claim_folder
+from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
@@ -139,19 +140,19 @@ def hunt(
             say=progress.say,
             show=progress.status,
         )
-        progress.say(f"{'continue ' if search.went_on else 'hunt     '} {folder}, {search.status()}")
-        if search.went_on:
+        progress.say(f"{'continue ' if search.resumed else 'hunt     '} {folder}, {search.status()}")
+        if search.resumed:
             _clean_up_crashed_runs(folder)
         began = time.monotonic()
         try:
-            ended = search.go_on(Limits(seconds, runs, int(room)), crew)
+            ended = search.run(Limits(seconds, runs, int(room)), crew)
         except CapsizeError as error:
             if not search.confirmed:
                 raise
             ended = str(error)
         took_s = time.monotonic() - began
     repeat = shlex.join(["capsize", *sys.argv[1:]])
-    over = search.seconds >= seconds or (runs is not None and search.runs >= runs)
+    over = search.state.seconds >= seconds or (runs is not None and search.runs >= runs)
     text = as_text(search, ended, took_s, repeat, over=over)
     print(json.dumps(as_data(search, ended, repeat)) if as_json else text)
     return search.exit_code
@@ -219,18 +220,30 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     lines = [f"{word:<8} {hunt.status()} · ended after {timedelta(seconds=round(took_s))}: {ended}"]
     for finding in hunt.confirmed:
         steps = count(len(finding.best.trial.schedule.steps), "fault")
-        steps += " · not fully minimized" if finding.open else ""
+        if finding.open:
+            steps += " · not fully minimized"
         lines.append(f"  {finding.name}  {finding.status} · seen in {count(finding.runs, 'run')} · {steps}")
-        lines += [f"      {finding.sentence}"] if finding.sentence else []
+        if finding.sentence:
+            lines.append(f"      {finding.sentence}")
         lines.append(f"      issue   {finding.folder / 'issue.md'}")
-        lines.append(f"      repeat  {hunt.command(finding)}")
+        lines.append(f"      repeat  {hunt.triage.command(finding)}")
     for finding in hunt.findings:
         if finding.gone:
             lines.append(f"  note    {finding.name} is {finding.gone}")
-        elif not finding.accuses:
+        elif not finding.is_confirmed:
             lines.append(f"  note    {finding.name} {finding.status}; not counted: a busy machine can cause it")
-    lines += [f"  note    {hunt.proved_nothing}"] if hunt.proved_nothing else []
+    if note := note_on_unknown_runs(hunt):
+        lines.append(f"  note    {note}")
     return "\n".join([*lines, f"  {'repeat' if over else 'continue'}  {repeat}"])
+
+
+def note_on_unknown_runs(hunt: Hunt) -> str | None:
+    """Return how many runs proved nothing, with the reason of the last one; None if there were none."""
+    number = hunt.state.verdicts["unknown"]
+    if not number:
+        return None
+    note = f"{number:,} of {count(hunt.runs, 'run')} proved nothing"
+    return f"{note}; the last one: {hunt.state.why_unknown}" if hunt.state.why_unknown else note
 
 
 def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
@@ -239,9 +252,9 @@ def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
         "version": 1,
         "command": "hunt",
         "exit_code": hunt.exit_code,
-        "folder": str(hunt.folder),
+        "folder": str(hunt.folder.path),
         "runs": hunt.runs,
-        "seconds": round(hunt.seconds, 1),
+        "seconds": round(hunt.state.seconds, 1),
         "situations": len(hunt.search.situations),
         "ended": ended,
         "repeat": repeat,
@@ -251,7 +264,7 @@ def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
                 "status": finding.status,
                 "runs": finding.runs,
                 "folder": str(finding.folder),
-                "repeat": hunt.command(finding),
+                "repeat": hunt.triage.command(finding),
             }
             for finding in hunt.confirmed
         ],

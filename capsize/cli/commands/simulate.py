@@ -15,9 +15,9 @@ import click
 
 from capsize.campaign.batches import in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
-from capsize.campaign.testbeds.legacy_trials import is_earlier, translated
-from capsize.campaign.testbeds.simulated import SimulatedCore, messages_shown, simulated_core
-from capsize.campaign.trial import Trial, TrialResult, read_trial
+from capsize.campaign.testbeds.legacy_trials import translate_legacy
+from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_core
+from capsize.campaign.trial import LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
 from capsize.cli.simulate_results import Results
@@ -149,7 +149,7 @@ def simulate(
         if schedule is not None:
             trials = [_following(schedule, testbed, one) for one in trials]
         if twice:
-            testbed.check(trials)
+            testbed.check_determinism(trials)
         if save_schedule is not None:
             with explained(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
@@ -158,8 +158,8 @@ def simulate(
 
         def repeating(one: Trial) -> str:
             again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": one.seed}
-            if scripts:
-                again["--scripts"] = scripts if Path(scripts).is_file() else one.options["script"]
+            if scripts and isinstance(one, ScriptTrial):
+                again["--scripts"] = scripts if Path(scripts).is_file() else one.script_name
             again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
             words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
             words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
@@ -201,28 +201,28 @@ def _take_in(
     """Carry out the trials until a signal comes. `finding`: the file that the only trial is from."""
     planned = count(len(trials), "run")
     try:
-        with interruptible(), messages_shown(testbed.core) if len(trials) == 1 else nullcontext():
+        with interruptible(), show_driver_stderr(testbed.core) if len(trials) == 1 else nullcontext():
             for result in in_groups(testbed, trials, jobs):
                 if results.add(result) and len(trials) > 1:
                     where = f"script {result.script}" if result.script else f"seed {result.trial.seed}"
                     progress.say(f"found     {anomaly_name(result.alarms[0])}, {where}")
                 sums = f"{results.figures['operations']:,} operations · {len(results.invalid)} invalid"
                 progress.status(f"{len(results.trials):,} of {planned} · {sums}")
-                results.gone = "" if finding is None else _gone(finding, result, testbed)
+                results.gone = None if finding is None else _gone(finding, result, testbed)
     except Interrupted as signalled:
         if not results.trials:
             raise EndedEarly(f"interrupted by {signalled.by} before the first run ended") from None
         results.interrupted = f"interrupted by {signalled.by} after {len(results.trials):,} of {planned}"
 
 
-def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str:
+def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str | None:
     """Return a sentence if the trial of a hunt's finding no longer shows it."""
     data = read_json(path)
     name, then = data.get("finding"), data.get("found_with")
     if not isinstance(name, str) or not isinstance(then, dict) or result.trial != read_trial(path):
-        return ""
-    why = why_gone(name, result, then, testbed.stamp())
-    return why and f"{name} is {why}"
+        return None
+    why = why_gone(name, result, then, testbed.fingerprint())
+    return None if why is None else f"{name} is {why}"
 
 
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
@@ -236,8 +236,8 @@ def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) 
 def _read(path: Path, testbed: SimulatedCore) -> Trial:
     """Return the trial in a file, with the settings that the user fixed."""
     trial = read_trial(path)
-    if is_earlier(trial):
-        trial, left_out = translated(trial)
+    if isinstance(trial, LegacyTrial):
+        trial, left_out = translate_legacy(trial)
         missing = f", without {', '.join(left_out)}" if left_out else ""
         print(f"{path}: written by an earlier simulator; carried out as well as possible{missing}", file=sys.stderr)
     return testbed.fixing(trial)
@@ -245,12 +245,12 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
 
 def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
     """Return the runs of scripts: all, the first `runs`, or those from a seed on."""
-    from capsize.campaign.testbeds.scripts import chosen_scripts, possible, trials_of
+    from capsize.campaign.testbeds.scripts import chosen_scripts, playable_scripts, trials_of
 
-    scripts = possible(testbed, chosen_scripts(words))
+    scripts = playable_scripts(testbed, chosen_scripts(words))
     if not scripts:
         raise UsageError("--scripts: they change the members, and the core has no such request")
-    trials = [trial for script in scripts for trial in trials_of(testbed, script)]
+    trials: list[Trial] = [trial for script in scripts for trial in trials_of(testbed, script)]
     if seed is not None:
         trials = [trial for trial in trials if seed <= trial.seed < seed + (runs or 1)]
         if not trials:

@@ -1,0 +1,175 @@
+"""The files of a hunt, and how a hunt gets its folder.
+
+store/<name>/hunt.json           options and progress (state.py)
+             generation.jsonl    results of the current generation, synced one by one
+             learned.jsonl       situations seen in finished generations (search.py)
+             findings/<name>/    one folder for each finding (finding.py)
+             <time>-s<seed>/     its runs, like all others of the store
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import os
+import shutil
+from collections.abc import Collection, Generator, Iterable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from capsize.campaign.hunt.finding import FILE, HuntFinding
+from capsize.campaign.hunt.state import VERSION, HuntState
+from capsize.campaign.trial import TrialResult
+from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.errors import StoreError
+from capsize.history import store
+
+HUNT = "hunt.json"
+GENERATION = "generation.jsonl"
+LEARNED = "learned.jsonl"
+FINDINGS = "findings"
+FREE_BYTES = 1 << 30
+"""Disk space that a hunt leaves free."""
+
+
+class HuntFolder:
+    """Reads and writes the files of one hunt. Its methods raise StoreError."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._run_bytes: dict[Path, int] = {}
+        with store.explained(path, "make the folder"):
+            (path / FINDINGS).mkdir(parents=True, exist_ok=True)
+
+    def read_state(self, new: HuntState) -> HuntState | None:
+        """Return the state of an earlier session, with the command line and owner of `new`; None if there was none.
+
+        `new` also supplies the keys that an older capsize did not write.
+        """
+        path = self.path / HUNT
+        stored = store.read_json(path) if path.exists() else {}
+        if "seed" not in stored:  # the folder was only claimed
+            return None
+        return replace(HuntState.from_json(new.to_json() | stored), argv=new.argv, owner=new.owner)
+
+    def write_state(self, state: HuntState) -> None:
+        """Write hunt.json."""
+        store.write_json(self.path / HUNT, state.to_json())
+
+    def read_learned(self) -> list[str]:
+        """Return the lines of learned.jsonl."""
+        return self._read_lines(LEARNED)
+
+    def write_learned(self, lines: Iterable[str]) -> None:
+        """Write learned.jsonl."""
+        store.write_text(self.path / LEARNED, "\n".join(lines) + "\n")
+
+    def read_results(self, generation: int) -> list[TrialResult]:
+        """Return the stored results that belong to this generation."""
+        results: list[TrialResult] = []
+        for line in self._read_lines(GENERATION):
+            with contextlib.suppress(ValueError, KeyError):  # the last line may be incomplete
+                results.append(TrialResult.from_json(json.loads(line)))
+        return [result for result in results if result.trial.generation == generation]
+
+    def append_result(self, result: TrialResult) -> None:
+        """Add a result of the current generation, and sync it."""
+        path = self.path / GENERATION
+        with store.explained(path, "write a result"), path.open("a", encoding="utf-8") as file:
+            file.write(json.dumps(result.to_json()) + "\n")
+            file.flush()
+            os.fsync(file.fileno())
+
+    def clear_results(self) -> None:
+        """Remove the results of a finished generation."""
+        (self.path / GENERATION).unlink(missing_ok=True)
+
+    def read_findings(self) -> list[HuntFinding]:
+        """Return the stored findings, ordered by name."""
+        return [HuntFinding.read(path.parent) for path in sorted(self.path.glob(f"{FINDINGS}/*/{FILE}"))]
+
+    def make_finding_folder(self, name: str) -> Path:
+        """Make the folder of a finding, and return it."""
+        folder = self.path / FINDINGS / name
+        with store.explained(folder, "make the folder"):
+            folder.mkdir(parents=True, exist_ok=True)
+        return folder
+
+    def remove_run(self, name: str) -> None:
+        """Remove the folder of a run."""
+        shutil.rmtree(self.path / name, ignore_errors=True)
+
+    def remove_old_runs(self, max_bytes: int, *, keep: Collection[str]) -> None:
+        """Remove the oldest runs while all runs use more than `max_bytes`, or the disk is nearly full.
+
+        The runs named in `keep` stay. So does the newest run, because `latest` links to it.
+        """
+        runs = sorted(path.parent for path in self.path.glob(f"*/{store.RUN}") if not path.parent.is_symlink())
+        self._run_bytes = {run: self._run_bytes.get(run) or _size(run) for run in runs}
+        used = sum(self._run_bytes.values())
+        allowed = min(max_bytes, used + shutil.disk_usage(self.path).free - FREE_BYTES)
+        for run in runs[:-1]:
+            if used <= allowed:
+                return
+            if run.name not in keep:
+                self.remove_run(run.name)
+                used -= self._run_bytes[run]
+
+    def _read_lines(self, name: str) -> list[str]:
+        path = self.path / name
+        if not path.exists():
+            return []
+        with store.explained(path, "read"):
+            return path.read_text(encoding="utf-8").splitlines()
+
+
+def claim_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
+    """Return `folder_of(…)` after naming this process as the owner in its hunt.json.
+
+    Hunts that start at the same moment claim one after the other, so that they get different folders.
+    """
+    store.make_store(root)
+    with store.explained(root, "open the folder"), _locked(root):
+        folder = choose_folder(root, name, asked, seconds, runs)
+        folder.mkdir(exist_ok=True)
+        stored = (
+            store.read_json(folder / HUNT) if (folder / HUNT).exists() else {"version": VERSION, "asked": dict(asked)}
+        )
+        store.write_json(folder / HUNT, {"seconds": 0.0, "runs": 0, **stored, "owner": str(ProcessIdentity.this())})
+    return folder
+
+
+@contextlib.contextmanager
+def _locked(folder: Path) -> Generator[None, None, None]:
+    """Lock a folder during the block, if its file system can."""
+    handle = os.open(folder, os.O_RDONLY)
+    try:
+        with contextlib.suppress(OSError):
+            fcntl.flock(handle, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(handle)
+
+
+def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
+    """Return the folder of the unfinished hunt with the same options, or of a new one. Skips hunts that are running."""
+    asked = json.loads(json.dumps(asked))
+    for number in range(1, 1000):
+        folder = root / (name if number == 1 else f"{name}-{number}")
+        if not (folder / HUNT).exists():
+            if folder.exists():
+                continue  # the user's own runs
+            return folder
+        stored = store.read_json(folder / HUNT)
+        owner = ProcessIdentity.parse(str(stored.get("owner", "")))
+        busy = owner is not None and owner.alive()
+        ended = stored["seconds"] >= seconds or (runs is not None and stored["runs"] >= runs)
+        if stored["asked"] == asked and not busy and not ended:
+            return folder
+    raise StoreError(f"{root}: there are already a thousand hunts named {name}; choose another --name")
+
+
+def _size(folder: Path) -> int:
+    return sum(path.lstat().st_size for path in folder.rglob("*") if not path.is_dir())

@@ -1,0 +1,185 @@
+"""What a hunt does with invalid runs: it groups them into findings, then confirms, shrinks and writes these up."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from capsize.campaign.hunt.finding import HuntFinding
+from capsize.campaign.hunt.folder import HuntFolder
+from capsize.campaign.hunt.issue import describe_finding, issue_text, open_report_with
+from capsize.campaign.hunt.state import HuntState
+from capsize.campaign.testbeds.fingerprint import GONE, why_gone
+from capsize.campaign.testbeds.testbed import Testbed
+from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.workers import Task
+from capsize.history import store
+from capsize.run.interrupts import EndedEarly
+from capsize.text.formatting import count
+
+
+@dataclass(frozen=True, slots=True)
+class Repetition:
+    """A job that repeats a finding, to confirm it or to shrink it."""
+
+    task: Task[Trial, TrialResult | None]
+    trial: Trial
+    finding: HuntFinding
+    shrinks_completely: bool
+    """Whether the task is the testbed's whole search for the smallest trial, not a single try."""
+
+
+class Triage:
+    """The findings of a hunt. It counts repetitions and ignored runs in `state`."""
+
+    def __init__(
+        self,
+        folder: HuntFolder,
+        testbed: Testbed,
+        state: HuntState,
+        *,
+        ignore: Iterable[str],
+        say: Callable[[str], object],
+    ) -> None:
+        self.findings = folder.read_findings()
+        self._folder = folder
+        self._testbed = testbed
+        self._state = state
+        self._ignore = tuple(ignore)
+        self._say = say
+        self._unsaved: dict[Path, HuntFinding] = {}
+        """Findings whose counts changed since they were written, by folder."""
+
+    @property
+    def evidence(self) -> set[str]:
+        """The names of the runs that the findings need."""
+        return {finding.run(result).name for finding in self.findings for result in (finding.first, finding.best)}
+
+    def command(self, finding: HuntFinding) -> str:
+        """Return the command that repeats a finding in its smallest form."""
+        return self._testbed_of(finding).command(finding.best.trial, finding.folder)
+
+    def finding_of(self, result: TrialResult) -> HuntFinding | None:
+        """Return the finding with an anomaly of this result. Real and simulated runs have separate findings."""
+        for finding in self.findings:
+            if finding.exact == result.exact and finding.name in result.names:
+                return finding
+        return None
+
+    def add(self, result: TrialResult, run_number: int) -> None:
+        """Add an invalid result to its finding, or make a new finding."""
+        ignored = result.first_of(self._ignore)
+        if ignored is not None:
+            self._state.ignored[ignored] += 1
+            return
+        finding = self.finding_of(result)
+        if finding is not None and finding.gone:  # the fix was incomplete: this run is the evidence now
+            self.findings.remove(finding)
+            finding = None
+        if finding is None:
+            finding = self._new_finding(result, run_number)
+        finding.runs += 1
+        finding.other_anomalies.update(name for name in result.names if name != finding.name)
+        self._unsaved[finding.folder] = finding
+
+    def recheck(self) -> None:
+        """Repeat the simulated findings of earlier sessions: a change of the driver may fix one, or bring it back."""
+        for finding in self.findings:
+            testbed = self._testbed_of(finding)
+            fingerprint = testbed.fingerprint()
+            if fingerprint is None:
+                continue
+            finding.gone = why_gone(finding.name, testbed.execute(finding.best.trial), finding.found_with, fingerprint)
+            if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
+                self._write_up(finding)
+            else:
+                self._store_run_and_write_up(finding)
+            if finding.gone:
+                self._say(f"gone      {finding.name} is {finding.gone}")
+
+    def next_repetition(self, busy: Collection[Path], *, ending: bool) -> Repetition | None:
+        """Return the next repetition of a finding whose folder is not in `busy`; None if no finding needs one.
+
+        If the hunt is `ending`, only findings that were never repeated get one.
+        """
+        for finding in self.findings:
+            if finding.folder in busy or not finding.open or finding.gone or (ending and finding.confirmed.tries):
+                continue
+            testbed = self._testbed_of(finding)
+            task = testbed.shrink_task(finding.first.alarms[0])
+            if task is not None:
+                self._say(f"confirm   {finding.name}: repeating it with fewer faults, messages and requests")
+                return Repetition(task, finding.first.trial, finding, shrinks_completely=True)
+            trial = finding.next_trial()  # this may also load earlier tries into `confirmed`
+            if trial is None:
+                self._store_run_and_write_up(finding)
+            elif ending and finding.confirmed.tries:
+                self._write_up(finding)
+            else:
+                return Repetition(testbed, trial, finding, shrinks_completely=False)
+        return None
+
+    def record_try(self, finding: HuntFinding, result: TrialResult) -> None:
+        """Record the result of one try, and remove the run that the finding no longer needs."""
+        self._state.tries += 1
+        before = finding.best
+        finding.record_try(result)
+        steps = len(finding.best.trial.schedule.steps)
+        if steps < len(before.trial.schedule.steps):
+            self._say(f"smaller   {finding.name}: {count(steps, 'fault')}")
+        needless = before if finding.best is result else result
+        if needless.evidence and needless is not finding.first:
+            self._folder.remove_run(needless.evidence)
+        self._write_up(finding)
+
+    def record_smallest(self, finding: HuntFinding, result: TrialResult | None) -> None:
+        """Record the smallest trial that the testbed found; None if the finding did not come back."""
+        self._state.tries += 1
+        finding.record_smallest(result)
+        if result is not None:
+            self._say(f"smaller   {finding.name}: {result.trial.size}")
+        elif self._fingerprint(finding.first.trial).get("driver") != finding.found_with.get("driver"):
+            finding.gone = GONE
+        self._store_run_and_write_up(finding)
+
+    def save(self) -> None:
+        """Write the findings whose counts have changed."""
+        for finding in self._unsaved.values():
+            self._write_up(finding)
+        self._unsaved.clear()
+
+    def _new_finding(self, result: TrialResult, run_number: int) -> HuntFinding:
+        name = result.names[0]
+        folder = self._folder.make_finding_folder(name if result.batch is None else f"library-{name}")
+        finding = HuntFinding(folder, result, found_with=self._fingerprint(result.trial))
+        self.findings.append(finding)
+        self._say(f"found     {finding.name}, in run {run_number:,}: {folder}")
+        self._store_run_and_write_up(finding)
+        return finding
+
+    def _testbed_of(self, finding: HuntFinding) -> Testbed:
+        return self._testbed.testbed_for(finding.first.trial)
+
+    def _fingerprint(self, trial: Trial) -> Mapping[str, str]:
+        return self._testbed.testbed_for(trial).fingerprint() or {}
+
+    def _store_run_and_write_up(self, finding: HuntFinding) -> None:
+        """Make sure that the store has a run that shows the finding, then write the finding up.
+
+        A signal leaves a simulated run unwritten; the next session writes it.
+        """
+        if finding.exact:
+            with contextlib.suppress(EndedEarly):
+                self._testbed_of(finding).keep(finding.best.trial, finding.run(finding.best), self.command(finding))
+        self._write_up(finding)
+
+    def _write_up(self, finding: HuntFinding) -> None:
+        """Write the files of a finding, including its issue.md."""
+        open_report_with(finding)
+        finding.sentence = describe_finding(finding)
+        finding.write()
+        testbed = self._testbed_of(finding)
+        command = testbed.command(finding.best.trial, Path())
+        store.write_text(finding.folder / store.ISSUE, issue_text(finding, testbed.about, command))

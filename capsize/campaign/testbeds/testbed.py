@@ -1,0 +1,64 @@
+"""The interface between a hunt and whatever runs its trials."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterator
+from pathlib import Path
+
+from capsize.campaign.testbeds.fingerprint import Fingerprint
+from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.workers import Task
+
+
+class Testbed(ABC):
+    """Generates and runs trials. It is sent to workers, so it must be picklable.
+
+    The defaults suit real nodes, whose runs do not repeat exactly.
+    """
+
+    __slots__ = ()
+
+    @property
+    @abstractmethod
+    def about(self) -> str:
+        """A description of the system under test."""
+
+    @property
+    @abstractmethod
+    def faults(self) -> tuple[str, ...]:
+        """The names of the faults that its trials may contain."""
+
+    @abstractmethod
+    def draw(self, seed: int) -> Trial:
+        """Generate a trial; the same seed gives the same trial."""
+
+    @abstractmethod
+    def execute(self, trial: Trial) -> TrialResult:
+        """Run a trial and check it. Raises CapsizeError if it cannot run at all."""
+
+    @abstractmethod
+    def command(self, trial: Trial, folder: Path) -> str:
+        """Return the command that repeats the trial whose trial.json and schedule are in `folder`."""
+
+    def keep(self, trial: Trial, folder: Path, repeat: str) -> None:  # noqa: B027
+        """Write a trial as a run of the store, with its report, unless `execute` has done that already."""
+
+    def first_trials(self) -> Iterator[Trial]:
+        """Yield the trials that every hunt begins with, always the same."""
+        return iter(())
+
+    def testbed_for(self, trial: Trial) -> Testbed:
+        """Return the testbed that runs this trial: itself, unless it combines several."""
+        return self
+
+    def fingerprint(self) -> Fingerprint | None:
+        """Return digests of the code that decides the result of a trial; None if trials do not repeat exactly."""
+        return None
+
+    def shrink_task(self, anomaly: str) -> Task[Trial, TrialResult | None] | None:
+        """Return a task that shrinks a trial completely; None if the hunt has to shrink it, one try at a time.
+
+        The task returns the smallest trial that shows the `anomaly`, or None if the given trial does not show it.
+        """
+        return None

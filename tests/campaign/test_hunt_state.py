@@ -1,0 +1,55 @@
+"""hunt.json keeps its format, and hunts of older versions continue."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from capsize.campaign.hunt.folder import HUNT, HuntFolder
+from capsize.campaign.hunt.state import MAX_CURVE_POINTS, HuntState
+from capsize.history import store
+
+STORED = {
+    "version": 1,
+    "seed": 7,
+    "asked": {"nodes": 3},
+    "about": "raft",
+    "faults": ["kill"],
+    "argv": ["capsize", "hunt"],
+    "started_at": "2026-12-01T10:00:00+00:00",
+    "owner": "an earlier process",
+    "runs": 35,
+    "learned_runs": 32,
+    "tries": 5,
+    "failed": 1,
+    "seconds": 61.25,
+    "verdicts": {"true": 33, "unknown": 2},
+    "ignored": {"stale-read": 2},
+    "curve": [[32, 90, 55.1]],
+    "fruitless": {"cas": None, "members": 2},
+    "status": "35 runs",
+    "missing": "no read saw a written value",
+}
+
+
+def new_state() -> HuntState:
+    return HuntState(8, {}, "new", ("halves",), "today", ("capsize", "hunt", "-q"), "this process")
+
+
+def test_the_state_is_written_as_it_was_read() -> None:
+    assert HuntState.from_json(STORED).to_json() == STORED
+
+
+def test_a_hunt_continues_from_a_file_that_lacks_newer_keys(tmp_path: Path) -> None:
+    older = {key: value for key, value in STORED.items() if key not in ("fruitless", "faults", "missing")}
+    store.write_json(tmp_path / HUNT, older)
+    state = HuntFolder(tmp_path).read_state(new_state())
+    assert state is not None
+    assert (state.seed, state.learned_runs, state.faults) == (7, 32, ("halves",))
+    assert (state.argv, state.owner) == (("capsize", "hunt", "-q"), "this process")
+
+
+def test_a_long_curve_is_thinned_and_keeps_its_ends() -> None:
+    state = new_state()
+    for runs in range(MAX_CURVE_POINTS + 1):
+        state.end_generation(runs, situations=runs)
+    assert [point.runs for point in state.curve] == list(range(0, MAX_CURVE_POINTS + 1, 2))
