@@ -3,49 +3,38 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import numpy as np
 
+from capsize.diagnosis.kinds import line
+from capsize.diagnosis.recorded import landed_faults
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
 from capsize.history.timeline import Timeline, names
-from capsize.history.verdict import Axis, Verdict
-from capsize.report.html.anomaly.witness import Bar, ShownAnomaly, linked, place
-from capsize.report.html.timeline.faults import FaultRow
-from capsize.report.html.timeline.nodes import NodeLane
+from capsize.history.verdict import Diagnosis
 from capsize.text.formatting import count, seconds, visible
 from capsize.text.joining import joined
+from capsize.trace.node_timeline import NodeTimeline
 
-NAME = "unavailable"
-MAX_ASKED = 4
-"""Unanswered operations shown beside the last answer."""
+MAX_UNANSWERED = 4
+"""Unanswered operations that are named beside the last response."""
 
 
-def unavailability(
-    verdict: Verdict, history: History, nodes: list[NodeLane], faults: list[FaultRow]
-) -> ShownAnomaly | None:
-    """Return the explanation of a broken liveness axis; None if liveness is not broken."""
-    finding = verdict.axes.get(Axis.LIVENESS)
-    if finding is None or finding.valid is not False:
-        return None
-    if any("stall" in anomaly.details for anomaly in verdict.anomalies):  # such an anomaly has these facts itself
-        return None
-    lines = [visible(line, 600).rstrip(".") + "." for line in finding.because]
+def describe_unavailability(history: History, nodes: Sequence[NodeTimeline]) -> Iterator[Diagnosis]:
+    """Yield the lines. The first one has the last successful operation and the next few as details["operations"]."""
     columns = history.columns
     ok = columns.outcome == OK
     last = int(np.where(ok, columns.return_ns, -1).argmax()) if ok.any() else None
     since_ns = 0 if last is None else int(columns.return_ns[last])
     after = np.flatnonzero((columns.call_ns > since_ns) & ~ok).tolist()
-    lines = lines or ["The system did not answer again."]
-    lines += [_last_answer(last, history), _requests_since(last, [history[row] for row in after])]
-    lines += [_last_fault(history, faults), *_nodes_at_the_end(nodes, history, since_ns // 1000)]
-    rows = ([] if last is None else [last]) + after[:MAX_ASKED]
-    bars = [Bar(number, row, history[row]) for number, row in enumerate(rows, 1)]
-    explanation = ShownAnomaly(NAME, "", [linked(line, bars) for line in lines], bars=bars)
-    explanation.ticks, _ = place(bars)
-    return explanation
+    rows = ([] if last is None else [last]) + after[:MAX_UNANSWERED]
+    yield line("last-response", _last_answer(last, history), {"operations": rows})
+    yield line("requests-since", _requests_since(last, [history[row] for row in after]))
+    yield line("last-fault", _last_fault(history))
+    yield from _nodes_at_the_end(nodes, history, since_ns // 1000)
+    yield from (line("members", text) for text in _members(Timeline.of(history)))
 
 
 def _last_answer(last: int | None, history: History) -> str:
@@ -66,23 +55,23 @@ def _requests_since(last: int | None, unanswered: Sequence[Operation]) -> str:
     return f"{clients} sent {count(len(unanswered), 'operation')} and none succeeded: {reasons}."
 
 
-def _last_fault(history: History, faults: list[FaultRow]) -> str:
-    landed = [fault for fault in faults if fault.landed]
+def _last_fault(history: History) -> str:
+    landed = landed_faults(history)
     if not landed:
         return "No fault had landed."
-    last = max(landed, key=lambda fault: fault.healed_us if fault.healed_us is not None else history.last_ns // 1000)
+    last = max(landed, key=lambda fault: fault.healed_ns if fault.healed_ns is not None else history.last_ns)
     on = ", ".join(last.targets) or "the cluster"
     recover_ns = Timeline.of(history).began_ns("recover")
-    is_final = recover_ns is not None and last.start_us * 1000 > recover_ns
+    is_final = recover_ns is not None and last.start_ns > recover_ns
     healed = "until the end of the run" if is_final else "never confirmed as healed"
-    healed = healed if last.healed_us is None else f"healed at {seconds(last.healed_us * 1000)}"
+    healed = healed if last.healed_ns is None else f"healed at {seconds(last.healed_ns)}"
     which = "all earlier" if is_final else "all"
     all_healed = "" if recover_ns is None else f"; {which} faults were healed by {seconds(recover_ns)}"
-    return f"The last fault was {last.name} of {on}, from {seconds(last.start_us * 1000)}, {healed}{all_healed}."
+    return f"The last fault was {last.name} of {on}, from {seconds(last.start_ns)}, {healed}{all_healed}."
 
 
-def _nodes_at_the_end(nodes: list[NodeLane], history: History, since_us: int) -> list[str]:
-    """Return each node's last role and applied entry, the last leader, and the members if they were recorded.
+def _nodes_at_the_end(nodes: Sequence[NodeTimeline], history: History, since_us: int) -> Iterator[Diagnosis]:
+    """Yield each node's last role and applied entry, and the last leader.
 
     A node's role comes with the number of times that it became candidate after the last answer.
     """
@@ -98,19 +87,19 @@ def _nodes_at_the_end(nodes: list[NodeLane], history: History, since_us: int) ->
             index = applied.get(node.name)
             entry = f" and had applied index {index}" if isinstance(index, int) and role != "down" else ""
             roles.append(f"{node.name} was {role}{in_term}{entry}{since}")
-    lines = [f"At the end, {'; '.join(roles)}."] if roles else []
-    leaders = [(span[1], node.name, span[3]) for node in nodes for span in node.spans if span[2] == "leader"]
+    if roles:
+        yield line("final-roles", f"At the end, {'; '.join(roles)}.")
+    leaders = [(span.end_us, node.name, span.term) for node in nodes for span in node.spans if span.role == "leader"]
     if leaders and max(leaders)[0] < last_us - 1000:
         until, name, term = max(leaders)
         of_term = f" of term {term}" if term >= 0 else ""
-        lines.append(f"{name}, the last leader{of_term}, led until {seconds(until * 1000)}.")
-    return [*lines, *_members(timeline)]
+        yield line("last-leader", f"{name}, the last leader{of_term}, led until {seconds(until * 1000)}.")
 
 
 def _members(timeline: Timeline) -> list[str]:
     """Return the last known members, and a change that was requested after them."""
     changes = timeline.lines("members")
-    known = [(line.time_ns, members) for line in changes if (members := _listed(line.value.get("members")))]
+    known = [(change.time_ns, members) for change in changes if (members := _listed(change.value.get("members")))]
     lines = [f"The members since {seconds(at_ns)} were {members}." for at_ns, members in known[-1:]]
     lines = lines if len(changes) > 1 else []  # they never changed
     if changes and (wanted := _listed(changes[-1].value.get("wanted"))):

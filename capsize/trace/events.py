@@ -20,6 +20,9 @@ from capsize.history.formats.blocks import parse_json
 Position = tuple[int, int]
 """(index, term) of a log entry."""
 
+ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
+STARTS = ("recover", "boot")
+"""The events with which a process begins."""
 NOTHING: Mapping[str, Any] = {}
 OWN_CLOCK = "clock_ahead_ns"
 """The key in `x` for how far a drifting clock was ahead of `mono`, if that is the simulator's time."""

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from capsize.trace.events import STARTS
 from capsize.trace.reader import read_changes
 
 Moment = tuple[int, int, int]
@@ -21,7 +22,7 @@ LATEST = 1 << 62
 MAX_CHANGES = 500_000
 """Changes of one node that are kept. Nothing is known after the last of them."""
 MAX_REMOVED = 10_000
-STARTS, WITH_ENTRIES = ("recover", "boot"), ("append", "apply")
+WITH_ENTRIES = ("append", "apply")
 
 
 class Known(NamedTuple):

@@ -6,20 +6,20 @@ outage lasts from the line `inject` to the line `heal`.
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
-from capsize.checker.liveness.majorities import PAUSES
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import RecordedFault, Timeline
-from capsize.report.html.timeline.nodes import ended_process, natural
 from capsize.text.formatting import visible
 from capsize.text.joining import joined
 
 Link = tuple[str, str]
 """(sender, receiver)"""
+PAUSES = frozenset({"pause-process", "pause-process:isolated"})
 CHANGING = ("flapping", "swizzle")
 """Faults that open and close links while they last, at times that are not recorded."""
 
@@ -75,6 +75,17 @@ def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
         )
 
 
+def ended_process(fault: RecordedFault, node: str) -> bool:
+    """Return whether the fault ended the node's process: its probe saw that, or another tool recorded a kill."""
+    if node not in fault.targets:
+        return False
+    if fault.recorded:
+        return "kill" in fault.name
+    processes = fault.detail("probe").get("processes", fault.detail("probe"))
+    state = processes.get(node) if fault.landed and isinstance(processes, dict) else None
+    return isinstance(state, dict) and state.get("alive") is False
+
+
 def cut_text(cut: frozenset[Link]) -> str:
     """Return cut links in words.
 
@@ -101,6 +112,11 @@ def _blocks(links: set[Link]) -> list[tuple[list[str], list[str]]]:
     for sender in sorted({frm for frm, _ in links}, key=natural):
         senders.setdefault(tuple(sorted((to for frm, to in links if frm == sender), key=natural)), []).append(sender)
     return [(frm, list(to)) for to, frm in senders.items()]
+
+
+def natural(name: str) -> list[tuple[int, int | str]]:
+    """Return a sort key under which n10 comes after n9."""
+    return [(0, int(part)) if part.isdigit() else (1, part) for part in re.findall(r"[0-9]+|[^0-9]+", name)]
 
 
 def listed(nodes: Iterable[str]) -> str:

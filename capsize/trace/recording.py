@@ -1,4 +1,4 @@
-"""What a run recorded about its nodes, on the clock of the run: the questions that a diagram asks."""
+"""What a run recorded about its nodes, on the clock of the run: the tolerant reader, which seeks by time."""
 
 from __future__ import annotations
 
@@ -7,15 +7,24 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
+from capsize.text.formatting import visible
 from capsize.trace.knowledge import Knowledge
-from capsize.trace.outages import Outage, outages_of
-from capsize.trace.reader import MAX_LINES, events_between, message_event
-from capsize.trace.sequence import Event, Mark, mark_of
+from capsize.trace.marks import Event, Mark, mark_of
+from capsize.trace.origin import one_clock, recorded_origin_ns
+from capsize.trace.outages import Outage, natural, outages_of
+from capsize.trace.reader import MAX_LINES, events_between, host_shifts, message_event, origin_ns, trace_files
+
+
+class NodeClock(NamedTuple):
+    """A node's trace files, and when the run began on their own clock; None if that is unknown."""
+
+    paths: Sequence[Path]
+    origin: int | None
 
 
 @dataclass(frozen=True)
@@ -26,6 +35,10 @@ class Traces:
     origin: int | None
     shifts: Mapping[str, int] = field(default_factory=dict[str, int])
     history: History = field(default_factory=lambda: History.of([]))
+    nodes: Sequence[str] = ()
+    """All nodes of the run, also those without a trace."""
+    clocks: Mapping[str, NodeClock] = field(default_factory=dict[str, NodeClock])
+    """All traces, also those that `files` lacks because their clock cannot be compared with the others."""
 
     def time_ns(self, event: Mapping[str, Any]) -> int | None:
         """Return the time in the run of an event as its node recorded it; None if that is unknown."""
@@ -74,3 +87,45 @@ class Traces:
     def offset_ns(self, node: str) -> int:
         """Return what to add to a time in a node's trace to get the time of the run."""
         return self.shifts.get(node, 0) - (self.origin or 0)
+
+
+def open_traces(folder: Path | None, run: dict[str, Any], history: History) -> Traces:
+    """Return the traces in the folder of a run; `run` is its run.json. Without a folder there are none.
+
+    Cost: constant if run.json has the origin. Over ssh, the beginning of each trace is read to compare the clocks.
+    """
+    nodes = _node_names(folder, run, history)
+    files = {} if folder is None else trace_files(folder, run, nodes)
+    shifts = host_shifts(run, files)
+    comparable = {node: paths for node, paths in files.items() if not shifts or node in shifts}
+    origin = origin_ns(run, history, comparable, shifts) if files else None
+    clocks: dict[str, NodeClock] = {}
+    own: int | None
+    for node, paths in files.items():
+        if origin is not None and node in shifts:
+            own = origin - shifts[node]
+        elif one_clock(run):
+            own = origin
+        else:
+            own = origin_ns(run, history, {node: paths}, {}, node=node)
+        clocks[node] = NodeClock(paths, own)
+    if not files:
+        origin = recorded_origin_ns(run)
+    elif not one_clock(run) and not shifts:  # times of several clocks cannot be compared
+        origin = None
+    return Traces(comparable, origin, shifts, history, nodes, clocks)
+
+
+def _node_names(folder: Path | None, run: dict[str, Any], history: History) -> list[str]:
+    """Return the nodes of run.json in its order, then those that only the history or the folder names."""
+    names: dict[str, None] = {}
+    listed = run.get("nodes")
+    for node in listed if isinstance(listed, list | dict) else ():
+        name = node.get("name", node.get("node")) if isinstance(node, dict) else node
+        if isinstance(name, str):
+            names[visible(name)] = None
+    others = {visible(str(node)) for node in history.nodes}
+    others |= {visible(target) for fault in Timeline.of(history).faults.values() for target in fault.targets}
+    if folder is not None and (folder / "nodes").is_dir():
+        others |= {visible(entry.name) for entry in (folder / "nodes").iterdir() if entry.is_dir()}
+    return [*names, *sorted(others - set(names), key=natural)]

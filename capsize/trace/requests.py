@@ -13,7 +13,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.text.formatting import answer_text, middle_out, value_text, visible, word_text
 from capsize.trace.knowledge import LATEST
-from capsize.trace.sequence import Event, Mark
+from capsize.trace.marks import Event, Mark
 
 MAX_OPEN = 200
 """Operations that were called last before a request are compared with it."""

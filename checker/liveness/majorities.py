@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from itertools import combinations, pairwise
 
 from capsize.history.timeline import RecordedFault, Timeline, names
+from capsize.trace.outages import PAUSES
 
 KILLS = frozenset(
     {"kill", "stop", "hand-over", "kill-after-snapshot", "crash-in-write"}
     | {"power-loss", "power-loss:reordered", "power-loss:directories", "power-loss:all"}
 )
-PAUSES = frozenset({"pause-process", "pause-process:isolated"})
 CUTS = frozenset({"partition", "late-return", "transfer-leader:failing"})
 STALLS = frozenset({"pause-disk"})
 HARMLESS = frozenset({"snapshot"})

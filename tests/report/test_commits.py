@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.diagnosis.commits import Commit, how_leaders_counted
+from capsize.diagnosis.traces.commits import Commit, how_leaders_counted
 
 
 def commit(voters: str, holders: str, exactly: str = "") -> Commit:

@@ -16,8 +16,8 @@ from capsize.report.html.sequence.stepping import as_attribute, logs_key, step_d
 from capsize.report.html.sequence.steps import Diagram, in_order, sentence
 from capsize.report.html.sequence.svg import as_svg, walls_of
 from capsize.trace.knowledge import LATEST
+from capsize.trace.marks import Mark
 from capsize.trace.requests import Request, request_ids
-from capsize.trace.sequence import Mark
 
 MS = 1_000_000
 Line = dict[str, Any]

@@ -17,7 +17,9 @@ from capsize.history.formats import read_history
 from capsize.report.html.page import embedded, render, write_html
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.report.html.timeline.lanes import lay_out
+from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import origin_ns
+from capsize.trace.recording import open_traces
 
 HOSTILE = '</script><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/passwd'
 
@@ -193,7 +195,6 @@ def test_the_command_to_repeat_stands_in_the_report(reports: dict[str, Path]) ->
 
 def test_over_ssh_every_node_is_placed_by_its_own_answers(build: Callable[..., Path], tmp_path: Path) -> None:
     """Each host has a clock of its own: one origin for all would draw them hours apart."""
-    from capsize.report.html.timeline.nodes import node_lanes
 
     folder = build(tmp_path, "valid", pace_s=0.3)
     run = json.loads((folder / "run.json").read_text()) | {"backend": {"name": "ssh"}}
@@ -203,7 +204,8 @@ def test_over_ssh_every_node_is_placed_by_its_own_answers(build: Callable[..., P
         start = json.dumps({"ev": "recover", "mono": began, "st": {"term": 1, "role": "F", "commit": 0}}) + "\n"
         (folder / "nodes" / name / "trace.jsonl").write_text(start + "".join(applied(history, began)))
     notes: list[str] = []
-    lanes, origin, _ = node_lanes(folder, run, history, [], notes)
+    traces = open_traces(folder, run, history)
+    lanes, origin = node_timelines(traces, notes), traces.origin
     assert origin is None
     for lane in lanes:
         if lane.name in clocks:
@@ -216,7 +218,6 @@ def test_over_ssh_every_node_is_placed_by_its_own_answers(build: Callable[..., P
 def test_without_traces_the_lanes_show_what_the_nodes_said_when_polled(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:
-    from capsize.report.html.timeline.nodes import node_lanes
 
     folder = build(tmp_path, "valid", pace_s=0.5)
     shutil.rmtree(folder / "nodes")
@@ -230,7 +231,7 @@ def test_without_traces_the_lanes_show_what_the_nodes_said_when_polled(
             line = {"time_ns": int(at * 1e9), "process": "nemesis", "type": "info", "f": "status", "value": value}
             file.write(json.dumps(line) + "\n")
     history = read_history(folder / "history.jsonl")
-    lanes = {lane.name: lane for lane in node_lanes(folder, {}, history, fault_rows(history), [])[0]}
+    lanes = {lane.name: lane for lane in node_timelines(open_traces(folder, {}, history), [])}
     assert lanes["n1"].spans == [
         (1_000_000, 7_000_000, "follower", 1),
         (7_000_000, history.last_ns // 1000, "follower", 2),
@@ -245,7 +246,6 @@ def test_without_traces_the_lanes_show_what_the_nodes_said_when_polled(
 def test_of_a_node_that_was_silent_for_long_nobody_says_that_it_still_leads(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:
-    from capsize.report.html.timeline.nodes import node_lanes
 
     folder = build(tmp_path, "valid", pace_s=0.5)
     shutil.rmtree(folder / "nodes")
@@ -255,7 +255,7 @@ def test_of_a_node_that_was_silent_for_long_nobody_says_that_it_still_leads(
             line = {"time_ns": at * 10**9, "process": "nemesis", "type": "info", "f": "status", "value": value}
             file.write(json.dumps(line) + "\n")
     history = read_history(folder / "history.jsonl")
-    lanes = {lane.name: lane for lane in node_lanes(folder, {}, history, fault_rows(history), [])[0]}
+    lanes = {lane.name: lane for lane in node_timelines(open_traces(folder, {}, history), [])}
     assert lanes["n1"].spans[:2] == [(21_000_000, 22_000_000, "leader", 4), (22_000_000, 28_000_000, "unknown", -1)]
 
 

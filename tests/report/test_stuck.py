@@ -6,10 +6,10 @@ import json
 from pathlib import Path
 from typing import Any
 
-from capsize.diagnosis.stuck import what_is_stuck
+from capsize.diagnosis.traces.stuck import what_is_stuck
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.html.timeline.nodes import NodeLane
+from capsize.trace.node_timeline import NodeTimeline, Span
 from capsize.trace.recording import Traces
 
 END_NS = 10**10
@@ -27,7 +27,7 @@ def stuck(folder: Path, **nodes: tuple[str, dict[str, Any], Events]) -> str:
             for n, (word, message) in enumerate(events * 4)
         ]
         (folder / node).write_text("".join(json.dumps(line) + "\n" for line in lines))
-        lanes.append(NodeLane(node, spans=[(0, END_NS // 1000, role, 2)]))
+        lanes.append(NodeTimeline(node, spans=[Span(0, END_NS // 1000, role, 2)]))
     history = History.of([Operation(0, "read", None, None, 0, END_NS, "ok", ret=1)])
     text = what_is_stuck(lanes, Traces({node: [folder / node] for node in nodes}, 0, {}, history))
     return text.removeprefix("In the last 5 s, ")

@@ -27,9 +27,10 @@ from capsize.nemesis.schedule import Schedule, Step
 from capsize.raft.mutants import catalogue
 from capsize.report.html.page import render
 from capsize.report.html.sequence.selection import Traces, around_operations
-from capsize.report.html.timeline.nodes import node_lanes
 from capsize.trace.events import TraceEvent
+from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import read_events
+from capsize.trace.recording import open_traces
 from capsize.trace.requests import Request
 
 PLAYED = {
@@ -163,7 +164,7 @@ def test_what_is_stated_about_the_sound_raft_is_true(seed: int, tmp_path: Path) 
     outcome = watched([], seed)
     assert keep(outcome, tmp_path)["anomalies"] == []
     traces = traces_of(outcome, tmp_path)
-    lanes, _, _ = node_lanes(tmp_path, json.loads((tmp_path / "run.json").read_text()), traces.history, [], [])
+    lanes = node_timelines(open_traces(tmp_path, json.loads((tmp_path / "run.json").read_text()), traces.history), [])
     assert all(lane.spans for lane in lanes)
     assert untrue_in_lanes(lanes, outcome.run) == []
     assert untrue_around_operations(outcome, traces) == []

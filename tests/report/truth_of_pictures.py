@@ -19,7 +19,7 @@ from capsize.report.html.sequence.selection import Traces
 from capsize.report.html.sequence.stepping import step_data
 from capsize.report.html.sequence.steps import Diagram, Step
 from capsize.report.html.sequence.svg import as_svg
-from capsize.report.html.timeline.nodes import NodeLane
+from capsize.trace.node_timeline import NodeTimeline
 
 ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate"}
 CLAIMS = (
@@ -224,7 +224,7 @@ def _of_letters(nodes: list[str], shown: list[Any], columns: Any, step: Step, ru
                 yield f"entry {index} is shown as {cells}, but was {held}"
 
 
-def untrue_in_lanes(lanes: list[NodeLane], run: WatchedRun) -> list[str]:
+def untrue_in_lanes(lanes: list[NodeTimeline], run: WatchedRun) -> list[str]:
     """Return the roles, terms, downtimes and commit indices in the timeline that the run contradicts."""
     wrong = []
     for lane in lanes:

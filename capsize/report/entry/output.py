@@ -9,7 +9,7 @@ from capsize.report.entry.trace import PHASES, EntryTrace
 from capsize.report.html.sequence.steps import Diagram, Step, connect
 from capsize.report.html.sequence.svg import as_svg
 from capsize.report.templates import templates
-from capsize.trace.sequence import Mark
+from capsize.trace.marks import Mark
 
 
 def as_text(trace: EntryTrace, clocks: str = "") -> str:

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.sequence import Event, mark_of
+from capsize.trace.marks import Event, mark_of
 
 
 @dataclass(frozen=True, slots=True)

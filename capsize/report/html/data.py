@@ -22,8 +22,8 @@ from capsize.report.html.imported import file_columns, file_data, is_imported, o
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.report.html.timeline.lanes import lay_out
-from capsize.report.html.timeline.nodes import NodeLane
 from capsize.text.formatting import LONGEST, answer_text, value_text, visible, word_text
+from capsize.trace.node_timeline import NodeTimeline
 
 MAX_SHOWN = 250_000
 """Operations drawn. Of a longer history: the keys with anomalies, and every n-th other operation."""
@@ -79,7 +79,7 @@ def page_data(
     history: History,
     rows: Sequence[int],
     faults: list[FaultRow],
-    nodes: list[NodeLane],
+    nodes: list[NodeTimeline],
     anomalies: list[ShownAnomaly],
     drawings: list[Drawings],
     key_orders: dict[str, Any] | None = None,

@@ -19,9 +19,9 @@ from jinja2 import Template
 from markupsafe import Markup
 
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.diagnose import diagnose
 from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause.parts import parts_of
-from capsize.diagnosis.unavailability import unavailability
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
@@ -39,23 +39,22 @@ from capsize.report.html.sources import TEMPLATES, joined_sources
 from capsize.report.html.summary.first_screen import (
     difference_of,
     lines_under_the_headline,
+    shown_unavailability,
     small_timeline,
-    what_the_traces_add,
 )
 from capsize.report.html.summary.groups import ShownGroup, chapters, counted
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, fault_rows
-from capsize.report.html.timeline.nodes import node_lanes
 from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
 from capsize.text.formatting import command_line, count, several_lines, value_text, visible, word_text
-from capsize.trace.reader import trace_files
-from capsize.trace.recording import Traces
+from capsize.trace.node_timeline import node_timelines
+from capsize.trace.recording import open_traces
 
 DID_NOT_RECOVER = "did-not-recover"
-"""The anomaly of a simulated run that `unavailability` explains."""
+"""The anomaly of a simulated run that `shown_unavailability` explains."""
 STYLES = ("report.css", "scene.css", "messages.css", "timeline.css")
 SCRIPTS = (
     "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js",
@@ -111,23 +110,24 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         notes.append("This run has not been judged (verdict.json is missing or unreadable): run `capsize check` on it.")
     history = _history(folder / HISTORY, notes) if history is None else history
     faults = fault_rows(history)
-    nodes, origin, shifts = node_lanes(folder, run.facts, history, faults, notes)
-    placed = [node.name for node in nodes if not shifts or node.name in shifts]
-    traces = Traces(trace_files(folder, run.facts, placed), origin, shifts, history)
+    traces = open_traces(folder, run.facts, history)
+    nodes = node_timelines(traces, notes)
+    diagnosis = verdict.diagnosis
+    if diagnosis is None:  # a verdict of an earlier release
+        diagnosis = diagnose(verdict, run.story, traces, nodes, notes)
     anomalies = shown_anomalies(run.story.order, history, traces)
     shown_groups = chapters(run.story, anomalies, MAX_EXPLAINED)
     opened = {place for chapter in shown_groups for place in chapter.open}
     differences = {
-        place: tried(partial(difference_of, anomaly, history), notes, f"{anomaly.name}: no table made")
+        place: tried(partial(difference_of, anomaly, diagnosis, history), notes, f"{anomaly.name}: no table made")
         for place, anomaly in enumerate(anomalies[:MAX_EXPLAINED])
-        if place in opened or anomaly.name != "wrong-total"  # that one searches the history
     }
     rows = chosen(history, anomalies, notes)
     drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
     use_file_terms(history, anomalies, drawings)
     orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     unavailable = tried(
-        lambda: unavailability(verdict, history, nodes, faults), notes, "The unavailability is not explained"
+        partial(shown_unavailability, verdict, diagnosis, history), notes, "The unavailability is not explained"
     )
     same = next((place for place, anomaly in enumerate(anomalies) if anomaly.name == DID_NOT_RECOVER), None)
     if unavailable is not None and same is not None:
@@ -143,8 +143,6 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
-    lines = partial(what_the_traces_add, run, [shown for _, shown in first], nodes, faults, traces)
-    added = tried(lines, notes, "The traces are not summed up")
     page = partial(
         template().render,
         style=Markup(style),
@@ -152,7 +150,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
         summary=_summary(folder, run, history, faults, anomalies),
-        opening=lines_under_the_headline(run, history, anomalies, added or [], traces),
+        opening=lines_under_the_headline(run, diagnosis, history, anomalies),
         scene=scene,
         network=network,
         differences=differences,

@@ -10,16 +10,16 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from capsize.diagnosis.event_words import event_text
 from capsize.diagnosis.root_cause.parts import Part, in_plain_words, parts_of, short_key
+from capsize.diagnosis.traces.event_text import event_text
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
-from capsize.report.html.timeline.nodes import ROLES
 from capsize.text.formatting import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
+from capsize.trace.events import ROLES
+from capsize.trace.marks import Event
 from capsize.trace.recording import Traces
-from capsize.trace.sequence import Event
 
 MAX_DRAWN = 40
 WRITES = frozenset({"write", "put", "append", "enqueue"})

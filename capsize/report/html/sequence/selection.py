@@ -13,11 +13,11 @@ from typing import Any
 from capsize.history.json_object import JsonObject
 from capsize.report.html.sequence.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
 from capsize.report.html.sequence.steps import Diagram
-from capsize.trace.knowledge import STARTS
+from capsize.trace.events import STARTS
+from capsize.trace.marks import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
 from capsize.trace.outages import listed
 from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, appended, client_marks, named, open_requests, request_ids, sessions_of
-from capsize.trace.sequence import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
 
 __all__ = ["Traces", "around_operations", "before_a_breach"]
 

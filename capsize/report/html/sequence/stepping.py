@@ -8,9 +8,9 @@ from typing import Any
 
 from capsize.report.html.sequence.steps import Diagram, Step, sentence
 from capsize.text.formatting import visible
+from capsize.trace.events import ROLES
 from capsize.trace.knowledge import Entry, Known
 from capsize.trace.outages import cut_text
-from capsize.trace.sequence import ROLES
 
 ABSENT, UNKNOWN, IN_SNAPSHOT = "", "?", "S"
 

@@ -8,8 +8,8 @@ from itertools import groupby
 
 from capsize.text.formatting import duration, visible
 from capsize.trace.knowledge import Entry, Known
+from capsize.trace.marks import Mark
 from capsize.trace.outages import Outage, listed
-from capsize.trace.sequence import Mark
 
 LONGEST = 50
 """Characters of a row; what is longer continues in the next row."""

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from capsize.report.html.summary.mini_timeline_bands import Band, faults_of, outages_of_node, roles_of
 from capsize.report.html.summary.mini_timeline_steps import Step
 from capsize.report.html.timeline.faults import FaultRow
-from capsize.report.html.timeline.nodes import NodeLane
+from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import Outage
 
 FIRST, LAST = 10.0, 64.0
@@ -42,7 +42,7 @@ class Lane:
 
 def scene(
     steps: Iterable[Step],
-    nodes: Sequence[NodeLane],
+    nodes: Sequence[NodeTimeline],
     faults: Sequence[FaultRow],
     outages: Sequence[Outage],
     last_us: int,

@@ -6,11 +6,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
-from capsize.checker.liveness.majorities import PAUSES
 from capsize.report.html.summary.mini_timeline_steps import Step
 from capsize.report.html.timeline.faults import FaultRow
-from capsize.report.html.timeline.nodes import NodeLane
-from capsize.trace.outages import Link, Outage, listed
+from capsize.trace.node_timeline import NodeTimeline
+from capsize.trace.outages import PAUSES, Link, Outage, listed
 
 ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")
 """Parts of the names of faults that end a process at once."""
@@ -28,7 +27,7 @@ class Band(NamedTuple):
     width: float = 0.0
 
 
-def roles_of(node: NodeLane, hits: Sequence[FaultRow], outages: Sequence[Outage], last_us: int) -> list[Band]:
+def roles_of(node: NodeTimeline, hits: Sequence[FaultRow], outages: Sequence[Outage], last_us: int) -> list[Band]:
     """Return a node's roles and downtimes. A trace only shows when it last did something; outages know when it died."""
     downs = [(start, end) for start, end, _ in _periods(outages, lambda o: "down" * (node.name in o.down), last_us)]
     exact = any(outage.exact for outage in outages)

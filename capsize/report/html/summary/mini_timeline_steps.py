@@ -6,16 +6,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from capsize.diagnosis.apply import OF_DATA
-from capsize.diagnosis.crash_context import ROUNDED_NS, at_its_start, command_of, crash_ns, is_replayed
-from capsize.diagnosis.event_words import event_facts, event_text, reaction, went_back
 from capsize.diagnosis.root_cause.parts import hash_names, parts_of
+from capsize.diagnosis.traces.apply import OF_DATA
+from capsize.diagnosis.traces.crash_context import ROUNDED_NS, at_its_start, command_of, crash_ns, is_replayed
+from capsize.diagnosis.traces.event_text import event_facts, event_text, reaction, went_back
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
-from capsize.report.html.timeline.nodes import ROLES, NodeLane
 from capsize.text.formatting import duration, visible
-from capsize.trace.knowledge import STARTS
+from capsize.trace.events import ROLES, STARTS
+from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import outage_at
 from capsize.trace.recording import Traces
 from capsize.trace.trail import Trail, place_of
@@ -50,7 +50,7 @@ class Step:
     bar: Bar | None = None
 
 
-def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeLane], traces: Traces) -> list[Step]:
+def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeTimeline], traces: Traces) -> list[Step]:
     """Return the steps of an anomaly, in no order. An event may be there twice: as proof and as context."""
     trail = Trail(traces)
     steps = [*_operations(shown), *_named_marks(anomaly, nodes)]
@@ -80,7 +80,7 @@ def _operations(shown: ShownAnomaly) -> Iterator[Step]:
         yield Step(visible(str(node)), bar.op.call_ns, "breach" if bar.wrong else "proof", text, facts, bar=bar)
 
 
-def _named_marks(anomaly: Anomaly, nodes: Sequence[NodeLane]) -> Iterator[Step]:
+def _named_marks(anomaly: Anomaly, nodes: Sequence[NodeTimeline]) -> Iterator[Step]:
     """Yield the truncations that the sentences name: there a write was lost."""
     times = {part.target for line in anomaly.because[1:] for part in parts_of(line) if part.kind == "time"}
     for node in nodes:
@@ -137,7 +137,7 @@ def _stall(stall: JsonObject) -> Iterator[Step]:
             yield Step(node, end_ns, "proof", "runs", facts)
 
 
-def _at_the_end(nodes: Sequence[NodeLane], trail: Trail) -> Iterator[Step]:
+def _at_the_end(nodes: Sequence[NodeTimeline], trail: Trail) -> Iterator[Step]:
     """Yield the last message of each node that still runs, with its log and commit index."""
     for node in nodes:
         if node.spans and node.spans[-1][2] != "down":

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 import numpy as np
 
 from capsize.history.columns import INFO, History
-from capsize.report.html.timeline.nodes import natural
 from capsize.text.formatting import visible
+from capsize.trace.outages import natural
 
 MAX_OWN_LANES = 25
 """With more lanes than this, operations share them."""

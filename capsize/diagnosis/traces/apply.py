@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import islice
 
-from capsize.diagnosis.crash_context import Labelled, command_of
+from capsize.diagnosis.kinds import line
 from capsize.diagnosis.root_cause import Chapter
+from capsize.diagnosis.traces.crash_context import command_of
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import count, visible, word_text
 from capsize.text.joining import joined
-from capsize.trace.knowledge import STARTS
+from capsize.trace.events import ROLES, STARTS
 from capsize.trace.recording import Traces
 from capsize.trace.requests import session_of
-from capsize.trace.sequence import ROLES
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")
@@ -48,7 +48,7 @@ class Applied:
         return self.before != self.after if self.before and self.after else None
 
 
-def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -> Iterator[Labelled]:
+def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -> Iterator[Diagnosis]:
     """Yield what tells the possible reasons for wrong data apart; nothing if the traces are too long to read."""
     cause = chapter.lead
     if cause.name not in OF_DATA or not cause.events:
@@ -56,15 +56,15 @@ def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -
     applications = _Applications(traces)
     if cause.name == "state-machines-differ":
         events = [JsonObject(event) for event in cause.events]
-        yield "Not deterministic", _equal_inputs(events, applications)
-        yield "Skipped entries", _skipped(applications)
-        yield "The snapshot", _shifted(events[-1], applications)
+        yield line("nondeterministic-apply", _equal_inputs(events, applications))
+        yield line("skipped-entries", _skipped(applications))
+        yield line("snapshot-index", _shifted(events[-1], applications))
     repeats = (one for one in (*chapter.shown_by, *chapter.follow) if one.name == "request-applied-twice")
     for repeat in islice(repeats, 1):
         node = JsonObject(repeat.details).text("node")
-        yield "Repeated requests", _repeats(node, applications)
+        yield line("repeated-requests", _repeats(node, applications))
     if effect is not None and effect.operations:
-        yield "The entries for this key", _of_the_key(effect, applications)
+        yield line("entries-of-key", _of_the_key(effect, applications))
 
 
 class _Applications:

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import value_text, visible, word_text
 from capsize.text.joining import joined
-from capsize.trace.knowledge import STARTS
-from capsize.trace.sequence import ELECTIONS, Event, mark_of, sent_entries
+from capsize.trace.events import STARTS
+from capsize.trace.marks import ELECTIONS, Event, mark_of, sent_entries
 
 MATTERS = {
     "recover": ("vote", "last"), "boot": ("vote", "last"), "become_leader": ("last",), "vote_granted": ("last",),

@@ -6,39 +6,53 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from capsize.diagnosis.crash_context import REACH_NS
-from capsize.diagnosis.event_words import entry_text
+from capsize.diagnosis.recorded import row_of
+from capsize.diagnosis.traces.crash_context import REACH_NS
+from capsize.diagnosis.traces.event_text import entry_text
 from capsize.history.columns import FAIL, History
 from capsize.history.json_object import JsonObject
-from capsize.report.html.anomaly.witness import ShownAnomaly
+from capsize.history.operation import Operation
+from capsize.history.verdict import Anomaly
 from capsize.text.formatting import duration, seconds, visible
+from capsize.trace.marks import Event
 from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, request_ids, session_of
-from capsize.trace.sequence import Event
 
+MAX_OPERATIONS = 40
 MAX_FAILED = 12
 """Failed increments that are looked for in the logs, if a counter is too high."""
 Placed = tuple[Event, JsonObject]
 """A log entry, and the event that names it."""
 
 
-def contradicted_answer(anomalies: Sequence[ShownAnomaly], traces: Traces) -> str:
+def contradicted_response(anomalies: Sequence[Anomaly], traces: Traces) -> str:
     """Return the first write of these anomalies whose answer does not fit its log entry; "" if there is none."""
-    requests = [Request(bar.name, bar.op) for anomaly in anomalies for bar in anomaly.bars]
+    requests = [_request(op, traces.history) for anomaly in anomalies for op in _first_operations(anomaly)]
     requests += [request for anomaly in anomalies for request in _failed_increments(anomaly, traces.history)]
     writes = (request for request in requests if request.op.value is not None and request.op.outcome != "info")
-    return next(filter(None, (_fate(request, traces) for request in writes)), "")
+    return next(filter(None, (_contradiction(request, traces) for request in writes)), "")
 
 
-def _failed_increments(anomaly: ShownAnomaly, history: History) -> Iterator[Request]:
-    rows, columns = [bar.row for bar in anomaly.bars if bar.row is not None], history.columns
-    if anomaly.name == "double-increment" and rows and "incr" in history.words:
+def _first_operations(anomaly: Anomaly) -> list[Operation]:
+    return sorted(anomaly.operations, key=lambda op: op.call_ns)[:MAX_OPERATIONS]
+
+
+def _request(op: Operation, history: History) -> Request:
+    row = row_of(op, history)
+    return Request(f"p{op.process}'s {visible(op.f, 40)}" if row is None else f"#{row}", op)
+
+
+def _failed_increments(anomaly: Anomaly, history: History) -> Iterator[Request]:
+    if anomaly.name != "double-increment" or "incr" not in history.words:
+        return
+    columns = history.columns
+    if rows := [row for op in _first_operations(anomaly) if (row := row_of(op, history)) is not None]:
         failed = (columns.outcome == FAIL) & (columns.f == history.words.index("incr"))
         failed &= (columns.key == columns.key[rows[0]]) & (columns.call <= columns.ret[rows].max())
         yield from (Request(f"#{row}", history[row]) for row in np.flatnonzero(failed)[-MAX_FAILED:].tolist())
 
 
-def _fate(request: Request, traces: Traces) -> str:
+def _contradiction(request: Request, traces: Traces) -> str:
     name, op, node = request.name, request.op, visible(str(request.op.node), 40)
     if op.return_ns is None:
         return ""

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
+from capsize.trace.marks import Event
 from capsize.trace.recording import Traces
-from capsize.trace.sequence import Event
 
 ENOUGH = 5
 """So many commits make a pattern."""

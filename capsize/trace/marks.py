@@ -8,8 +8,8 @@ from typing import Any
 
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import visible
+from capsize.trace.events import ROLES
 
-ROLES = {"L": "leader", "F": "follower", "C": "candidate", "P": "pre-candidate", "N": "learner"}
 WITH_TERM = ("become_leader", "become_candidate", "become_follower", "term_changed")
 SYNCED = {"log": " its log", "meta": " term and vote", "snap": " its snapshot", "truncate": " the truncation"}
 ELECTIONS = frozenset({"RV", "RVR", "PV", "PVR", "TN", "IS", "ISR"})

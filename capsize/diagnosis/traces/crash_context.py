@@ -4,20 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from capsize.diagnosis.commits import commits_of, how_leaders_counted
-from capsize.diagnosis.leases import lease_use
+from capsize.diagnosis.kinds import line
+from capsize.diagnosis.recorded import landed_faults
 from capsize.diagnosis.root_cause.parts import parts_of
+from capsize.diagnosis.traces.commits import commits_of, how_leaders_counted
+from capsize.diagnosis.traces.leases import lease_use
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
-from capsize.history.verdict import Anomaly
-from capsize.report.html.timeline.faults import FaultRow
+from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
 from capsize.text.joining import joined
-from capsize.trace.knowledge import STARTS
+from capsize.trace.events import STARTS
+from capsize.trace.marks import Event
 from capsize.trace.reader import MAX_LINES
 from capsize.trace.recording import Traces
 from capsize.trace.requests import open_requests, request_ids
-from capsize.trace.sequence import Event
 
 ROUNDED_NS = 500_000
 """Sentences have times to the millisecond."""
@@ -31,19 +32,20 @@ LOST = {
     "keys": "its unsynced writes of {}",
 }
 MAX_NAMES = 3
-Labelled = tuple[str, str]
 
 
-def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
-    """Yield the lines that the first screen needs beside the anomaly's own sentence."""
+def circumstances(anomaly: Anomaly, traces: Traces) -> Iterator[Diagnosis]:
+    """Yield the lines that complete the anomaly's own sentence."""
     if anomaly.name == "crashed" and (at_ns := crash_ns(anomaly)) is not None:
         node = JsonObject(anomaly.details).text("node")
         starting = at_its_start(node, at_ns, traces)
         if starting is not None:
-            yield "When", f"{node} stopped {'while it was starting from its disk' if starting else 'while it ran'}."
-        yield from _failing_disk(node, at_ns, faults, traces)
+            yield line(
+                "crash-time", f"{node} stopped {'while it was starting from its disk' if starting else 'while it ran'}."
+            )
+        yield from _failing_disk(node, at_ns, traces)
         if starting:
-            yield from _damage(node, 0, at_ns + ROUNDED_NS, faults, traces)
+            yield from _damage(node, 0, at_ns + ROUNDED_NS, traces)
             yield from _lost_writes(node, _last_start_ns(node, at_ns, traces) + 1, at_ns + ROUNDED_NS, traces)
     elif anomaly.name == "promised-before-durable" and anomaly.events:
         at_ns = traces.time_ns(anomaly.events[-1])
@@ -51,23 +53,23 @@ def circumstances(anomaly: Anomaly, faults: Sequence[FaultRow], traces: Traces) 
         kind, vote = promise.message.get("type"), promise.state.get("vote")
         if kind == "RV" and "term" in promise.state and vote != promise.node:
             held = f"its vote for {word_text(vote, 40)}" if vote else "no vote"
-            yield "Not in memory either", f"{promise.node} was candidate with {held}, not with a vote for itself."
+            yield line("no-vote-in-memory", f"{promise.node} was candidate with {held}, not with a vote for itself.")
         elif at_ns is not None and kind in ("RV", "RVR") and vote:
             yield from _sync_of_vote(promise, traces)
     elif anomaly.name == "committed-without-a-majority":
-        yield "How leaders counted", how_leaders_counted(commits_of(traces))
+        yield line("commit-quorums", how_leaders_counted(commits_of(traces)))
     elif anomaly.name == "lease-broken" and anomaly.events and anomaly.events[-1].get("ev") == "read_index":
-        yield "How long leases lasted", lease_use(traces)
+        yield line("lease-duration", lease_use(traces))
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
         restart = Event.of(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
         if restart.word in STARTS:
             since_ns = traces.time_ns(anomaly.events[0]) or 0
-            yield from _damage(restart.node, since_ns, restart.at_ns, faults, traces)
+            yield from _damage(restart.node, since_ns, restart.at_ns, traces)
             yield from _lost_writes(restart.node, since_ns, restart.at_ns, traces)
 
 
 def crash_ns(anomaly: Anomaly) -> int | None:
-    named = (float(part.target) for line in anomaly.because[:1] for part in parts_of(line) if part.kind == "time")
+    named = (float(part.target) for text in anomaly.because[:1] for part in parts_of(text) if part.kind == "time")
     at_s = JsonObject(anomaly.details).number("at_s") or next(named, None)
     return None if at_s is None else round(at_s * 1e9)
 
@@ -75,12 +77,12 @@ def crash_ns(anomaly: Anomaly) -> int | None:
 def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:
     """Return whether a node went down in the instant of its start; None without the simulator's record of that."""
     started_ns, down, answers = 0, False, list[bool]()
-    for line in Timeline.of(traces.history).lines("outages"):
-        was_down, down = down, node in JsonObject(line.value).texts("down")
+    for outage in Timeline.of(traces.history).lines("outages"):
+        was_down, down = down, node in JsonObject(outage.value).texts("down")
         if was_down and not down:
-            started_ns = line.time_ns
-        elif down and not was_down and abs(line.time_ns - at_ns) <= ROUNDED_NS:
-            answers.append(line.time_ns == started_ns)
+            started_ns = outage.time_ns
+        elif down and not was_down and abs(outage.time_ns - at_ns) <= ROUNDED_NS:
+            answers.append(outage.time_ns == started_ns)
     return answers[-1] if answers else None
 
 
@@ -89,25 +91,27 @@ def _last_start_ns(node: str, at_ns: int, traces: Traces) -> int:
     return max((e.at_ns for e in starts if e.node == node and e.word in STARTS), default=0)
 
 
-def _damage(node: str, start_ns: int, end_ns: int, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
+def _damage(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the last faults of a period that damaged a node's files."""
-    hits = [f for f in faults if f.landed and node in f.targets and start_ns <= f.start_us * 1000 <= end_ns]
+    hits = [f for f in landed_faults(traces.history) if node in f.targets and start_ns <= f.start_ns <= end_ns]
     damages = [fault for fault in hits if fault.name in DAMAGES]
-    texts = [f"{fault.name} at {seconds(fault.start_us * 1000)} ({DAMAGES[fault.name]})" for fault in damages]
+    texts = [f"{fault.name} at {seconds(fault.start_ns)} ({DAMAGES[fault.name]})" for fault in damages]
     if texts:
-        ran = _last_start_ns(node, end_ns, traces) >= damages[-1].start_us * 1000
+        ran = _last_start_ns(node, end_ns, traces) >= damages[-1].start_ns
         since = " It had started after that, and had gone on with these files." * ran
-        yield "Damage to its files", f"{visible(node, 40)} was hit by {joined(texts[-MAX_NAMES:])}.{since}"
+        yield line("damaged-files", f"{visible(node, 40)} was hit by {joined(texts[-MAX_NAMES:])}.{since}")
 
 
-def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Labelled]:
+def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the last writes that the simulated disk of a node lost in a period."""
     lines = Timeline.of(traces.history).lines("lost-writes")
-    for line in [line for line in lines if line.value.get("node") == node and start_ns <= line.time_ns <= end_ns][-1:]:
-        lost = JsonObject(line.value)
+    for loss in [each for each in lines if each.value.get("node") == node and start_ns <= each.time_ns <= end_ns][-1:]:
+        lost = JsonObject(loss.value)
         parts = [words.format(_some(names)) for field, words in LOST.items() if (names := lost.texts(field))]
         when = "When a sync failed" if lost.get("by") == "failed sync" else "When it went down"
-        yield "Lost on its disk", f"{when} at {seconds(line.time_ns)}, {visible(node, 40)} lost {'; and '.join(parts)}."
+        yield line(
+            "lost-on-disk", f"{when} at {seconds(loss.time_ns)}, {visible(node, 40)} lost {'; and '.join(parts)}."
+        )
 
 
 def _some(names: Sequence[str]) -> str:
@@ -118,15 +122,17 @@ def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]
     return [e for e in traces.between(start_ns, end_ns, ["persist"]) if (e.node, e.word) == (node, "persist")]
 
 
-def _failing_disk(node: str, at_ns: int, faults: Sequence[FaultRow], traces: Traces) -> Iterator[Labelled]:
+def _failing_disk(node: str, at_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the faults that let the node's disk fail after its last start, and the syncs that it reported in them."""
     since_ns = _last_start_ns(node, at_ns, traces)
-    hits = [f for f in faults if f.landed and node in f.targets and ("disk" in f.name or f.name in FAILING_DISKS)]
-    heals = [fault.healed_us * 1000 for fault in hits if fault.healed_us is not None]  # one may end the others, too
+    hits = [
+        f for f in landed_faults(traces.history) if node in f.targets and ("disk" in f.name or f.name in FAILING_DISKS)
+    ]
+    heals = [fault.healed_ns for fault in hits if fault.healed_ns is not None]  # one may end the others, too
     periods: list[tuple[int, int, str]] = []
     for fault in hits:
-        end_ns = min([at_ns, *(heal for heal in heals if heal > fault.start_us * 1000)])
-        if fault.name in FAILING_DISKS and (start_ns := max(fault.start_us * 1000, since_ns)) < end_ns:
+        end_ns = min([at_ns, *(heal for heal in heals if heal > fault.start_ns)])
+        if fault.name in FAILING_DISKS and (start_ns := max(fault.start_ns, since_ns)) < end_ns:
             periods.append((start_ns, end_ns, fault.name))
     if not periods:
         return
@@ -136,10 +142,10 @@ def _failing_disk(node: str, at_ns: int, faults: Sequence[FaultRow], traces: Tra
     names = joined(sorted({name for _, _, name in periods}))
     went_on = f" {node} still reported {count(len(syncs), 'sync')} as done meanwhile." if syncs else ""
     failing = f"Writes to the disk of {node} were made to fail ({names}, {since} {seconds(first_ns)})."
-    yield "Before that", failing + went_on
+    yield line("failing-disk", failing + went_on)
 
 
-def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Labelled]:
+def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Diagnosis]:
     """Yield whether the sync of a vote came late, or never."""
     node, term, vote = promise.node, promise.state.get("term"), promise.state.get("vote")
     syncs = _syncs(node, promise.at_ns, traces.history.last_ns, traces)
@@ -147,13 +153,13 @@ def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Labelled]:
     promised = f"term {word_text(term, 20)} with its vote for {word_text(vote, 40)}"
     if late := [e for e in stored if (e.extra.get("term"), e.extra.get("vote")) == (term, vote)]:
         if late[0].place > promise.place:
-            yield "Synced too late", f"{node} synced {promised} {duration(late[0].at_ns - promise.at_ns)} later."
+            yield line("vote-synced-late", f"{node} synced {promised} {duration(late[0].at_ns - promise.at_ns)} later.")
     elif len(syncs) < MAX_LINES and not stored:
-        yield "Not synced", f"{node} synced no term or vote after that, as long as this process ran."
+        yield line("vote-not-synced", f"{node} synced no term or vote after that, as long as this process ran.")
     elif len(syncs) < MAX_LINES and (stored[0].extra.whole("term") or 0) <= (promise.state.whole("term") or 0):
         held = f"term {word_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
         never = f"{node} never stored {promised} while this process ran"
-        yield "Not late, but missing", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}."
+        yield line("vote-not-synced", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}.")
 
 
 def _vote(sync: Event) -> str:

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from capsize.diagnosis.commits import commits_of, needed_before
-from capsize.diagnosis.event_words import entry_text
-from capsize.report.html.timeline.nodes import NodeLane
+from capsize.diagnosis.traces.commits import commits_of, needed_before
+from capsize.diagnosis.traces.event_text import entry_text
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
+from capsize.trace.marks import Event, sent_entries
+from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.reader import MAX_LINES
 from capsize.trace.recording import Traces
-from capsize.trace.sequence import Event, sent_entries
 
 PERIODS_NS = (5_000_000_000, 200_000_000)
 """The end of the run that is looked at; the shorter one if the longer one has too many events."""
@@ -25,17 +25,17 @@ Events = Mapping[str, Sequence[Event]]
 """The events of each node that still runs."""
 
 
-def what_is_stuck(nodes: Sequence[NodeLane], traces: Traces) -> str:
+def what_is_stuck(nodes: Sequence[NodeTimeline], traces: Traces) -> str:
     """Return what made no progress at the end of the run; "" if the traces do not show it."""
     end_ns = traces.history.last_ns
-    running = [node for node in nodes if node.spans and node.spans[-1][2] != "down"]
+    running = [node for node in nodes if node.spans and node.spans[-1].role != "down"]
     for period_ns in PERIODS_NS:
         start_ns = max(end_ns - period_ns, 0)
         recent = traces.between(start_ns, end_ns)
         if max(Counter(event.node for event in recent).values(), default=0) >= MAX_LINES:
             continue
         events = {node.name: its for node in running if (its := [e for e in recent if e.node == node.name])}
-        roles = {span[2] for node in nodes for span in node.spans if span[1] * 1000 > start_ns}
+        roles = {span.role for node in nodes for span in node.spans if span.end_us * 1000 > start_ns}
         if running and roles <= {"follower", "down"}:
             found = ["no node led, and none became candidate."]
         else:

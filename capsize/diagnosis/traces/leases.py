@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from capsize.trace.marks import Event
 from capsize.trace.recording import Traces
-from capsize.trace.sequence import Event
 
 MS = 1_000_000
 

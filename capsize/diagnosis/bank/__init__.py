@@ -1,0 +1,1 @@
+"""Why a read of a bank had a wrong total."""

@@ -1,0 +1,135 @@
+"""Diagnose a failed run: labelled sentences that the terminal, `issue.md`, `verdict.json` and the page all show.
+
+The first lines relate the headline to its cause. Then comes what the traces and the history add to the first anomaly,
+then the impact on clients and the run's other problems.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from capsize.diagnosis.kinds import line
+from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
+from capsize.diagnosis.root_cause import Story, opening_with, tell
+from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
+from capsize.diagnosis.traces.crash_context import circumstances
+from capsize.diagnosis.traces.stuck import what_is_stuck
+from capsize.diagnosis.traces.write_outcomes import contradicted_response
+from capsize.diagnosis.unavailability import describe_unavailability
+from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Axis, Diagnosis, Verdict
+from capsize.text.formatting import visible
+from capsize.trace.node_timeline import NodeTimeline, node_timelines
+from capsize.trace.recording import Traces, open_traces
+
+log = logging.getLogger(__name__)
+MAX_TEXT = 600
+
+
+def with_diagnosis(
+    verdict: Verdict, history: History, folder: Path | None = None, run: Mapping[str, Any] | None = None
+) -> Verdict:
+    """Return `verdict` with its diagnosis. Never raises: a part that fails is logged and left out.
+
+    `folder` holds the nodes' traces, and `run` is the content of its run.json. A bare history needs neither.
+    """
+    if verdict.valid is True and not verdict.anomalies:
+        return verdict
+    metadata = JsonObject.of(run)
+    try:
+        story = opening_with(tell(verdict), metadata.text("finding"))
+        traces = open_traces(folder, metadata, history)
+    except Exception:  # the verdict stands without a diagnosis
+        log.debug("the run was not diagnosed", exc_info=True)
+        return verdict
+    return replace(verdict, diagnosis=diagnose(verdict, story, traces))
+
+
+def diagnose(
+    verdict: Verdict,
+    story: Story,
+    traces: Traces,
+    nodes: Sequence[NodeTimeline] | None = None,
+    problems: list[str] | None = None,
+) -> tuple[Diagnosis, ...]:
+    """Return the lines of the diagnosis. `problems` gets a note for each part that fails.
+
+    Pass `nodes` if they are at hand; otherwise they are read if liveness is broken, which is linear in the traces.
+    """
+    lines: list[Diagnosis] = []
+    for part in _Parts(verdict, story, traces, nodes).in_order():
+        try:
+            lines += part()
+        except Exception as error:  # damaged traces must not cost the other lines
+            log.debug("a part of the diagnosis failed", exc_info=True)
+            if problems is not None:
+                problems.append(f"The diagnosis is incomplete: {type(error).__name__}: {visible(str(error), 120)}.")
+    return tuple(replace(each, text=visible(each.text, MAX_TEXT)) for each in lines if each.text)
+
+
+class _Parts:
+    """The independent parts of a diagnosis."""
+
+    def __init__(self, verdict: Verdict, story: Story, traces: Traces, nodes: Sequence[NodeTimeline] | None) -> None:
+        self.verdict, self.story, self.traces, self._nodes = verdict, story, traces, nodes
+
+    @cached_property
+    def nodes(self) -> Sequence[NodeTimeline]:
+        return node_timelines(self.traces, []) if self._nodes is None else self._nodes
+
+    def in_order(self) -> list[Callable[[], Iterable[Diagnosis]]]:
+        if not self.story.chapters:
+            return [self.stuck, self.unavailability]
+        return [
+            lambda: cause_of_headline(self.story, self.traces),
+            lambda: circumstances(self.story.chapters[0].lead, self.traces),
+            self.applied_entries,
+            self.responses,
+            self.stuck,
+            self.impact_and_other_problems,
+            self.transfers,
+            self.unavailability,
+        ]
+
+    @property
+    def liveness_is_broken(self) -> bool:
+        liveness = self.verdict.axes.get(Axis.LIVENESS)
+        return liveness is not None and liveness.valid is False
+
+    def applied_entries(self) -> Iterator[Diagnosis]:
+        first = self.story.chapters[0]
+        of_data = next((chapter for chapter in self.story.chapters if chapter.lead.name in OF_DATA), first)
+        if of_data is first or first.lead.operations:  # wrong responses that no violated invariant explains
+            yield from what_was_applied(of_data, self.story.effect or first.seen or first.lead, self.traces)
+
+    def responses(self) -> Iterator[Diagnosis]:
+        if self.traces.files:
+            yield line("response-contradicts-log", contradicted_response(main_anomalies(self.story)[0], self.traces))
+
+    def stuck(self) -> Iterator[Diagnosis]:
+        if self.liveness_is_broken:
+            yield line("stuck", what_is_stuck(self.nodes, self.traces))
+
+    def impact_and_other_problems(self) -> Iterator[Diagnosis]:
+        impact = list(client_impact(self.story, self.verdict))
+        yield from impact
+        yield from other_problems(self.story, quoted={each.text for each in impact})
+
+    def transfers(self) -> Iterator[Diagnosis]:
+        for anomalies in main_anomalies(self.story):
+            for anomaly in anomalies:
+                if anomaly.name == "wrong-total":
+                    from capsize.diagnosis.bank.wrong_total import explain_wrong_total  # only banks need its imports
+
+                    yield from explain_wrong_total(anomaly, self.traces.history)
+
+    def unavailability(self) -> Iterator[Diagnosis]:
+        has_stall = any("stall" in anomaly.details for anomaly in self.verdict.anomalies)  # it has these facts itself
+        if self.liveness_is_broken and not has_stall:
+            yield from describe_unavailability(self.traces.history, self.nodes)

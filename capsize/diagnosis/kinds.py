@@ -1,0 +1,68 @@
+"""The kinds of lines in a diagnosis, and their labels. A kind is stable in verdict.json; a label may change."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from capsize.history.verdict import Diagnosis
+
+LABELS = {
+    # how the anomalies are related
+    "likely-cause": "Likely cause",
+    "same-event": "In the same event",
+    "seen-later": "Seen later, perhaps from the same bug",
+    "client-impact": "Client impact",
+    "possible-client-impact": "Client impact, perhaps from another bug",
+    "no-client-impact": "Client impact",
+    "in-common": "In common",
+    "related-problem": "Also, perhaps from the same bug",
+    "other-problem": "Also",
+    # crashes and disks
+    "crash-time": "When",
+    "failing-disk": "Disk fault before the crash",
+    "damaged-files": "Damaged files",
+    "lost-on-disk": "Lost on disk",
+    # votes, commits, leases
+    "no-vote-in-memory": "Vote missing in memory",
+    "vote-synced-late": "Vote persisted too late",
+    "vote-not-synced": "Vote never persisted",
+    "commit-quorums": "Commit quorums",
+    "lease-duration": "Lease duration",
+    # the state machine
+    "nondeterministic-apply": "Not deterministic",
+    "skipped-entries": "Skipped entries",
+    "snapshot-index": "Snapshot index",
+    "repeated-requests": "Repeated requests",
+    "entries-of-key": "Entries for this key",
+    "response-contradicts-log": "Response contradicts the log",
+    "partial-transfers": "Transfers",
+    # liveness
+    "stuck": "What is stuck",
+    "last-response": "Last response",
+    "requests-since": "Requests since",
+    "last-fault": "Last fault",
+    "final-roles": "Final roles",
+    "last-leader": "Last leader",
+    "members": "Members",
+}
+FROM_ANOMALIES = frozenset(
+    {
+        "likely-cause",
+        "same-event",
+        "seen-later",
+        "client-impact",
+        "possible-client-impact",
+        "in-common",
+        "related-problem",
+        "other-problem",
+    }
+)
+"""These lines quote the verdict's anomalies and axes. A report that lists those anyway leaves the lines out."""
+UNAVAILABILITY = frozenset({"last-response", "requests-since", "last-fault", "final-roles", "last-leader", "members"})
+PARTIAL_TRANSFERS = "partial-transfers"
+
+
+def line(kind: str, text: str, details: Mapping[str, Any] | None = None) -> Diagnosis:
+    """Return a line of this kind. `diagnose` drops the lines without a text."""
+    return Diagnosis(kind, LABELS[kind], text, details or {}, repeats=kind in FROM_ANOMALIES)

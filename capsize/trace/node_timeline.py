@@ -1,0 +1,225 @@
+"""The timeline of each node: its roles and terms, its commit index, and marks for elections, starts and snapshots.
+
+The source is the nodes' traces. Without traces, the timelines come from polled statuses, the recorded leaders and the
+faults that ended a process.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
+from capsize.history.status import Status
+from capsize.history.timeline import Timeline
+from capsize.text.formatting import count, visible
+from capsize.trace.events import ROLES
+from capsize.trace.outages import ended_process
+from capsize.trace.reader import read_changes
+from capsize.trace.recording import Traces
+
+MAX_EVENTS = 3_000_000
+MAX_POINTS = 4_000
+TURN_US = 1_000
+SILENT_US = 1_500_000
+"""A node whose trace ends this long before the run's end was down from then on."""
+SILENT_POLLED_NS = 5_000_000_000
+"""After this long without an answer to a poll, a node's role is unknown."""
+
+MARKS = {
+    "recover": "started",
+    "boot": "started",
+    "become_candidate": "became candidate",
+    "become_leader": "became leader",
+    "truncate": "truncated its log",
+    "snapshot_installed": "installed a snapshot",
+    "snapshot_taken": "took a snapshot",
+    "config": "configuration changed",
+    "stop": "stopped",
+}
+
+
+class Span(NamedTuple):
+    """A period in which a node had one role, or was "down". `term` is -1 if it is unknown."""
+
+    start_us: int
+    end_us: int
+    role: str
+    term: int
+
+
+@dataclass(slots=True)
+class NodeTimeline:
+    """One node: its `spans`, `commits` of (time, index), `marks` of (time, event, text)."""
+
+    name: str
+    spans: list[Span] = field(default_factory=list[Span])
+    commits: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
+    marks: list[tuple[int, str, str]] = field(default_factory=list[tuple[int, str, str]])
+    source: str = "none"
+
+    def commit(self, at_us: int, index: Any) -> None:
+        """Add a commit index if it is known and has changed."""
+        if _number(index) >= 0 and (not self.commits or self.commits[-1][1] != index):
+            self.commits.append((at_us, index))
+
+
+def node_timelines(traces: Traces, notes: list[str]) -> list[NodeTimeline]:
+    """Return the timelines of all nodes; `notes` gets what could not be read. Cost: linear in the traces."""
+    history = traces.history
+    last_us = history.last_ns // 1000
+    timelines = {name: NodeTimeline(name) for name in traces.nodes}
+    if traces.clocks and all(clock.origin is None for clock in traces.clocks.values()):
+        notes.append("The nodes' traces are not shown: the start of the run on their clock is unknown.")
+    else:
+        for name, (paths, origin) in traces.clocks.items():
+            if origin is None:
+                notes.append(f"{name}'s trace is not shown: neither a message nor an answer places its clock.")
+            else:
+                _read_trace(paths, timelines[name], origin, last_us, notes, _stops_us(history, name))
+    if not any(node.source == "trace" for node in timelines.values()):
+        for node in timelines.values():
+            _from_timeline(node, Timeline.of(history), last_us)
+    return list(timelines.values())
+
+
+def _stops_us(history: History, node: str) -> list[int] | None:
+    """Return the times at which the simulator noted that the node is down; None if the run has no such notes."""
+    lines = Timeline.of(history).lines("outages")
+    return [line.time_ns // 1000 for line in lines if node in JsonObject(line.value).texts("down")] if lines else None
+
+
+def _read_trace(
+    paths: Sequence[Path], node: NodeTimeline, origin: int, last_us: int, notes: list[str], stops_us: list[int] | None
+) -> None:
+    broken = 0
+    state: dict[str, Any] = {}
+    now, learned_us = 0, -1
+    opened: tuple[int, str, int] | None = None
+    node.source = "trace"
+    for number, event in enumerate(read_changes(paths, *MARKS)):
+        if number >= MAX_EVENTS:
+            notes.append(f"nodes/{node.name}: only the first {MAX_EVENTS:,} events of its trace are shown.")
+            break
+        if not event:
+            broken += 1
+            continue
+        before, now = now, (event["mono"] - origin) // 1000
+        word = str(event.get("ev"))
+        if word in ("recover", "boot"):
+            if opened is not None:
+                before = next((at for at in stops_us or () if before <= at <= now), before)  # it may have been idle
+                node.spans.append(Span(opened[0], before, opened[1], opened[2]))
+                node.spans.append(Span(before, now, "down", opened[2]))
+            opened, state = None, {}
+        changes = event.get("st")
+        if isinstance(changes, dict):
+            state.update(changes)
+        elif opened is not None and word not in MARKS:  # most events change nothing that is shown
+            continue
+        role, term = ROLES.get(str(state.get("role")), "unknown"), _number(state.get("term"))
+        if opened is None:
+            opened = (now, role, term)
+        elif (role, term) != opened[1:]:
+            # A node takes a newer term first and steps down then; it has not led that term.
+            in_one_turn = opened[0] == learned_us and now - learned_us < TURN_US
+            stepping_down = in_one_turn and (role, term) == ("follower", opened[2])
+            node.spans += [] if stepping_down else [Span(opened[0], now, opened[1], opened[2])]
+            opened = (opened[0] if stepping_down else now, role, term)
+            learned_us = now if word == "term_changed" else -1
+        node.commit(now, state.get("commit"))
+        if word in MARKS:
+            node.marks.append((now, word, _mark_text(word, event, state)))
+    if opened is not None:
+        ended = last_us if last_us - now < SILENT_US else now
+        ended = ended if stops_us is None else next((at for at in stops_us if at >= now), last_us)
+        node.spans.append(Span(opened[0], max(ended, now), opened[1], opened[2]))
+        if ended != last_us:
+            node.spans.append(Span(ended, last_us, "down", opened[2]))
+    if len(node.commits) > MAX_POINTS:
+        step = len(node.commits) / MAX_POINTS
+        node.commits = [node.commits[int(i * step)] for i in range(MAX_POINTS)] + node.commits[-1:]
+    if broken:
+        notes.append(f"nodes/{node.name}/trace.jsonl: {count(broken, 'line')} could not be read.")
+    if opened is None:
+        node.source = "none"
+        notes.append(f"nodes/{node.name}/trace.jsonl contains no events.")
+
+
+def _number(value: Any) -> int:
+    return value if isinstance(value, int) and abs(value) < 2**53 else -1
+
+
+def _mark_text(word: str, event: dict[str, Any], state: dict[str, Any]) -> str:
+    text = MARKS[word]
+    extra = event.get("x")
+    if word == "truncate" and isinstance(extra, dict) and "to" in extra:
+        text += f" back to index {visible(str(extra['to']))}"
+    last = state.get("last")
+    if word in ("become_leader", "become_candidate", "recover") and isinstance(last, list) and last:
+        text += f", last index {visible(str(last[0]))}"
+    term = _number(state.get("term"))
+    return f"{text}{_term(term)}"
+
+
+def _term(term: int) -> str:
+    return f", term {term}" if term >= 0 else ""
+
+
+def _from_timeline(node: NodeTimeline, timeline: Timeline, last_us: int) -> None:
+    """Fill in downtimes from the faults that ended the process, and roles from the polls or else from the leaders."""
+    down = [
+        # Only after the injection is the process certainly gone: some faults cut links for seconds before they kill.
+        Span(
+            (fault.time_ns("inject") or fault.start_ns) // 1000,
+            (fault.time_ns("heal") or 1000 * last_us) // 1000,
+            "down",
+            -1,
+        )
+        for fault in timeline.faults.values()
+        if ended_process(fault, node.name)
+    ]
+    statuses = [status for status in timeline.statuses if status.node == node.name]
+    if statuses:
+        for (start, role, term), (end, _, _) in pairwise([*_read_polls(node, statuses), (last_us, "", 0)]):
+            node.spans += _around(start, end, role, term, down)
+    else:
+        leaders = [(at_ns // 1000, leader, _number(term)) for at_ns, leader, term in timeline.leaders]
+        for (start, leader, term), (end, _, _) in pairwise([*leaders, (last_us, None, 0)]):
+            if leader == node.name:
+                node.spans.append(Span(start, end, "leader", term))
+                node.marks.append((start, "become_leader", f"seen as the leader{_term(term)}"))
+    node.spans = sorted(node.spans + down)
+    if node.spans:
+        node.source = "recording"
+
+
+def _read_polls(node: NodeTimeline, statuses: list[Status]) -> list[tuple[int, str, int]]:
+    """Fill in marks and commit indexes from a node's statuses; return each change of its (time, role, term)."""
+    changes: list[tuple[int, str, int]] = []
+    for status in statuses:
+        at, role, term = status.time_ns // 1000, visible(status.role or "unknown", 30), _number(status.term)
+        if role in ("leader", "candidate") and (not changes or changes[-1][1:] != (role, term)):
+            node.marks.append((at, f"become_{role}", f"reported role {role}{_term(term)}"))
+        if changes and status.last_call_ns and status.call_ns - status.last_call_ns >= SILENT_POLLED_NS:
+            changes.append((max(status.last_call_ns // 1000, changes[-1][0]), "unknown", -1))
+        if not changes or changes[-1][1:] != (role, term):
+            changes.append((at, role, term))
+        node.commit(at, status.line.get("commit_index"))
+    return changes
+
+
+def _around(start: int, end: int, role: str, term: int, down: list[Span]) -> list[Span]:
+    """Return the span without the times when the node was down. After one, the role is unknown until the next poll."""
+    parts: list[Span] = []
+    for from_, until, _, _ in sorted(down):
+        if until <= start or from_ >= end:
+            continue
+        if from_ > start:
+            parts.append(Span(start, from_, role, term))
+        start, role, term = max(start, until), "unknown", -1
+    return [*parts, Span(start, end, role, term)] if start < end else parts
