@@ -57,6 +57,7 @@ def test_each_package_at_the_top_is_linked() -> None:
         assert (ROOT / "capsize" / link).resolve() == ROOT / link
 
 
+@pytest.mark.realtime
 def test_nodes_start_beside_a_folder_named_capsize_which_python_takes_for_the_package(tmp_path: Path) -> None:
     (tmp_path / "capsize").mkdir()
     program = (

@@ -27,6 +27,12 @@ DOCUMENTED = {
     "capsize.cluster.http_client": "HttpClient get_json post_json",
     "capsize.cluster.json_lines": "JsonLinesClient ProgramClient",
     "capsize.cluster.option": "choice number",
+    "capsize.cluster.packages": "from_debian from_pypi once",
+    "capsize.cluster.toolchains": "build_go go_command",
+    "capsize.cluster.systems.etcd_client": "EtcdClient",
+    "capsize.cluster.systems.nats_client": "NO_MESSAGE JetStreamClient JetStreamError token_of",
+    "capsize.cluster.systems.nats_streams": "QueueClient SetClient",
+    "capsize.workloads.workload": "LIVE_KEYS Workload",
     "capsize.cluster.revision": "change",
     "capsize.cluster.stream": "Stream wait_for_port",
 }
