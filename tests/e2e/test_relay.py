@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from appender import Appender, ask
+from retry import expect_exit
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.docker import DockerBackend
@@ -21,7 +22,7 @@ from capsize.cluster.loading.guard import guard
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import wait_for_port
 
-pytestmark = [pytest.mark.docker, pytest.mark.slow]
+pytestmark = [pytest.mark.docker, pytest.mark.slow, pytest.mark.realtime]
 RUN = [sys.executable, "-m", "capsize", "run", "--backend", "docker", "--nodes", "3", "--seed", "7"]
 RELAYED = {**os.environ, "CAPSIZE_RELAY": "always"}
 
@@ -93,11 +94,12 @@ def test_a_lost_write_is_found(tmp_path: Path) -> None:
     schedule.write_text(json.dumps({"steps": [step]}))
     words = ["-w", "set", "--opt", "fsync=off", "--schedule", schedule, "--time-limit", "3", "--store", tmp_path]
     done = subprocess.run([*RUN, *words, "--json"], env=RELAYED, capture_output=True, text=True, check=False)
-    assert done.returncode == 1, done.stderr
+    expect_exit(done.returncode, 1, done.stderr)
     assert "clients connect through a relay" in done.stderr
     assert "lost-element" in {anomaly["name"] for anomaly in json.loads(done.stdout)["anomalies"]}
 
 
+@pytest.mark.long
 def test_a_run_whose_relay_dies_ends_with_that_reason_and_blames_no_node(tmp_path: Path) -> None:
     argv = [*RUN, "--faults", "none", "--time-limit", "200", "--store", tmp_path]
     history, engine = tmp_path / "latest" / "history.jsonl", connect()

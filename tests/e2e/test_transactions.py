@@ -6,15 +6,17 @@ import json
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 
 from capsize.cli import invoke
 
+pytestmark = pytest.mark.realtime
 RUN = ["run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-limit", "3", "--quiet"]
 
 
 @pytest.mark.slow
 def test_a_right_system_has_the_level_that_it_claims(tmp_path: Path) -> None:
-    assert invoke([*RUN, "--workload", "txn-append", "--seed", "1", "--store", str(tmp_path)]) == 0
+    expect_exit(invoke([*RUN, "--workload", "txn-append", "--seed", "1", "--store", str(tmp_path)]), 0)
     (run,) = tmp_path.glob("txn-append/2*")
     verdict = json.loads((run / "verdict.json").read_text())
     assert verdict["figures"]["transactions"]["levels"]["strict-serializable"] is True
@@ -24,4 +26,4 @@ def test_a_right_system_has_the_level_that_it_claims(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_half_a_transaction_is_seen(tmp_path: Path) -> None:
     mutant = ["--opt", "mutant=txn.two_halves"]
-    assert invoke([*RUN, *mutant, "--workload", "txn-register", "--seed", "1", "--store", str(tmp_path)]) == 1
+    expect_exit(invoke([*RUN, *mutant, "--workload", "txn-register", "--seed", "1", "--store", str(tmp_path)]), 1)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -14,13 +15,14 @@ from capsize.cluster.simulated_libraries import DRIVERS
 ROOT = Path(__file__).resolve().parents[2]
 CORES = ROOT / "examples" / "cores"
 FINDINGS = ROOT / "findings"
+BUGS = {bug["name"]: bug for bug in json.loads((FINDINGS / "commands.json").read_text(encoding="utf-8"))}
 BUILT = {
-    "etcd-raft": ("go", "go build -o {to}/driver .", "{to}/driver"),
-    "raft-rs": ("cargo", "cargo build --release --target-dir {to}", "{to}/release/driver"),
-    "canonical-raft": ("cc", "make -s LIBRARY={to}/library DRIVER={to}/driver", "{to}/driver"),
-    "microraft": ("mvn", "mvn -q package -Dtarget={to}", "java -jar {to}/driver.jar"),
+    "etcd-raft": ("go build -o {to}/driver .", "{to}/driver"),
+    "raft-rs": ("cargo build --release --target-dir {to}", "{to}/release/driver"),
+    "canonical-raft": ("make -s LIBRARY={to}/library DRIVER={to}/driver", "{to}/driver"),
+    "microraft": ("mvn -q package -Dtarget={to}", "java -jar {to}/driver.jar"),
 }
-"""Folder -> the program that it needs, the command that builds the driver, and the command that starts it."""
+"""Folder -> the command that builds the driver, and the command that starts it."""
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1000), pytest.mark.download]
 
 
@@ -28,17 +30,29 @@ def folder_of(name: str) -> Path:
     return DRIVERS / name if (DRIVERS / name).is_dir() else CORES / name
 
 
+def reported_bug(output: str, bug: dict[str, Any]) -> bool:
+    """Return whether the JSON of `capsize simulate` has one of the bug's anomalies. A crash's name has a suffix."""
+    names = {name for run in json.loads(output)["found"] for name in run["alarms"]}
+    return any(name == kind or name.startswith(f"{kind}-") for name in names for kind in bug["finds"])
+
+
 def build(name: str, command: str, to: Path) -> None:
     subprocess.run(command.format(to=to), shell=True, cwd=folder_of(name), check=True, timeout=900)
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.program(needed)) for name, (needed, *_) in BUILT.items()]
+    "name",
+    [
+        pytest.param("etcd-raft", marks=pytest.mark.program("go")),
+        pytest.param("canonical-raft", marks=pytest.mark.program("cc")),
+        pytest.param("raft-rs", marks=[pytest.mark.program("cargo"), pytest.mark.long]),
+        pytest.param("microraft", marks=[pytest.mark.program("mvn"), pytest.mark.long]),
+    ],
 )
 def test_a_core_repeats_its_runs_and_is_valid(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    _, command, start = BUILT[name]
+    command, start = BUILT[name]
     build(name, command, tmp_path)
     monkeypatch.chdir(folder_of(name))
     assert invoke(["simulate", "--core", start.format(to=tmp_path), "--seed", "1", "--runs", "2"]) == 0
@@ -46,6 +60,7 @@ def test_a_core_repeats_its_runs_and_is_valid(
 
 
 @pytest.mark.program("go")
+@pytest.mark.long
 def test_mistakes_in_using_etcds_raft_are_found(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     build("etcd-raft", "go build -tags mistakes -o {to}/mistaken .", tmp_path)
     for mistake in ("send-early", "local-reads", "forget-members", "apply-twice", "doubled-proposals"):
@@ -55,15 +70,15 @@ def test_mistakes_in_using_etcds_raft_are_found(tmp_path: Path, capsys: pytest.C
 
 @pytest.mark.program("go")
 @pytest.mark.parametrize("name", ["etcd-raft-commits-unsynced", "etcd-raft-old-heartbeats"])
+@pytest.mark.long
 def test_a_published_bug_is_found_again(
     name: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    faults = json.loads((FINDINGS / "commands.json").read_text(encoding="utf-8"))
-    (fault,) = [fault for fault in faults if fault["name"] == name]
+    bug = BUGS[name]
     monkeypatch.chdir(DRIVERS)
-    assert invoke(["simulate", *fault["command"], *fault["broken"], "--seed", "1", "--runs", "120"]) == 1
-    assert any(kind in capsys.readouterr().out for kind in fault["finds"])
-    assert invoke(["simulate", *fault["command"], *fault["sound"], "--seed", "1", "--runs", "20"]) == 0
+    assert invoke(["simulate", *bug["command"], *bug["broken"], "--seed", "1", "--runs", "120", "--json"]) == 1
+    assert reported_bug(capsys.readouterr().out, bug)
+    assert invoke(["simulate", *bug["command"], *bug["sound"], "--seed", "1", "--runs", "20"]) == 0
 
 
 @pytest.fixture(scope="module")
@@ -75,6 +90,7 @@ def openraft(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 @pytest.mark.program("cargo")
+@pytest.mark.long
 def test_openraft_repeats_its_runs_and_is_valid(openraft: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["simulate", "--core", openraft, "--seed", "1", "--runs", "4", "--twice"]) == 0
     assert "all valid" in capsys.readouterr().out
@@ -82,18 +98,16 @@ def test_openraft_repeats_its_runs_and_is_valid(openraft: str, capsys: pytest.Ca
 
 @pytest.mark.program("cargo")
 @pytest.mark.parametrize(("name", "runs"), [("openraft-restored-leader", 2), ("openraft-endless-transfer", 8)])
-def test_a_fault_of_openraft_is_found_again_and_its_control_is_valid(
+@pytest.mark.long
+def test_a_bug_of_openraft_is_found_again_and_its_control_is_valid(
     name: str, runs: int, openraft: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    here = FINDINGS
-    faults = json.loads((here / "commands.json").read_text(encoding="utf-8"))
-    (fault,) = [fault for fault in faults if fault["name"] == name]
-    options = [word.format(here=here) for word in fault["command"][2:]]  # all but its own --core
+    bug = BUGS[name]
+    options = [word.format(here=FINDINGS) for word in bug["command"][2:]]  # all but its own --core
     words = ["simulate", "--core", openraft, *options, "--seed", "100", "--runs", str(runs), "--json"]
-    assert invoke([*words, *fault["broken"]]) == 1
-    alarms = {alarm for run in json.loads(capsys.readouterr().out)["found"] for alarm in run["alarms"]}
-    assert alarms & set(fault["finds"])
-    assert invoke([*words, *fault["sound"]]) == 0
+    assert invoke([*words, *bug["broken"]]) == 1
+    assert reported_bug(capsys.readouterr().out, bug)
+    assert invoke([*words, *bug["sound"]]) == 0
 
 
 @pytest.fixture(scope="module")
@@ -113,14 +127,13 @@ def test_hashicorps_raft_repeats_its_runs_and_is_valid(hashicorp: str, capsys: p
 @pytest.mark.parametrize(
     ("name", "runs"), [("stale-reads", 10), ("snapshot-folder", 2), ("no-leader-after-removal", 2)]
 )
-def test_a_fault_of_hashicorps_raft_is_found_again_and_its_control_is_valid(
+@pytest.mark.long
+def test_a_bug_of_hashicorps_raft_is_found_again_and_its_control_is_valid(
     name: str, runs: int, hashicorp: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    faults = json.loads((FINDINGS / "commands.json").read_text(encoding="utf-8"))
-    (fault,) = [fault for fault in faults if fault["name"] == f"hashicorp-raft-{name}"]
+    bug = BUGS[f"hashicorp-raft-{name}"]
     monkeypatch.chdir(CORES / "hashicorp-raft")
-    words = ["simulate", "--core", hashicorp, *fault["command"][2:], "--seed", "10", "--json"]
-    assert invoke([*words, *fault["broken"], "--runs", str(runs)]) == 1
-    alarms = [alarm for run in json.loads(capsys.readouterr().out)["found"] for alarm in run["alarms"]]
-    assert any(alarm.startswith(tuple(fault["finds"])) for alarm in alarms)
-    assert invoke([*words, *fault["sound"], "--runs", "2"]) == 0
+    words = ["simulate", "--core", hashicorp, *bug["command"][2:], "--seed", "10", "--json"]
+    assert invoke([*words, *bug["broken"], "--runs", str(runs)]) == 1
+    assert reported_bug(capsys.readouterr().out, bug)
+    assert invoke([*words, *bug["sound"], "--runs", "2"]) == 0

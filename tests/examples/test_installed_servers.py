@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cluster.loading.find import make
@@ -28,8 +29,10 @@ def test_an_example_is_short_and_allows_link_faults_and_changes_of_members(name:
     ("name", "program", "weaker"),
     [("consul", "consul", ["--opt", "reads=stale"]), ("mongodb", "mongod", ["--opt", "w=1", "--opt", "reads=local"])],
 )
+@pytest.mark.realtime
+@pytest.mark.long
 def test_a_weakened_setting_is_invalid(name: str, program: str, weaker: list[str], tmp_path: Path) -> None:
     if shutil.which(program) is None:
         pytest.skip(f"{program} is not installed")
     words = ["--nodes", "3", "--faults", "isolate-leader", "-t", "12", "--seed", "1", "--store", str(tmp_path)]
-    assert invoke(["run", "--system", str(EXAMPLES / name / f"{name}.toml"), *weaker, *words]) == 1
+    expect_exit(invoke(["run", "--system", str(EXAMPLES / name / f"{name}.toml"), *weaker, *words]), 1)

@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 
 SERVERS = Path(__file__).resolve().parents[2] / "examples" / "servers"
 
@@ -20,8 +21,11 @@ SERVERS = Path(__file__).resolve().parents[2] / "examples" / "servers"
         pytest.param("aeron", marks=pytest.mark.program("jlink", "mvn")),
     ],
 )
+@pytest.mark.realtime
+@pytest.mark.long
 def test_a_library_is_valid(name: str, tmp_path: Path) -> None:
     words = ["--backend", "local", "--nodes", "3", "--faults", "kill-leader", "--time-limit", "8", "--seed", "1"]
     argv = [sys.executable, "-m", "capsize", "run", "--system", str(SERVERS / name / f"{name}.toml"), *words]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=280, check=False)
+    expect_exit(done.returncode, 0, done.stdout + done.stderr)
     assert done.stdout.split()[:1] == ["VALID"], done.stdout + done.stderr

@@ -113,6 +113,7 @@ def test_a_folder_without_a_raft_is_refused_with_an_example(check: ModuleType, t
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.program("go")
+@pytest.mark.long
 class TestWithGo:
     @pytest.mark.parametrize("mistake", MISTAKES)
     def test_a_planted_mistake_is_named_as_the_rule_that_it_breaks(

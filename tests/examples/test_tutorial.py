@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "plug-in.md").read_text()
@@ -49,13 +50,21 @@ def test_the_reference_has_the_time_limits_of_hooks() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("command", "says"), COMMANDS, ids=[f"{n}-{says}" for n, (_, says) in enumerate(COMMANDS)])
+@pytest.mark.parametrize(
+    ("command", "says"),
+    [
+        pytest.param(command, says, id=f"{index}-{says}", marks=[] if says == "INVALID" else [pytest.mark.long])
+        for index, (command, says) in enumerate(COMMANDS)
+    ],
+)
+@pytest.mark.realtime
 def test_a_command_of_the_page_prints_what_it_says(command: str, says: str, tmp_path: Path) -> None:
     for source in PEBBLE.iterdir():
         if source.is_file():
             shutil.copy(source, tmp_path)
     words = [sys.executable, "-c", "from capsize.cli import main; main()", *shlex.split(command)[1:]]
     done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=False)
+    expect_exit(done.returncode, 1 if says == "INVALID" else 0, done.stdout + done.stderr)
     assert done.stdout.split()[:1] == [says], done.stdout + done.stderr
 
 
@@ -67,6 +76,8 @@ def test_the_tests_of_the_page_on_pytest_are_the_examples() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
 def test_the_test_of_the_page_on_pytest_finds_the_stale_read(tmp_path: Path) -> None:
     for source in PEBBLE.glob("*.py"):
         shutil.copy(source, tmp_path)
