@@ -4,11 +4,20 @@ VENV   := .venv
 BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --quiet --disable-pip-version-check
 ARGS   ?=
+# The number of pytest's workers; tests/conftest.py says what auto is.
+JOBS   ?= auto
+
+CORES   := $(shell getconf _NPROCESSORS_ONLN)
+PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 25
+PYRIGHT := PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
+REAL    := realtime or docker
+# The slowest first.
+LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-imports lint-ruff
 
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-all compat docs pages lint types measure siege image-base clean
+.PHONY: help install campaign test test-slow test-long compat docs pages lint $(LINTS) measure siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -18,23 +27,45 @@ install: $(VENV)/.runtime    ## capsize alone, into .venv
 campaign: $(VENV)/.runtime   ## three runs of five real Raft nodes, under kills, partitions and paused disks
 	$(BIN)/capsize campaign --runs 3 --time-limit 20 $(ARGS)
 
-test: $(VENV)/.dev           ## the tests before each commit: all but those marked slow
-	$(BIN)/python -m pytest --numprocesses auto --dist loadfile -m "not slow" $(ARGS)
+test: $(VENV)/.dev           ## the tests before each commit; ARGS=tests/checker runs a part
+	$(PYTEST) -m "not slow and not long" $(ARGS)
 
-test-all: $(VENV)/.dev       ## every test; those that this machine cannot run are skipped and listed (CAPSIZE_REQUIRE_ALL=1: they fail)
-	$(BIN)/python -m pytest --numprocesses auto --dist loadfile $(ARGS)
+# In two rounds, so that no real cluster competes with tests that compute. Exit code 5: ARGS left a round without tests.
+test-slow: $(VENV)/.dev      ## the other tests of .ci/run: golden files, oracles, then real clusters
+	@failed=0; for kind in "not ($(REAL))" "($(REAL))"; do \
+	  echo "== slow and $$kind"; \
+	  $(PYTEST) -m "slow and not long and $$kind" $(ARGS) || [ $$? = 5 ] || failed=1; \
+	done; exit $$failed
+
+test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known bugs, further variants, the siege
+	$(PYTEST) -m long $(ARGS)
 
 compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
 	.ci/compat $(BIN)/capsize $(BIN)/python
 
-lint: $(VENV)/.dev           ## ruff, mypy and pyright in strict mode for Linux and macOS, import contracts
+lint: $(VENV)/.dev           ## ruff and its format, import contracts, strict mypy and pyright for Linux and macOS
+	@$(MAKE) --no-print-directory --keep-going -j $(CORES) $(LINTS)
+
+lint-ruff:
 	$(BIN)/ruff check .
-	$(BIN)/mypy --platform linux
-	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
-	$(BIN)/mypy findings/*/*.py examples/cores/student/*.py examples/servers/*/*.py
-	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings --pythonplatform Linux
-	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings --pythonplatform Darwin
+	$(BIN)/ruff format --check .
+
+lint-imports:
 	$(BIN)/lint-imports --no-cache
+
+lint-mypy:
+	$(BIN)/mypy --platform linux
+	$(BIN)/mypy findings/*/*.py examples/cores/student/*.py examples/servers/*/*.py
+
+lint-mypy-macos:
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
+
+lint-pyright:
+	$(PYRIGHT) --pythonplatform Linux
+
+# For macOS, pyright reads only the files that ask for the platform; mypy finds calls that only Linux has in all others.
+lint-pyright-macos:
+	$(PYRIGHT) --pythonplatform Darwin $$(find -L capsize -name templates -prune -o -name '*.py' -exec grep -l 'sys\.platform' {} +)
 
 docs: $(VENV)/.docs          ## the pages as a site, searchable, in build/docs; a link that leads nowhere is an error
 	$(BIN)/sphinx-build -q -W --keep-going -c docs . build/docs

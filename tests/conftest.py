@@ -97,8 +97,26 @@ def shelf(own_cache: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers() -> int:
-    """Return two workers for each core: whoever tests real nodes waits half of the time."""
-    return 2 * (os.cpu_count() or 1)
+    """Return a worker for each core, and one more because tests of real nodes wait. More would starve these nodes."""
+    return (os.cpu_count() or 1) + 1
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Group tests for `--dist loadgroup`. A slow test may go to any worker; the others of a file stay together.
+
+    So do slow tests that share a fixture of their module, which each further worker would have to set up again.
+    """
+    for item in items:
+        if item.get_closest_marker("xdist_group"):
+            continue
+        if not item.get_closest_marker("slow") or shares_a_fixture(item):
+            item.add_marker(pytest.mark.xdist_group(item.nodeid.partition("::")[0]))
+
+
+def shares_a_fixture(item: pytest.Item) -> bool:
+    fixtures = item._fixtureinfo.name2fixturedefs.values()
+    return any(definitions[-1].scope in ("class", "module", "package") for definitions in fixtures)
 
 
 took_s: Counter[str] = Counter()
@@ -106,7 +124,7 @@ took_s: Counter[str] = Counter()
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    if report.when == "call" and "slow" not in report.keywords:
+    if report.when == "call" and "slow" not in report.keywords and "long" not in report.keywords:
         took_s[report.nodeid.partition("[")[0]] += report.duration
 
 

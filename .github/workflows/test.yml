@@ -1,4 +1,4 @@
-# The main job and the tests of what differs between Linux and macOS. `.ci/run` has all tests, and needs Debian.
+# `.ci/run`, and the main job with the tests of what differs between Linux and macOS.
 name: test
 on:
   push: {branches: [main]}
@@ -6,6 +6,15 @@ on:
 permissions: {contents: read}
 env: {CAPSIZE_MIRROR: "off"}
 jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      # .ci/run needs Debian, and root for mounts, loop devices and its own Docker engine.
+      - run: >-
+          docker run --rm --init --privileged -v /dev:/dev -v /var/lib/docker -v "$PWD:/capsize" -w /capsize debian:bookworm
+          sh -c 'apt-get update -qq && apt-get install -y -qq python3-venv gcc git procps >/dev/null && .ci/run'
   test:
     strategy:
       fail-fast: false
