@@ -25,6 +25,7 @@ docs/*
 docs/findings/*
 docs/decisions/*
 ARCHITECTURE
+CONTRIBUTING
 SECURITY
 CHANGELOG
 ```
