@@ -20,25 +20,7 @@ BACKENDS = ("auto", "docker", "local", "ssh")
 DISKS = ("auto", "ext4", "fuse", "plain")
 """plain: a folder of the host, on which disk faults are impossible."""
 DEFAULT = "default"
-"""The word for those of `DEFAULT_FAULTS` that are possible; like "none", it cannot be combined with others."""
-DEFAULT_FAULTS = (
-    ("hand-over:late", "hand-over", "kill-leader", "kill-all"),
-    ("partition",),
-    ("pause-disk",),
-    ("snapshot",),
-    ("kill-again", "kill-all"),
-    ("kill-catching-up",),
-)
-"""Faults for elections, network, disks, logs and restarts; the last ones of a group need fewer nodes, or no leader."""
-INFREQUENT_FAULTS = (("kill-leader", "kill-all"), ("partition",), ("pause-disk",))
-"""The same for systems whose elections take many seconds. Faults strike them less often, too."""
-SLOW_FAULTS = (
-    ("hand-over:lost", "hand-over", "kill-leader", "kill-all"),
-    ("lead-after-restart", "kill"),
-    ("kill-after-snapshot", "power-loss", "kill-all"),
-    ("late-return",),
-)
-"""The same for systems whose elections take seconds, but that serve again at once when one is over."""
+"""The name for those of `DEFAULT_FAULTS` that are possible; like "none", it cannot be combined with others."""
 USUAL = "kills, pauses, partitions, paused disks, snapshots and transfers, where possible"
 """What the help says about "default"."""
 
@@ -96,7 +78,11 @@ def words_of(config: Any, *, without: Collection[str] = ()) -> list[str]:
             words += words_of(value)
             continue
         flag = flag_of(item.name, item.metadata["option"])
-        words += [flag] if value is True else [flag, f"{value:g}" if isinstance(value, float) else str(value)]
+        words.append(flag)
+        if isinstance(value, float):
+            words.append(f"{value:g}")
+        elif value is not True:
+            words.append(str(value))
     return words
 
 
@@ -139,7 +125,7 @@ class Ssh:
 
 @dataclass(frozen=True, slots=True)
 class SchedulePattern:
-    """When faults strike; docs/schedules.md describes the mixes."""
+    """When faults are injected; docs/schedules.md describes the mixes."""
 
     mix: str = option(
         "overlap",
@@ -183,6 +169,49 @@ class SchedulePattern:
         return least, most
 
 
+class FaultProfile(tuple[tuple[str, ...], ...]):
+    """A value for `System.default_faults` that also says how to schedule its groups of faults.
+
+    It is a tuple because adapters may also give plain groups. Those get the schedule of a run with --faults.
+    """
+
+    pattern: SchedulePattern | None
+    """None: each of `DEFAULT_RUNS` uses its own pattern, and may add its brisk faults."""
+
+    def __new__(cls, groups: Iterable[tuple[str, ...]], pattern: SchedulePattern | None = None) -> FaultProfile:
+        profile = super().__new__(cls, groups)
+        profile.pattern = pattern
+        return profile
+
+
+DEFAULT_FAULTS = FaultProfile(
+    [
+        ("hand-over:late", "hand-over", "kill-leader", "kill-all"),
+        ("partition",),
+        ("pause-disk",),
+        ("snapshot",),
+        ("kill-again", "kill-all"),
+        ("kill-catching-up",),
+    ]
+)
+"""Faults for elections, network, disks, logs and restarts; the last ones of a group need fewer nodes, or no leader."""
+INFREQUENT_FAULTS = FaultProfile(
+    [("kill-leader", "kill-all"), ("partition",), ("pause-disk",)], SchedulePattern(fault_interval=14.0)
+)
+"""For systems whose elections take many seconds: one whose elections take 8 s still serves half of the time."""
+SLOW_FAULTS = FaultProfile(
+    [
+        ("hand-over:lost", "hand-over", "kill-leader", "kill-all"),
+        ("lead-after-restart", "kill"),
+        ("kill-after-snapshot", "power-loss", "kill-all"),
+        ("late-return",),
+    ],
+    SchedulePattern(mix="turns", fault_interval=7.0, fault_duration="1-2.5"),
+)
+"""For systems whose elections take seconds, but that serve at once afterwards. Each fault waits until all nodes have
+caught up after the one before."""
+
+
 @dataclass(frozen=True, slots=True)
 class DefaultRun:
     """What capsize chooses for a run whose faults the user did not name."""
@@ -206,10 +235,6 @@ class DefaultRun:
         return [*self.brisk_faults, *extras]
 
 
-INFREQUENT_PATTERN = SchedulePattern(fault_interval=14.0)
-"""The pattern that belongs to `INFREQUENT_FAULTS`: a system whose elections take 8 s serves in half of the time."""
-SLOW_PATTERN = SchedulePattern(mix="turns", fault_interval=7.0, fault_duration="1-2.5")
-"""The pattern that belongs to `SLOW_FAULTS`. These faults wait for each other, and until all nodes have caught up."""
 DEFAULT_RUNS: Mapping[str, DefaultRun] = {
     DEFAULT: DefaultRun(
         DEFAULT_FAULTS,
@@ -332,7 +357,7 @@ class RunConfig:
 
     @property
     def has_default_faults(self) -> bool:
-        """Whether the place decides which faults strike, because the user named none."""
+        """Whether capsize chooses the faults for the system and the backend, because the user named none."""
         return not self.schedule and len(self.faults) == 1 and self.faults[0] in DEFAULT_RUNS
 
     @property
@@ -365,7 +390,8 @@ class RunConfig:
         words += ["--workload", self.workload]
         words += ["--schedule", self.schedule] if self.schedule else ["--faults", ",".join(self.faults) or "none"]
         for key, value in sorted(self.options.items()):
-            words += ["--opt", f"{key}={value}"] if key != "bin" or not program else []
+            if key != "bin" or not program:
+                words += ["--opt", f"{key}={value}"]
         words += words_of(self, without=("seed", "system", "workload", "schedule", "faults", "options"))
         return shlex.join([*words, "--seed", str(self.seed)])
 

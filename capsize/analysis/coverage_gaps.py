@@ -1,64 +1,84 @@
-"""What a run did not test although its system and place allow it: the last note under a valid verdict.
+"""What a run did not test although its system and backend allow it: the last note under a valid verdict.
 
-At the start, `possible` lists the faults that could happen there. The judge leaves out what did happen, and adds the
-states that the run did not reach (`rare_states`).
+At its start, a run lists in run.json what it could test (`run/plan/coverage.py`). This module leaves out what did
+happen, and adds the states that the run did not reach (`run/plan/rare_states.py`).
 """
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from capsize.cluster.system import library_words
 from capsize.config import RunConfig, SchedulePattern
 from capsize.history.verdict import Verdict
 from capsize.nemesis.faults import FAULTS
 
 if TYPE_CHECKING:
-    from capsize.cluster.backends.backend import Backend
     from capsize.history.active_faults import ActiveFault
     from capsize.history.timeline import RecordedFault
-    from capsize.run.plan.planner import RunPlan
 
 NAME = "untested"
-FEW = 2
-"""So many kinds of faults may overlap. Of more, some would hardly find a leader to hit."""
-MOST = 3
-"""So many things are named, whatever else was not tested."""
+MAX_OVERLAPPING = 2
+"""How many kinds of faults may overlap. With more, some would hardly find a leader to hit."""
+MAX_NAMED = 3
+"""How many things a note names, whatever else was not tested."""
 TURN_S = 6.0
-TROUBLE: Mapping[str, tuple[str, str]] = {
-    "kill": ("restarts", "killed nodes"),
-    "partition": ("network", "cut links"),
-    "isolate-leader": ("replaced", "reads from a leader that was replaced"),
-    "power-loss": ("power", "power loss of most nodes"),
-    "pause-disk": ("disks", "stalled disks"),
-    "remove-member": ("remove_member", "membership changes"),
-    "clock-jump": ("clock", "clock jumps"),
-    "loss": ("shape", "lost messages"),
-    "pause-process": ("pause-process", "paused processes"),
+LIBRARY = "its Raft library alone"
+
+
+class FaultCategory(NamedTuple):
+    """Faults that test the same thing: all those with `trait` among their `traits_of`."""
+
+    trait: str
+    label: str
+
+
+FAULT_CATEGORIES: Mapping[str, FaultCategory] = {
+    "kill": FaultCategory("restarts", "killed nodes"),
+    "partition": FaultCategory("network", "cut links"),
+    "isolate-leader": FaultCategory("replaced", "reads from a leader that was replaced"),
+    "power-loss": FaultCategory("power", "power loss of most nodes"),
+    "pause-disk": FaultCategory("disks", "stalled disks"),
+    "remove-member": FaultCategory("remove_member", "membership changes"),
+    "clock-jump": FaultCategory("clock", "clock jumps"),
+    "loss": FaultCategory("shape", "lost messages"),
+    "pause-process": FaultCategory("pause-process", "paused processes"),
 }
-"""Fault -> what each fault that tests the same needs, uses or does; and how people call it."""
+"""The categories, each by the fault that a note suggests for it."""
 
 
-def possible(plan: RunPlan, backend: Backend) -> tuple[str, ...]:
-    """Return those faults of `TROUBLE` that may strike this system here without being named."""
-    from capsize.run.plan.planner import why_left_out  # here: `capsize check` needs nothing else of it
+@dataclass(frozen=True, slots=True)
+class Note:
+    """What was not tested, and the commands that test it."""
 
-    in_memory = "restarts" in plan.system.unfair  # then disks hold nothing that counts
-    words = [word for word in TROUBLE if not (in_memory and word == "pause-disk")]
-    return tuple(word for word in words if not why_left_out(word, plan, backend))
+    missing: tuple[str, ...]
+    run_command: str | None = None
+    library_command: str | None = None
+
+    def __str__(self) -> str:
+        """Return the note in one line."""
+        parts: list[str] = []
+        if self.missing:
+            text = "; ".join(self.missing)
+            parts.append(f"{text} · {self.run_command}" if self.run_command else text)
+        if self.library_command:
+            parts.append(f"{LIBRARY} · {self.library_command}")
+        return f"not tested: {'; '.join(parts)}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the note in one line, and also as a summary with separate commands."""
+        missing = list(self.missing)
+        commands: list[dict[str, str]] = []
+        if self.run_command:
+            commands.append({"label": "", "command": self.run_command})
+        if self.library_command:
+            missing.append(LIBRARY)
+            commands.append({"label": LIBRARY, "command": self.library_command})
+        return {"note": str(self), "summary": f"not tested: {'; '.join(missing)}", "commands": commands}
 
 
-def simulation(plan: RunPlan) -> str:
-    """Return the command that simulates the Raft library of the system alone; "" if its adapter has none."""
-    if "library" not in plan.system.capabilities():
-        return ""
-    return shlex.join(["capsize", "simulate", *library_words(plan.config.system, plan.system), "--runs", "200"])
-
-
-def untested(
+def find_untested(
     run: Mapping[str, Any],
     landed: Iterable[str],
     *,
@@ -67,32 +87,39 @@ def untested(
     simulated: bool = False,
     unverified: bool = False,
 ) -> Verdict:
-    """Return no verdict, but figures: those `possible` faults in run.json that nothing that `landed` replaces.
+    """Return a verdict with figures only: the `possible` faults of run.json whose category has no `landed` fault.
 
     `replaced`: whether clients read from a leader that was cut off, after others had changed what they read.
     `powerless`: whether a majority lost its power at once; otherwise the others still have what was not synced.
     `simulated`: whether the system's Raft library was simulated beside the run.
     `unverified`: whether snapshots were requested, but no status showed where a log begins.
     """
-    traits = frozenset[str]().union(*(traits_of(word) for word in landed))
+    traits = frozenset[str]().union(*(traits_of(name) for name in landed))
     if not powerless:
         traits -= {"power"}
     if replaced or "network" not in traits:  # without any cut link, that is what to test first
         traits |= {"replaced"}
-    left = [word for word in map(str, run.get("possible") or ()) if word in TROUBLE and TROUBLE[word][0] not in traits]
+    possible = [name for name in map(str, run.get("possible") or ()) if name in FAULT_CATEGORIES]
+    faults = [name for name in possible if FAULT_CATEGORIES[name].trait not in traits]
     states: Mapping[str, Any] = run.get("unreached") or {}
     library = "" if simulated else str(run.get("library") or "")
     hooks: Sequence[Mapping[str, Any]] = run.get("missing_hooks") or ()
     unverified = unverified and "missing_hooks" in run  # only a user can add the field
-    if not (left or states or library or hooks or unverified):
+    if not (faults or states or library or hooks or unverified):
         return Verdict(NAME, {})
-    figures: dict[str, Any] = {"faults": left, "states": dict(states), "library": library}
-    figures |= {"missing_hooks": list(hooks), "unverified_snapshots": unverified}
-    figures["note"] = note(left, RunConfig.from_json(run.get("config", {})), states, library, _gaps(hooks, unverified))
+    config = RunConfig.from_json(run.get("config", {}))
+    figures: dict[str, Any] = {
+        "faults": faults,
+        "states": dict(states),
+        "library": library,
+        "missing_hooks": list(hooks),
+        "unverified_snapshots": unverified,
+        **build_note(faults, config, states, library, _describe_adapter_gaps(hooks, unverified)).to_json(),
+    }
     return Verdict(NAME, {}, figures=figures)
 
 
-def _gaps(hooks: Sequence[Mapping[str, Any]], unverified: bool) -> list[str]:
+def _describe_adapter_gaps(hooks: Sequence[Mapping[str, Any]], unverified: bool) -> list[str]:
     """Return what no command can test until the adapter says more."""
     gaps = ["whether a snapshot was taken (add base_index to the status)"] if unverified else []
     for group in hooks:
@@ -102,7 +129,7 @@ def _gaps(hooks: Sequence[Mapping[str, Any]], unverified: bool) -> list[str]:
     return gaps
 
 
-def unverified_snapshots(faults: Iterable[RecordedFault]) -> bool:
+def has_unverified_snapshots(faults: Iterable[RecordedFault]) -> bool:
     """Return whether snapshots count as landed only because a node accepted the request."""
     bases = [fault.detail("probe").get("base_after") for fault in faults if fault.landed]
     probed = [by_node for by_node in bases if isinstance(by_node, Mapping)]
@@ -115,14 +142,19 @@ def most_lost_power(faults: Iterable[ActiveFault], nodes: int) -> bool:
 
 
 def untested_by_all(verdicts: Sequence[Verdict], config: RunConfig) -> str:
-    """Return the note on several runs: what none of them tested; "" if one of them is not valid.
+    """Return `find_common_gaps` in one line; "" if there are none."""
+    return str(find_common_gaps(verdicts, config) or "")
+
+
+def find_common_gaps(verdicts: Sequence[Verdict], config: RunConfig) -> Note | None:
+    """Return what none of several runs tested; None if there is nothing, or if one of them is not valid.
 
     `config` is that of one of the runs.
     """
     if not verdicts or any(verdict.valid is not True for verdict in verdicts):
-        return ""
+        return None
     left = [verdict.figures.get(NAME, {}) for verdict in verdicts]
-    faults = [word for word in TROUBLE if all(word in each.get("faults", ()) for each in left)]
+    faults = [name for name in FAULT_CATEGORIES if all(name in each.get("faults", ()) for each in left)]
     states = {
         name: how
         for name, how in left[0].get("states", {}).items()
@@ -131,56 +163,62 @@ def untested_by_all(verdicts: Sequence[Verdict], config: RunConfig) -> str:
     library = "" if any(not each.get("library") for each in left) else left[0]["library"]
     groups = [each.get("missing_hooks", ()) for each in left]
     hooks = [group for group in groups[0] if all(group in each for each in groups)]
-    gaps = _gaps(hooks, any(each.get("unverified_snapshots") for each in left))
-    return note(faults, config, states, library, gaps) if faults or states or library or gaps else ""
+    gaps = _describe_adapter_gaps(hooks, any(each.get("unverified_snapshots") for each in left))
+    return build_note(faults, config, states, library, gaps) if faults or states or library or gaps else None
 
 
-def note(
+def build_note(
     faults: Sequence[str],
     config: RunConfig,
     states: Mapping[str, Any] | None = None,
     library: str = "",
     gaps: Sequence[str] = (),
-) -> str:
-    """Return what was not tested, at most `MOST` things, and the command that tests them.
+) -> Note:
+    """Return what was not tested, at most `MAX_NAMED` things, and the command that tests them.
 
-    `states` are those that were not reached (`rare_states.unreached`). They come first, but leave room for a fault.
+    `states` are those that were not reached. They come first, but leave room for a fault.
     With many faults, the command injects one at a time. `library` is the command that simulates the system's library.
     `gaps` are what the adapter does not allow yet; they stand last, and do not count.
 
-    >>> note(["clock-jump", "loss"], RunConfig(seed=7))
+    >>> str(build_note(["clock-jump", "loss"], RunConfig(seed=7)))
     'not tested: clock jumps, lost messages · capsize run --system raft --workload register --faults clock-jump,loss'
     >>> reached_by = {"options": {"snapshot_every": "20"}, "faults": ["kill"], "workload": ""}
-    >>> note([], RunConfig(seed=7), {"no follower installed a snapshot": reached_by})
+    >>> str(build_note([], RunConfig(seed=7), {"no follower installed a snapshot": reached_by}))
     'not tested: no follower installed a snapshot · capsize run --system raft --workload register --faults kill \
 --opt snapshot_every=20'
     """
-    alone = f"its Raft library alone · {library}" if library else ""
     if not faults and not states:
-        return f"not tested: {'; '.join(filter(None, [*gaps, alone]))}"
-    most, named = MOST - bool(library), list[str]()
-    words: list[str] = []
-    for name, how in (states or {}).items():
+        return Note(tuple(gaps), library_command=library or None)
+    room = MAX_NAMED - 1 if library else MAX_NAMED
+    room_for_states = room - 1 if faults else room
+    missing: list[str] = []
+    to_inject: list[str] = []
+    for state, how in (states or {}).items():
         options, workload = {**config.options, **how["options"]}, how["workload"] or config.workload
-        if len(named) == most - bool(faults) or (named and workload != config.workload):
+        if len(missing) == room_for_states or (missing and workload != config.workload):
             continue  # another command reaches it
         config = replace(config, options=options, workload=workload)
-        words += how["faults"]
-        named.append(name)
-    chosen = faults[: most - len(named)]
-    words = list(dict.fromkeys([*words, *chosen])) or list(config.faults)
-    config = replace(config, faults=tuple(words), schedule="", name="")
-    if len(words) > FEW and config.pattern.mix == SchedulePattern().mix:
+        to_inject += how["faults"]
+        missing.append(state)
+    chosen = faults[: room - len(missing)]
+    if chosen:
+        missing.append(", ".join(FAULT_CATEGORIES[name].label for name in chosen))
+    command = _build_command(config, tuple(dict.fromkeys([*to_inject, *chosen])) or config.faults)
+    return Note((*missing, *gaps), command, library or None)
+
+
+def _build_command(config: RunConfig, faults: tuple[str, ...]) -> str:
+    """Return the command of a run like `config` with these faults, without a seed."""
+    config = replace(config, faults=faults, schedule="", name="")
+    if len(faults) > MAX_OVERLAPPING and config.pattern.mix == SchedulePattern().mix:
         pattern = replace(config.pattern, mix="turns")
-        config = replace(config, pattern=pattern, time_limit_s=max(config.time_limit_s, TURN_S * len(words)))
-    command = config.command().rpartition(" --seed ")[0]
-    missing = "; ".join([*named, *([", ".join(TROUBLE[word][1] for word in chosen)] if chosen else []), *gaps])
-    return f"not tested: {missing} · {command}{alone and f'; {alone}'}"
+        config = replace(config, pattern=pattern, time_limit_s=max(config.time_limit_s, TURN_S * len(faults)))
+    return config.command().rpartition(" --seed ")[0]
 
 
-def traits_of(word: str) -> Collection[str]:
+def traits_of(name: str) -> Collection[str]:
     """Return the name of a fault, that of the fault which it varies, and what it needs and does."""
-    fault = FAULTS.get(word)
+    fault = FAULTS.get(name)
     if fault is None:
-        return {word}
-    return {word, word.partition(":")[0], *fault.needs, *fault.hooks, *(fault.does or ())}
+        return {name}
+    return {name, name.partition(":")[0], *fault.needs, *fault.hooks, *(fault.does or ())}

@@ -1,4 +1,4 @@
-"""One run, from a config to a verdict: load and faults by a schedule, then the judgement."""
+"""One run, from a config to a verdict: load and faults by a schedule, then the checkers and the report."""
 
 from __future__ import annotations
 
@@ -14,9 +14,11 @@ from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.run.plan.planner import OpenPlace, open_real, plan_run
 from capsize.run.progress import ProgressListener
+from capsize.run.record import RunRecord
+from capsize.run.results import check_run, write_reports
 from capsize.run.session import ClusterSession
 
-LOOK_S = 0.1
+POLL_S = 0.1
 FIRST_WRITE_S = 10.0
 """How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
 LAST_START_S = 1.5
@@ -30,11 +32,14 @@ class Finished:
     """A finished run with its verdict."""
 
     config: RunConfig
+    """Its command repeats the run; `--faults default` is still in it."""
     folder: Path
     verdict: Verdict
     report: Path | None
     interrupted: str = ""
     """The signal that ended the run early, or ""."""
+    faults: tuple[str, ...] = ()
+    """The faults of the config, or the default faults that were chosen."""
 
 
 OnFinished = Callable[[Finished], object]
@@ -49,34 +54,37 @@ def run(
     open_place: OpenPlace | None = None,
     campaign: str = "",
     on_finished: OnFinished | None = None,
+    library_module: str | None = "capsize.campaign.library_runs",
 ) -> Finished:
-    """Carry out one run and return it with its verdict; `campaign` is the name of its campaign, if it has one.
+    """Run one test and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 
-    `on_finished` gets it earlier: before the cluster is gone, which may take long.
+    `on_finished` gets it earlier: before the cluster is gone, which may take long. `library_module` is the program
+    that simulates the system's Raft library beside a run with default faults (`library.py`).
 
-    Raises CapsizeError if there is nothing to judge, for example for an unknown fault or an unavailable backend. After
-    Ctrl-C or SIGTERM, the run heals, judges what it recorded, and cleans up.
+    Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
+    Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.
     """
-    usual = config.has_default_faults
     with interruptible() as interruption:
         try:
-            session = ClusterSession(
-                plan_run(config), root, argv=argv, campaign=campaign, listener=listener, interruption=interruption
-            )
+            plan = plan_run(config)
+            record = RunRecord(plan, root, argv=argv, campaign=campaign)
+            session = ClusterSession(plan, record, listener=listener, interruption=interruption)
             session.open(open_place or open_real)
         except Interrupted as interrupted:
             raise EndedEarly(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
             ) from None
         try:
-            if usual:
-                session.simulate_library()
-            with session.judgeable():
+            if config.has_default_faults and library_module is not None:
+                session.simulate_library(library_module)
+            with session.advise_on_errors():
                 _follow_schedule(session)
-                if usual:
+                if config.has_default_faults:
                     _excuse_faults_without_turn(session)
-            verdict = session.finish(remove=True)
-            finished = Finished(session.config, session.folder, verdict, session.report, interruption.by)
+            session.finish(remove=True)
+            verdict = check_run(record.folder, plan.workload, session.say)
+            report = write_reports(record.folder, session.say)
+            finished = Finished(plan.config, record.folder, verdict, report, interruption.by, session.plan.fault_names)
             if on_finished is not None:
                 on_finished(finished)
         finally:
@@ -87,15 +95,14 @@ def run(
 def _excuse_faults_without_turn(session: ClusterSession) -> None:
     """Require only those default faults for which a slow cluster left time. The verdict lists the others as skipped."""
     left_out = session.nemesis.without_turn
-    had_turn = [kind for kind in session.facts["kinds"] if kind not in left_out]
+    had_turn = [kind for kind in session.record.metadata["kinds"] if kind not in left_out]
     if left_out and len(had_turn) >= len(left_out):
-        session.facts["kinds"] = had_turn
-        session.write_facts()
+        session.record.update(kinds=had_turn)
 
 
 def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float) -> None:
     deadline_ns = session.clock.now_ns() + int(timeout_s * 1e9)
-    while not load.first_write.wait(LOOK_S) and session.clock.now_ns() < deadline_ns:
+    while not load.first_write.wait(POLL_S) and session.clock.now_ns() < deadline_ns:
         if session.interruption.is_set() or session.failure is not None:
             return
         session.show("load", "the first write")
@@ -110,7 +117,7 @@ def _follow_schedule(session: ClusterSession) -> None:
     workload = session.plan.workload
     if "delete" in workload.optional and can_delete(session.cluster):
         workload.confirmed = frozenset({"delete"})
-    load = session.new_load()
+    load = session.clients.new_load()
     load.start()
     _wait_for_first_write(session, load, min(FIRST_WRITE_S, limit_s))
     began_ns = clock.now_ns()
@@ -124,18 +131,17 @@ def _follow_schedule(session: ClusterSession) -> None:
         early_stop.start()
     try:
         while (
-            (left_s := time_left()) and not session.interruption.wait(min(LOOK_S, left_s)) and session.failure is None
+            (left_s := time_left()) and not session.interruption.wait(min(POLL_S, left_s)) and session.failure is None
         ):
             is_late = clock.now_ns() - began_ns > limit_s * 1e9
             session.show("load", "faults that are late" if is_late else "")
             if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
                 session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
-                session.facts["stopped"] = anomaly.to_json()
-                session.write_facts()
+                session.record.update(stopped=anomaly.to_json())
                 session.say(f"stopped   {anomaly}")
                 return
     finally:
-        session.calm()
+        session.quiesce()
         if early_stop is not None:
             early_stop.stop()
             if warning := early_stop.warning():

@@ -21,6 +21,8 @@ from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
 from capsize.run.clients.load import Load
 from capsize.run.plan.planner import OpenPlace, open_real, plan_run
+from capsize.run.record import RunRecord
+from capsize.run.results import check_run, write_reports
 from capsize.run.session import ClusterSession
 from capsize.testing.manual_nemesis import ManualNemesis
 from capsize.testing.recorded_client import RecordedClient
@@ -47,27 +49,29 @@ class LiveHistory:
         return iter(self.now())
 
     def check(self) -> Verdict:
-        """Judge the history so far with the workload's checkers, even during a fault."""
+        """Check the history so far with the workload's checkers, even during a fault."""
         history = self.now()
         return merge("so far", [checker.check(history, Budget()) for checker in self._workload.judges()])
 
 
 class ClusterUnderTest:
-    """A cluster for one test: `open` starts it, `finish` judges the run, `close` removes everything at any time."""
+    """A cluster for one test: `open` starts it, `finish` checks the run, `close` removes everything at any time."""
 
     nemesis: ManualNemesis
     history: LiveHistory
 
     def __init__(self, config: RunConfig, root: Path, *, repeat: str) -> None:
         without_faults = replace(plan_run(config), schedule=Schedule((), config.seed))
-        self.session = ClusterSession(without_faults, root, repeat=repeat)
+        self.session = ClusterSession(without_faults, RunRecord(without_faults, root, repeat=repeat))
+        self.report: Path | None = None
+        """The page of the run, once `finish` has written it."""
         self._clients = 0
 
     # -- what a test uses ---------------------------------------------------------------------------------------
     @property
     def folder(self) -> Path:
         """The store folder of this run."""
-        return self.session.folder
+        return self.session.record.folder
 
     @property
     def cluster(self) -> Cluster:
@@ -119,13 +123,13 @@ class ClusterUnderTest:
         pinned = self.nodes[self._clients % len(self.nodes)] if node is None else node
         name = self.node(pinned).name if isinstance(pinned, str) else pinned.name
         self._clients += 1
-        return RecordedClient(self.session.new_client(name), self.session.plan.workload)
+        return RecordedClient(self.session.clients.new_client(name), self.session.plan.workload)
 
     @contextlib.contextmanager
     def load(self, *, rate: float | None = None) -> Generator[Load, None, None]:
         """Run the workload in the background during the `with` block, with `concurrency` clients for each node."""
         __tracebackhide__ = True
-        load = self.session.new_load(rate)
+        load = self.session.clients.new_load(rate)
         load.start()
         try:
             yield load
@@ -142,10 +146,13 @@ class ClusterUnderTest:
         self.history = LiveHistory(self.session.recorder.path, self.session.plan.workload)
 
     def finish(self) -> Verdict:
-        """Heal all faults, read every key on every node, and judge the history."""
+        """Heal all faults, read every key on every node, and check the history."""
         self.nemesis.close()
         self.session.recorder.phase("by-hand")  # the test chose when clients sent requests
-        return self.session.finish()
+        self.session.finish()
+        verdict = check_run(self.folder, self.session.plan.workload, self.session.say)
+        self.report = write_reports(self.folder, self.session.say)
+        return verdict
 
     def close(self) -> None:
         """Heal all faults and remove the cluster. Safe at any time and more than once; takes a limited time."""

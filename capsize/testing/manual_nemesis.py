@@ -129,7 +129,7 @@ class ManualNemesis:
         `faults` are names of `capsize list faults`; by default those of the test's marker.
         """
         __tracebackhide__ = True
-        words = faults.split(",") if isinstance(faults, str) else list(faults) or list(self._session.config.faults)
+        words = faults.split(",") if isinstance(faults, str) else list(faults) or list(self._session.plan.fault_names)
         drawn = draw(self._seed, choose(words or ["none"]), seconds)
         for step in drawn.steps:
             self._refuse(step)
@@ -184,7 +184,7 @@ class ManualNemesis:
         """Store the faults so far as a schedule, so that the run can be repeated."""
         with self._schedule_lock, contextlib.suppress(CapsizeError):  # a full disk must not prevent healing
             steps = sorted((injected.step for injected in self._faults), key=lambda step: step.at_s)
-            self._session.keep_schedule(Schedule(tuple(steps), self._seed))
+            self._session.record.write_schedule(Schedule(tuple(steps), self._seed))
 
     def _confirm_healed(self, injected: InjectedFault) -> None:
         __tracebackhide__ = True

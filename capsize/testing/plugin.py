@@ -162,7 +162,11 @@ def _finish(item: pytest.Item, cluster: ClusterUnderTest) -> tuple[Verdict | Non
         return None, text
     session = cluster.session
     text = render(
-        verdict, workload=item.name, seed=session.config.seed, report=session.report, repeat=session.facts["repeat"]
+        verdict,
+        workload=item.name,
+        seed=session.config.seed,
+        report=cluster.report,
+        repeat=session.record.metadata["repeat"],
     )
     _list_run(item, cluster, text.split(maxsplit=1)[0])
     text = f"{text}\n  {stored}"

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from capsize.analysis.evidence import Evidence
-from capsize.checker.budget import Budget
-from capsize.history.columns import History
+from capsize.analysis.raft_checks import check_invariants
 from capsize.history.verdict import Verdict
 
+HEADER = {"capsize": "history", "version": 1}
 MS = 10**6
 MIDNIGHT = 1_767_312_000 * 1000 * MS
 """2026-01-02, when the monotonic clock of these runs is at 0."""
@@ -44,8 +44,8 @@ def judged(folder: Path, *fsyncs: tuple[int, int], fault: str = "", **run: Any) 
     does = {"bit-flip": ["damages"], "wipe-rejoin": ["restarts", "ends", "forgets"]}.get(fault, [])
     value = {"id": 0, "phase": "inject", "targets": ["n2"], "does": does}
     events = [{"time_ns": 1, "process": "nemesis", "type": "info", "f": fault, "value": value}] if fault else []
-    verdicts = Evidence(folder, {**RUN, **run}).verdicts(History.from_events(events), Budget())
-    return {verdict.checker: verdict for verdict in verdicts}
+    (folder / "history.jsonl").write_text("".join(json.dumps(event) + "\n" for event in [HEADER, *events]))
+    return {verdict.checker: verdict for verdict in check_invariants(Evidence(folder, {**RUN, **run}))}
 
 
 @pytest.mark.parametrize(("fault", "found"), [("wipe-rejoin", []), ("kill", ["forgot-a-promise"])])

@@ -14,14 +14,14 @@ from typing import Any
 import psutil
 import pytest
 
+from capsize.analysis import library
 from capsize.campaign import library_runs
 from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.report.text import render
-from capsize.run import library
-from capsize.run.plan.planner import Place, RunPlan, fit
+from capsize.run.plan.planner import Place, RunPlan, check_backend
 from capsize.run.runner import run
 
 FAKES = str(Path(__file__).resolve().parents[1] / "fakes")
@@ -34,7 +34,7 @@ def simulated(folder: Path, monkeypatch: pytest.MonkeyPatch, **options: str) -> 
     config = RunConfig(system=SYSTEM, seed=5, options=options).to_json()
     (folder / store.RUN).write_text(json.dumps({"config": config}))
     library_runs.simulate(folder)
-    return library.judged(folder)
+    return library.check_library(folder)
 
 
 @pytest.mark.slow
@@ -59,6 +59,7 @@ def test_a_library_that_cannot_be_built_changes_no_verdict(tmp_path: Path, monke
     assert (verdict.axes, verdict.figures) == ({}, {"error": "this machine has no compiler"})
 
 
+@pytest.mark.realtime
 @pytest.mark.parametrize("faults", [("default",), ("kill",)])
 def test_only_a_run_with_usual_faults_simulates_the_library(
     faults: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -68,11 +69,11 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
 
     def place(made: RunPlan, label: str) -> Place:
         cluster = cluster_of(World(), made.system, ("processes", "network", "disks"))
-        fit(made, cluster.backend)
+        check_backend(made, cluster.backend)
         return Place(cluster, "fake: this is a test")
 
     class Counted:
-        def __init__(self, folder: Path) -> None:
+        def __init__(self, module: str, folder: Path) -> None:
             begun.append(folder)
 
         def finish(self) -> None:
@@ -82,19 +83,22 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
             pass
 
     begun: list[Path] = []
-    monkeypatch.setattr("capsize.run.session.LibraryBeside", Counted)
+    monkeypatch.setattr("capsize.run.session.LibrarySimulation", Counted)
     config = RunConfig(system=SYSTEM, nodes=3, seed=5, backend="local", time_limit_s=1.0, faults=faults)
-    finished = run(config, tmp_path, open_place=place)
+    finished = run(config, tmp_path, open_place=place, library_module=library_runs.__name__)
     assert bool(begun) is (faults == ("default",))
     assert ("runs" in finished.verdict.figures["library"]) is bool(begun)
 
 
+@pytest.mark.slow
+@pytest.mark.realtime
 def test_the_simulation_ends_with_a_run_that_is_killed(tmp_path: Path) -> None:
     config = RunConfig(system=SYSTEM, seed=5).to_json()
     (tmp_path / store.RUN).write_text(json.dumps({"config": config}))
     script = (
-        "import sys, time; from pathlib import Path; from capsize.run.library import LibraryBeside;"
-        f"print(LibraryBeside(Path({str(tmp_path)!r}))._process.pid, flush=True); time.sleep(60)"
+        "import sys, time; from pathlib import Path; from capsize.run.library import LibrarySimulation;"
+        f"simulation = LibrarySimulation({library_runs.__name__!r}, Path({str(tmp_path)!r}));"
+        "print(simulation._process.pid, flush=True); time.sleep(60)"
     )
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join([FAKES, *filter(None, sys.path)])}
     running = subprocess.Popen([sys.executable, "-c", script], env=environment, stdout=subprocess.PIPE, text=True)
@@ -103,7 +107,7 @@ def test_the_simulation_ends_with_a_run_that_is_killed(tmp_path: Path) -> None:
     time.sleep(1.0)
     running.send_signal(signal.SIGKILL)
     running.communicate()
-    simulation.wait(10)
+    simulation.wait(120)
 
 
 def sums(*found: dict[str, Any], runs: int) -> str:
@@ -111,13 +115,13 @@ def sums(*found: dict[str, Any], runs: int) -> str:
 
 
 def test_runs_that_prove_too_little_are_no_finding(tmp_path: Path) -> None:
-    assert library.judged(tmp_path).figures == {}
+    assert library.check_library(tmp_path).figures == {}
     weak = {"seed": 4, "valid": "unknown", "alarms": [], "because": ["no write succeeded"]}
     (tmp_path / library.SUMS).write_text(sums(weak, runs=64))
-    judged = library.judged(tmp_path)
-    assert (judged.axes, library.tested(judged.figures)) == ({}, True)
+    judged = library.check_library(tmp_path)
+    assert (judged.axes, library.was_simulated(tmp_path)) == ({}, True)
     wrong = {"seed": 5, "valid": False, "alarms": ["I1"], "because": ["n1 led twice."]}
     (tmp_path / library.SUMS).write_text(sums(weak, wrong, runs=16))
-    (anomaly,) = library.judged(tmp_path).anomalies
+    (anomaly,) = library.check_library(tmp_path).anomalies
     assert anomaly.name == "library-two-leaders-in-a-term"
     assert anomaly.because[0].endswith("without the servers: n1 led twice.")

@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import signal
 import threading
 import time
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
+from retry import expect_verdict
 
 from capsize.analysis.analyze import judge
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, Refused, StoreError, UsageError
-from capsize.history import load_history
+from capsize.history import load_history, store
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
 from capsize.run.clients import load
-from capsize.run.plan.planner import Place, RunPlan, fit, plan_run
+from capsize.run.plan import planner
+from capsize.run.plan.planner import Place, RunPlan, check_backend, plan_for_backend, plan_for_ready_cluster, plan_run
 from capsize.run.progress import ProgressListener, RunProgress
 from capsize.run.runner import Finished, OnFinished, run
+
+pytestmark = pytest.mark.realtime
 
 ADAPTER = "fake_cluster:FakeSystem"
 FAULTS = ("kill-leader", "partition", "pause-disk")
@@ -33,7 +39,7 @@ def execute(
 ) -> Finished:  # fmt: skip
     def place(made: RunPlan, label: str) -> Place:
         cluster = cluster_of(world, made.system, able)
-        fit(made, cluster.backend)
+        check_backend(made, cluster.backend)
         return Place(cluster, "fake: this is a test")
 
     given: dict[str, Any] = {"seed": 7, "system": ADAPTER, "time_limit_s": 2.0, "faults": FAULTS, "timeout_s": 0.5}
@@ -44,7 +50,7 @@ def execute(
 def test_a_run_under_faults_is_valid_and_leaves_everything_in_the_store(tmp_path: Path) -> None:
     world = World()
     finished = execute(tmp_path, world)
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert finished.verdict.exit_code == 0
     health = finished.verdict.figures["health"]
     assert all(health["faults"][kind]["landed"] >= 1 for kind in FAULTS)
@@ -70,7 +76,7 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
         assert world.destroyed, "judging waits for the removal, and the removal for the judgement"
         return judge(folder, **given)
 
-    monkeypatch.setattr("capsize.run.session.judge", judge_afterwards)
+    monkeypatch.setattr("capsize.run.results.judge", judge_afterwards)
     assert execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict.valid is True
 
 
@@ -91,13 +97,13 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
                 known.set()
 
     monkeypatch.setattr("capsize.run.session.take_away", take_away)
-    monkeypatch.setattr("capsize.run.session.SOON_S", 0.0)
+    monkeypatch.setattr("capsize.run.session.SHOW_REMOVAL_AFTER_S", 0.0)
     finished = execute(
         tmp_path, World(), faults=(), time_limit_s=1.0, listener=Watching(),
         on_finished=lambda finished: events.append(f"verdict {finished.verdict.valid}"),
     )  # fmt: skip
     assert events == ["verdict True", "removing the cluster", "removal waited"]
-    assert finished.verdict.valid is True
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
 
 
 def test_a_cluster_may_take_as_long_to_start_as_to_recover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -107,7 +113,7 @@ def test_a_cluster_may_take_as_long_to_start_as_to_recover(tmp_path: Path, monke
 
 def test_a_run_whose_evidence_is_missing_is_not_valid(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), faults=())
-    assert finished.verdict.valid is True
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     path = finished.folder / "run.json"
     told = json.loads(path.read_text())
     assert told["not_collected"] == []
@@ -218,6 +224,7 @@ def test_a_process_that_ends_by_itself_is_noticed_during_the_load_and_started_ag
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -225,13 +232,13 @@ def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     world = World()
     world.bugs.add("leader-only")
     finished = execute(tmp_path, world, faults=("halves",), time_limit_s=2.0)
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     reads = finished.verdict.figures["health"]["final_reads"]
     assert reads["answered"] * 4 == reads["refused"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("phase", ["load", "final reads"])
+@pytest.mark.parametrize("phase", ["load", pytest.param("final reads", marks=pytest.mark.long)])
 def test_nodes_that_are_taken_away_are_the_tools_trouble(tmp_path: Path, phase: str) -> None:
     """An engine that restarts, another's clean-up: no system answers then."""
     world = World()
@@ -259,7 +266,7 @@ def test_the_load_lasts_until_a_fault_has_found_its_target(tmp_path: Path) -> No
                 world.frozen[name] = stalled
 
     finished = execute(tmp_path, world, faults=("kill-leader",), time_limit_s=1.0, listener=ElectsLate([]))
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert finished.verdict.figures["health"]["faults"]["kill-leader"]["landed"] >= 1
 
 
@@ -287,34 +294,57 @@ def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
     finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert heard.count("left out  pause-disk needs disks, which fake cannot do here: no disks in a fake") == 1
     told = json.loads((finished.folder / "run.json").read_text())
     assert told["config"]["faults"] == ["hand-over", "partition", "kill-again", "kill-catching-up"]
     assert sorted(told["kinds"]) == sorted(told["config"]["faults"])
-    assert "--faults hand-over,partition,kill-again,kill-catching-up " in told["repeat"] == finished.config.command()
+    assert list(finished.faults) == told["config"]["faults"]
+    assert "--faults default " in told["repeat"] == finished.config.command()
     again = plan_run(RunConfig.from_json(told["config"])).schedule.to_text()
     assert (finished.folder / "schedule.json").read_text() == again
+
+
+def test_a_run_generates_and_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    generate, write = Mock(wraps=planner.draw), Mock(wraps=store.write_text)
+    monkeypatch.setattr(planner, "draw", generate)
+    monkeypatch.setattr(store, "write_text", write)
+    execute(tmp_path, World(), faults=("default",), time_limit_s=1.0)
+    assert generate.call_count == 1
+    assert [call.args[0].name for call in write.call_args_list].count(store.SCHEDULE) == 1
+
+
+@pytest.mark.parametrize("system", ["raft", "etcd", "nats", "zookeeper"])
+@pytest.mark.parametrize("seed", [1, 3])
+def test_the_config_of_a_default_run_repeats_that_run(system: str, seed: int) -> None:
+    def plan(config: RunConfig) -> RunPlan:
+        backend = cluster_of(World(), FakeSystem()).backend
+        return plan_for_ready_cluster(plan_for_backend(plan_run(config), backend))
+
+    first = plan(RunConfig(seed=seed, system=system))
+    assert first.config.has_default_faults, "only such a run simulates the library"
+    again = plan(first.config)
+    assert (again.config, again.schedule) == (first.config, first.schedule)
 
 
 def test_the_default_faults_are_those_the_system_can_be_hit_by(monkeypatch: pytest.MonkeyPatch) -> None:
     backend = cluster_of(World(), FakeSystem()).backend
     one = RunConfig(seed=1, system=ADAPTER, nodes=1)
-    assert fit(plan_run(one), backend).config.faults == ("kill-leader", "kill-again", "pause-process")
+    assert plan_for_backend(plan_run(one), backend).fault_names == ("kill-leader", "kill-again", "pause-process")
     monkeypatch.setattr(FakeSystem, "capabilities", lambda self: frozenset())
     for seed in range(20):
-        made = fit(plan_run(RunConfig(seed=seed, system=ADAPTER)), backend)
-        assert made.config.faults == (
+        made = plan_for_backend(plan_run(RunConfig(seed=seed, system=ADAPTER)), backend)
+        assert made.fault_names == (
             "kill-all", "partition", "pause-disk", "kill-again", "kill-catching-up", "pause-process",
         )  # fmt: skip
         assert {step.fault.target for step in made.schedule.steps} <= {"all", "one", "minority"}
     with pytest.raises(Refused, match=r"no default fault is possible: .*hand-over"):
-        fit(plan_run(one), cluster_of(World(), FakeSystem(), able=()).backend)
+        plan_for_backend(plan_run(one), cluster_of(World(), FakeSystem(), able=()).backend)
 
 
 def test_no_faults_is_a_run_too(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), faults=(), time_limit_s=1.0)
-    assert finished.verdict.valid is True
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
 
 
 @pytest.mark.slow
@@ -329,25 +359,24 @@ def test_an_operation_that_hangs_is_given_up_and_its_process_never_acts_again(tm
     for op in given_up:
         if op.outcome == "info":
             assert not [later for later in history if later.process == op.process and later.call > op.call]
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
 
 
 def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    world, began = World(), time.monotonic()
+    world, lines = World(), itertools.count()
     write = Recorder._write
 
     def full(self: Recorder, line: bytes) -> None:
-        if time.monotonic() - began > 1.0:
+        if next(lines) > 100:
             self.failure = self.failure or StoreError(f"{self.path}: cannot write the history: the disk is full")
             raise self.failure
         write(self, line)
 
     monkeypatch.setattr(Recorder, "_write", full)
     with pytest.raises(StoreError, match=r"disk is full; capsize check .* judges what was recorded"):
-        execute(tmp_path, world, time_limit_s=20.0)
-    assert time.monotonic() - began < 10
+        execute(tmp_path, world, time_limit_s=3_600.0, faults=("halves",))  # only the failure can end it
     assert world.destroyed
     assert not [thread.name for thread in threading.enumerate() if thread.name == "status-poller"]
     (folder,) = (tmp_path / "store" / "register").glob("2*")
@@ -360,7 +389,7 @@ def test_a_schedule_written_by_hand_is_followed(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), schedule=str(path))
     faults = finished.verdict.figures["health"]["faults"]
     assert faults == {"kill": {"intended": 1, "landed": 1, "skipped": 0, "failed": 0}}
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from capsize.campaign.matrix import matrix
 from capsize.config import DEFAULT, RunConfig
-from capsize.run.plan.planner import can_ask, plan_run
+from capsize.run.plan.planner import plan_run, supports_workload
 from capsize.run.plan.settings import generate_settings
 
 ETCD = RunConfig(seed=1, system="etcd")
@@ -26,7 +26,7 @@ def test_what_the_user_named_stays_as_named() -> None:
     named = replace(ETCD, options={"snapshot_count": "10000", "heartbeat_ms": "150"})
     assert plan_run(named).config.options == named.options, "an election of 500 ms does not fit this heartbeat"
     assert not plan_run(replace(ETCD, faults=("kill",))).config.options
-    later = [generate_settings(replace(named, seed=seed), can_ask).options for seed in range(30)]
+    later = [generate_settings(replace(named, seed=seed), supports_workload).options for seed in range(30)]
     assert {options["snapshot_count"] for options in later} == {"10000"}
     assert {options.get("refusals") for options in later} == {None, "on"}
 

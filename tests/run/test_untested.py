@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
-from capsize.analysis.coverage_gaps import most_lost_power, untested, untested_by_all, unverified_snapshots
+from capsize.analysis.coverage_gaps import find_untested, has_unverified_snapshots, most_lost_power, untested_by_all
 from capsize.campaign import matrix
 from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
@@ -21,8 +21,8 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.report.html.page import render
 from capsize.report.summary import markdown
 from capsize.report.text import not_tested
-from capsize.run.plan.planner import Place, RunPlan, fit, plan_for_ready_cluster, plan_run
-from capsize.run.plan.rare_states import unreached
+from capsize.run.plan.planner import Place, RunPlan, check_backend, plan_for_backend, plan_for_ready_cluster, plan_run
+from capsize.run.plan.rare_states import find_unreached
 from capsize.run.runner import Finished, run
 
 SYSTEM = "fake_cluster:FakeSystem"
@@ -31,13 +31,14 @@ SYSTEM = "fake_cluster:FakeSystem"
 def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -> Finished:
     def place(plan: RunPlan, label: str) -> Place:
         cluster = cluster_of(world, plan.system, able)
-        fit(plan, cluster.backend)
+        check_backend(plan, cluster.backend)
         return Place(cluster, "fake: this is a test")
 
     config = RunConfig(seed=7, system=SYSTEM, time_limit_s=2.0, faults=faults, timeout_s=0.5)
     return run(config, tmp_path / "store", open_place=place)
 
 
+@pytest.mark.realtime
 def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), "kill", able=("processes", "network", "power"))
     command = f"capsize run --system {SYSTEM} --workload register --faults partition,power-loss,pause-process"
@@ -46,12 +47,14 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     assert note.startswith("not tested: cut links, power loss of most nodes, paused processes; ")
     assert "3 faults (add members, add_member, remove_member)" in note
     assert note.endswith(f" · {command} {more}")
-    assert f"\n  note    {note}\n" in as_text(finished)
+    assert f" {command} {more}\n" in as_text(finished)
+    assert "not tested: cut links" in as_text(finished)
     assert note in render(finished.folder)
     assert note in json.dumps(as_data(finished), ensure_ascii=False)
     assert "not tested: cut links, power loss" in markdown([], title="", note=note)
 
 
+@pytest.mark.realtime
 def test_only_valid_runs_have_the_note(tmp_path: Path) -> None:
     world = World()
     world.bugs.add("blind")
@@ -62,6 +65,7 @@ def test_only_valid_runs_have_the_note(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> None:
     able = ("processes", "network")
     runs = [execute(tmp_path, World(), fault, able=able) for fault in ("kill", "partition")]
@@ -75,7 +79,7 @@ def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
 
     def struck(config: RunConfig, *able: str) -> tuple[str, ...]:
         plan = plan_run(config)
-        return fit(plan, cluster_of(World(), plan.system, able).backend).config.faults
+        return plan_for_backend(plan, cluster_of(World(), plan.system, able).backend).fault_names
 
     everything = ("processes", "network", "disks", "power", "clock", "shape")
     chosen = [struck(config, *everything) for config in configs]
@@ -98,11 +102,11 @@ def test_named_faults_strike_in_every_run_of_a_campaign() -> None:
 
 def test_a_valid_run_says_that_no_client_read_from_a_replaced_leader() -> None:
     run = {"config": RunConfig(seed=7).to_json(), "possible": ["partition", "isolate-leader"]}
-    figures = untested(run, ["partition"], replaced=False).figures
+    figures = find_untested(run, ["partition"], replaced=False).figures
     command = "capsize run --system raft --workload register --faults isolate-leader"
     assert figures["note"] == f"not tested: reads from a leader that was replaced · {command}"
-    assert not untested(run, ["partition"], replaced=True).figures
-    assert untested(run, ["kill"], replaced=False).figures["faults"] == ["partition"], "any cut link comes first"
+    assert not find_untested(run, ["partition"], replaced=True).figures
+    assert find_untested(run, ["kill"], replaced=False).figures["faults"] == ["partition"], "any cut link comes first"
 
 
 def test_every_leader_that_is_cut_off_stays_so_until_another_one_leads() -> None:
@@ -121,8 +125,8 @@ def test_a_power_loss_that_spared_a_majority_proves_nothing_about_syncing() -> N
     assert not most_lost_power(losses[:1], 5)
     assert most_lost_power(losses, 5)
     facts = {"possible": ["power-loss"], "config": {"seed": 7}}
-    assert untested(facts, ["power-loss"], powerless=False).figures["faults"] == ["power-loss"]
-    assert untested(facts, ["power-loss"], powerless=True).figures == {}
+    assert find_untested(facts, ["power-loss"], powerless=False).figures["faults"] == ["power-loss"]
+    assert find_untested(facts, ["power-loss"], powerless=True).figures == {}
 
 
 STATES = {
@@ -142,35 +146,37 @@ def test_the_files_of_a_run_show_which_rare_states_it_reached(tmp_path: Path) ->
     wrote(tmp_path, "nodes/n1/node.log", "")
     wrote(tmp_path, "nodes/n2/node.log", "elected\ninstalled a snapshot\n")
     wrote(tmp_path, "history.jsonl", "{}")
-    assert list(unreached(STATES, tmp_path)) == list(STATES)
+    assert list(find_unreached(STATES, tmp_path)) == list(STATES)
     wrote(tmp_path, "nodes/n1/node.log", "elected\ninstalled 17\n")
     wrote(tmp_path, "history.jsonl", '{"meta": {"expired": true}}')
-    left = unreached(STATES, tmp_path)
+    left = find_unreached(STATES, tmp_path)
     assert left == {"no log was compacted": {"options": {"snapshots": "20"}, "faults": (), "workload": ""}}
 
 
 def test_a_valid_run_names_states_first_and_three_things_at_most(tmp_path: Path) -> None:
     wrote(tmp_path, "history.jsonl", "{}")
     possible = ["kill", "power-loss", "loss"]
-    run = {"config": RunConfig(seed=7).to_json(), "possible": possible, "unreached": unreached(STATES, tmp_path)}
+    run = {"config": RunConfig(seed=7).to_json(), "possible": possible, "unreached": find_unreached(STATES, tmp_path)}
     command = "capsize run --system raft --workload register --faults kill --opt snapshots=20"
     missing = "no follower installed a snapshot; no log was compacted; killed nodes"
-    assert untested(run, []).figures["note"] == f"not tested: {missing} · {command}"
+    assert find_untested(run, []).figures["note"] == f"not tested: {missing} · {command}"
     del run["unreached"]["no log was compacted"]
-    assert "; killed nodes, power loss of most nodes · " in untested(run, []).figures["note"], (
+    assert "; killed nodes, power loss of most nodes · " in find_untested(run, []).figures["note"], (
         "an expired lease needs another workload, so another command"
     )
     del run["unreached"]["no follower installed a snapshot"]
-    note = untested(run, ["kill", "power-loss", "loss"]).figures["note"]
+    note = find_untested(run, ["kill", "power-loss", "loss"]).figures["note"]
     assert note == "not tested: no lease expired · capsize run --system raft --workload lock --faults pause-process"
 
 
 def test_a_campaign_names_only_states_that_none_of_its_runs_reached(tmp_path: Path) -> None:
     wrote(tmp_path, "history.jsonl", "{}")
-    all_left = unreached(STATES, tmp_path)
+    all_left = find_unreached(STATES, tmp_path)
 
     def verdict(*left: str, valid: bool = True) -> Verdict:
-        figures = untested({"config": {"seed": 7}, "unreached": {name: all_left[name] for name in left}}, []).figures
+        figures = find_untested(
+            {"config": {"seed": 7}, "unreached": {name: all_left[name] for name in left}}, []
+        ).figures
         return Verdict("run", {Axis.SAFETY: Finding(valid)}, figures={"untested": figures} if figures else {})
 
     both = [verdict(*list(STATES)[:2]), verdict(*list(STATES)[1:])]
@@ -181,7 +187,7 @@ def test_a_campaign_names_only_states_that_none_of_its_runs_reached(tmp_path: Pa
 
 def test_hooks_that_a_users_adapter_could_add_are_named_with_their_faults() -> None:
     hooks = [{"hooks": ["snapshot"], "faults": ["snapshot", "kill-after-snapshot"]}]
-    verdict = untested({"config": RunConfig(seed=7).to_json(), "missing_hooks": hooks}, [])
+    verdict = find_untested({"config": RunConfig(seed=7).to_json(), "missing_hooks": hooks}, [])
     assert verdict.figures["note"] == "not tested: 2 faults (add snapshot)"
 
 
@@ -192,6 +198,17 @@ def test_a_snapshot_without_a_base_index_is_not_verified(bases: list[int | None]
         {"process": "nemesis", "f": "snapshot", "time_ns": 1, "value": {**probe, "id": number, "detail": detail}}
         for number, detail in enumerate({"base_after": {"n1": base}} for base in bases)
     )
-    assert unverified_snapshots(timeline.faults.values()) is unverified
-    figures = untested({"config": RunConfig(seed=7).to_json(), "missing_hooks": []}, [], unverified=unverified).figures
+    assert has_unverified_snapshots(timeline.faults.values()) is unverified
+    figures = find_untested(
+        {"config": RunConfig(seed=7).to_json(), "missing_hooks": []}, [], unverified=unverified
+    ).figures
     assert ("whether a snapshot was taken (add base_index" in figures.get("note", "")) is unverified
+
+
+def test_the_commands_of_a_note_are_fields_of_their_own() -> None:
+    run = {"config": RunConfig(seed=7).to_json(), "possible": ["kill"], "library": "capsize simulate"}
+    figures = find_untested(run, []).figures
+    commands = [each["command"] for each in figures["commands"]]
+    assert commands == ["capsize run --system raft --workload register --faults kill", "capsize simulate"]
+    assert "killed nodes" in figures["summary"]
+    assert "capsize" not in figures["summary"]

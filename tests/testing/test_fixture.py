@@ -58,7 +58,7 @@ def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> Non
         yield Invocation("write", 1, 1)
         raise KeyError("nothing comes to mind")
 
-    cluster.session._requests[0] = broken()
+    cluster.session.clients._requests[0] = broken()
     with pytest.raises(CapsizeError, match=r"the workload register broke: KeyError"), cluster.load():
         time.sleep(0.5)
     with pytest.raises(CapsizeError, match=r"the workload register broke.*capsize check .* judges what was recorded"):

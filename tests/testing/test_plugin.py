@@ -301,7 +301,7 @@ import time, pathlib
 
 def test_that_takes_long(capsize):
     with capsize.load(), capsize.nemesis("pause-process", on="n2"):
-        pathlib.Path("label").write_text(capsize.session.label)
+        pathlib.Path("label").write_text(capsize.session.record.label)
         time.sleep(60)
 """
     )

@@ -1,4 +1,13 @@
-"""Turn a config into everything a run needs. What is impossible is refused here, not five minutes later."""
+"""Turn a config into everything a run needs. What is impossible is refused here, not five minutes later.
+
+A plan is completed in three steps, as more becomes known:
+
+    plan_run                 the system and the workload; the faults, if the user named them
+    plan_for_backend         otherwise the default faults that are possible on the backend
+    plan_for_ready_cluster   the faults' targets, because some systems show only now whether they have a leader
+
+The schedule is generated once, by the step that knows the faults.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +23,7 @@ from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, DEFAULT_FAULTS, DEFAULT_RUNS, RunConfig
+from capsize.config import DEFAULT, DEFAULT_RUNS, FaultProfile, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.store import read_given
 from capsize.nemesis.brisk import paced
@@ -25,7 +34,7 @@ from capsize.nemesis.schedule import Schedule, Step, draw, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
-from capsize.run.plan.settings import settings_of_default_run
+from capsize.run.plan.settings import generate_default_settings
 from capsize.run.plan.triggered_faults import with_strikes
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
@@ -39,12 +48,23 @@ class RunPlan:
     """The parts of one run, all of them checked."""
 
     config: RunConfig
+    """What the user asked for, with the generated settings. `--faults default` stays: its command repeats the run."""
     system: System
     workload: Workload
-    faults: tuple[type[Fault], ...]
     schedule: Schedule
+    """The schedule for the nemesis; empty until the faults are known."""
+    fault_names: tuple[str, ...] = ()
+    """The faults of the config, or the default faults once they are chosen."""
+    faults: tuple[type[Fault], ...] = ()
+    generated: Schedule | None = None
+    """The schedule as the seed gave it, before it was adapted to the system; None if the user gave a file."""
     left_out: tuple[str, ...] = ()
     """The default faults that are impossible here, each with the reason."""
+
+    @property
+    def resolved_config(self) -> RunConfig:
+        """The config with the names of the chosen faults, which readers of run.json expect there."""
+        return replace(self.config, faults=self.fault_names)
 
     @property
     def needs(self) -> frozenset[str]:
@@ -56,56 +76,72 @@ class RunPlan:
 def plan_run(config: RunConfig) -> RunPlan:
     """Return the plan for `config`. Raises UsageError, Refused or AdapterError before anything is started.
 
-    Default faults are chosen later, by `fit`: they depend on the backend.
+    Default faults are chosen later, by `plan_for_backend`: they depend on the backend.
     """
     if config.has_default_faults:
-        config = settings_of_default_run(config, can_ask)
+        config = generate_default_settings(config, supports_workload)
     system = make(config.system, config.options)
     config = replace(config, backend=backend_for(system, config.backend))
     workload = loading.make(config.workload, config.seed, config.nodes * config.concurrency)
     workload.clients_per_node = config.concurrency
     requirements.check_system(config, system, workload)
-    plan = RunPlan(config, workload.fit(system), workload, (), Schedule((), config.seed))
+    plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
-        plan = _checked(replace(plan, schedule=parse(text, where=config.schedule, nodes=_node_names(plan))))
+        plan = _validate(replace(plan, schedule=parse(text, where=config.schedule, nodes=_node_names(plan))))
     elif not config.has_default_faults:
-        plan = _with_faults(plan, config.faults)
+        plan = _generate_schedule(plan, config.faults)
     if config.disk == "auto" and "fuse" in plan.needs:  # only capsize's own file system can do these faults
         return replace(plan, config=replace(plan.config, disk="fuse"))
     return plan
 
 
-def fit(plan: RunPlan, backend: Backend) -> RunPlan:
-    """Return the plan for this backend, with those default faults that are possible on it.
-
-    Raises Refused for the first fault that was asked for by name and is impossible here.
-    """
-    if not plan.config.has_default_faults:
+def check_backend(plan: RunPlan, backend: Backend) -> None:
+    """Raise Refused if the backend cannot inject a fault that the user named, or none of the default faults."""
+    if plan.config.has_default_faults:
+        names, _ = _choose_default_faults(plan, backend)
+        requirements.check_pattern(plan.config, choose(names))
+    else:
         requirements.check_place(plan.config, plan.system, plan.schedule, backend)
+
+
+def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
+    """Return the plan with those default faults that are possible on `backend`. Raises as `check_backend`."""
+    if not plan.config.has_default_faults:
+        check_backend(plan, backend)
         return plan
-    word, usual = plan.config.faults[0], plan.system.default_faults
-    groups = usual if word == DEFAULT else DEFAULT_RUNS[word].faults
-    if plan.config.pattern.mix == "brisk" and usual == DEFAULT_FAULTS:
-        groups = (*groups, *DEFAULT_RUNS[word].brisk_groups(plan.config.seed))
-    chosen, left_out = _possible(groups, plan, backend)
-    if not chosen and word != DEFAULT:
-        chosen, left_out = _possible(usual, plan, backend)
+    names, left_out = _choose_default_faults(plan, backend)
+    return replace(_generate_schedule(plan, names), left_out=left_out)
+
+
+def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
+    run_name, profile = plan.config.faults[0], plan.system.default_faults
+    groups = profile if run_name == DEFAULT else DEFAULT_RUNS[run_name].faults
+    if plan.config.pattern.mix == "brisk" and isinstance(profile, FaultProfile) and profile.pattern is None:
+        groups = (*groups, *DEFAULT_RUNS[run_name].brisk_groups(plan.config.seed))
+    chosen, left_out = _choose_possible(groups, plan, backend)
+    if not chosen and run_name != DEFAULT:
+        chosen, left_out = _choose_possible(profile, plan, backend)
     if not chosen:
         raise Refused(f"--faults: no default fault is possible: {'; '.join(left_out)}")
-    return replace(_with_faults(plan, chosen), left_out=left_out)
+    return chosen, left_out
 
 
-def _possible(
+def _choose_possible(
     groups: Sequence[tuple[str, ...]], plan: RunPlan, backend: Backend
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the first possible fault of each group, and why the first one of a group is impossible."""
     chosen: list[str] = []
     left_out: list[str] = []
-    for words in groups:
-        reasons = [why_left_out(word, plan, backend) for word in words]
-        chosen += [word for word, reason in zip(words, reasons, strict=True) if not reason][:1]
-        left_out += [reasons[0]] if reasons[0] else []
+    for names in groups:
+        for name in names:
+            reason = explain_left_out(name, plan, backend)
+            if not reason:
+                chosen.append(name)
+                break
+            if name == names[0]:
+                left_out.append(reason)
     return tuple(dict.fromkeys(chosen)), tuple(left_out)
 
 
@@ -125,7 +161,7 @@ def open_real(plan: RunPlan, label: str) -> Place:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
     backend, why = place_of(plan.config, label)
     backend.require_room(plan.config.nodes)
-    fit(plan, backend)
+    check_backend(plan, backend)
     prepare_system(plan.system, backend)
     backend.container, backend.image = plan.system.container, plan.system.image
     backend.node_names = plan.system.node_names
@@ -134,7 +170,7 @@ def open_real(plan: RunPlan, label: str) -> Place:
     except BackendError as error:
         prepared_for = backend.platform
         backend, why = place_instead(plan.config, label, backend, error)
-        fit(plan, backend)
+        check_backend(plan, backend)
         if backend.platform != prepared_for:
             prepare_system(plan.system, backend)
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
@@ -149,28 +185,28 @@ def prepare_system(system: System, backend: Backend) -> None:
         system.provenance.require_fit(backend.platform)
 
 
-def why_not(word: str, plan: RunPlan, backend: Backend) -> str:
-    """Return why a fault is impossible here, whatever the seed draws of it; "" if it is possible."""
-    kinds = choose((word,))
+def explain_impossible(name: str, plan: RunPlan, backend: Backend) -> str:
+    """Return why a fault is impossible here, in any of its variants; "" if it is possible."""
+    kinds = choose((name,))
     steps = tuple(step_of(kinds[0], Random(nth), nth, 0.0, 1.0, fault) for nth, fault in enumerate(kinds[0].examples()))
-    schedule = aimed(Schedule(steps, 0), kinds, plan.system)
+    schedule = aim_schedule(Schedule(steps, 0), kinds, plan.system)
     try:
-        _checked(replace(plan, schedule=schedule))
+        _validate(replace(plan, schedule=schedule))
         requirements.check_place(plan.config, plan.system, schedule, backend)
     except (Refused, UsageError) as error:  # UsageError: this system does not have the failpoint
         return str(error).removeprefix("--faults: ")
     return ""
 
 
-def why_unfair(fault: Fault, system: System) -> str:
-    """Return why this fault strikes the system only if the user names it; "" if it always may."""
+def explain_unfair(fault: Fault, system: System) -> str:
+    """Return why this fault is injected only if the user names it; "" if it is fair to the system."""
     for what, why in system.unfair.items():
         if what in fault.needs | fault.hooks or what in (fault.does or ()) or getattr(fault, what, None):
             return why
     return ""
 
 
-def can_ask(config: RunConfig) -> bool:
+def supports_workload(config: RunConfig) -> bool:
     """Return whether, according to its adapter, the system has the operations of the workload."""
     try:
         plan = plan_run(replace(config, faults=()))
@@ -179,61 +215,66 @@ def can_ask(config: RunConfig) -> bool:
     return bool(plan.system.isolation) or "txn" not in plan.workload.needs
 
 
-def usual_workloads(config: RunConfig) -> tuple[str, ...]:
+def list_default_workloads(config: RunConfig) -> tuple[str, ...]:
     """Return the workloads to test this system with if the user names none. Raises as `plan_run` if there is none."""
     named = make(config.system, config.options).workloads
-    possible = tuple(word for word in named or WORKLOADS if can_ask(replace(config, workload=word)))
+    possible = tuple(name for name in named or WORKLOADS if supports_workload(replace(config, workload=name)))
     if not possible:
         plan_run(replace(config, faults=(DEFAULT,)))  # raises the reason
     return possible
 
 
-def usual_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the faults that may strike here without being named, and why the others may not, each reason once.
+def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the faults that may be injected without being named, and why the others may not, each reason once.
 
     Faults that damage synced data are never among them. Raises Refused if there is none.
     """
-    words = [word for word, fault in FAULTS.items() if "damages" not in (fault.does or ())]
-    reasons = {word: why_left_out(word, plan, backend) for word in words}
+    names = [name for name, fault in FAULTS.items() if "damages" not in (fault.does or ())]
+    reasons = {name: explain_left_out(name, plan, backend) for name in names}
     by_reason: dict[str, list[str]] = {}
-    for word, reason in reasons.items():
+    for name, reason in reasons.items():
         if reason:
-            by_reason.setdefault(reason.removeprefix(word).lstrip(": "), []).append(word)
+            by_reason.setdefault(reason.removeprefix(name).lstrip(": "), []).append(name)
     left_out = tuple(f"{', '.join(them)}: {reason}" for reason, them in by_reason.items())
     if all(reasons.values()):
         raise Refused(f"--faults: no fault is possible: {'; '.join(left_out)}")
-    return tuple(word for word in words if not reasons[word]), left_out
+    return tuple(name for name in names if not reasons[name]), left_out
 
 
-def why_left_out(word: str, plan: RunPlan, backend: Backend) -> str:
-    """Return why a fault does not strike here unless the user names it (impossible or unfair); "" if it does."""
-    (kind,) = choose((word,))
-    reasons = [why_unfair(fault, plan.system) for fault in kind.examples()]
-    return f"{word}: {reasons[0]}" if all(reasons) else why_not(word, plan, backend)
+def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
+    """Return why a fault is no default fault here: it is impossible or unfair; "" if it can be one."""
+    (kind,) = choose((name,))
+    reasons = [explain_unfair(fault, plan.system) for fault in kind.examples()]
+    return f"{name}: {reasons[0]}" if all(reasons) else explain_impossible(name, plan, backend)
 
 
-def _with_faults(plan: RunPlan, words: tuple[str, ...]) -> RunPlan:
-    """Return the plan with a schedule of these faults, drawn from its seed."""
-    config = replace(plan.config, faults=words)
-    faults = choose(words or ("none",))
+def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
+    """Return the plan with a schedule of these faults, generated from its seed."""
+    config, faults = plan.config, choose(names or ("none",))
     requirements.check_pattern(config, faults)
-    schedule = draw(config.seed, faults, config.time_limit_s, pattern=config.pattern)
+    generated = draw(config.seed, faults, config.time_limit_s, pattern=config.pattern)
+    return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
+
+
+def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
+    """Return the plan with a generated schedule, its pace, targets and triggers adapted to the system as it is now."""
+    config, system = plan.config, plan.system
     if config.pattern.mix == "brisk":
-        schedule = replace(schedule, steps=tuple(paced(step, plan.system, config.timeout_s) for step in schedule.steps))
-    schedule = aimed(schedule, faults, plan.system)
-    # Strikes would fall into the times without faults that these patterns promise.
+        schedule = replace(schedule, steps=tuple(paced(step, system, config.timeout_s) for step in schedule.steps))
+    schedule = aim_schedule(schedule, plan.faults, system)
+    # Triggered faults would fall into the times without faults that these patterns promise.
     if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
-        schedule = with_strikes(schedule, plan.system)
-    return _checked(replace(plan, config=config, faults=faults, schedule=schedule))
+        schedule = with_strikes(schedule, system)
+    return _validate(replace(plan, schedule=schedule))
 
 
-def aimed(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> Schedule:
+def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> Schedule:
     """Return the schedule for a system that may not tell who leads: then faults that need not hit the leader hit any.
 
     Faults that make sense on the leader only keep their target.
     """
     if "status" in system.capabilities():
-        return _outlasting_elections(schedule, system.election_s)
+        return _extend_past_elections(schedule, system.election_s)
     free = {fault.word for fault in faults if not fault.needs_status()}
     return replace(
         schedule,
@@ -246,13 +287,13 @@ def aimed(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> 
     )
 
 
-def _outlasting_elections(schedule: Schedule, election_s: float) -> Schedule:
-    """Let each leader that is cut off stay so until another one has led for at least half of the drawn duration.
+def _extend_past_elections(schedule: Schedule, election_s: float) -> Schedule:
+    """Let each leader that is cut off stay so until another one has led for at least half of the planned duration.
 
-    Such a cut usually lasts about as long as drawn. Longer ones would leave little time with a quorum.
+    Such a cut usually lasts about as long as planned. Longer ones would leave little time with a quorum.
     """
 
-    def longer(step: Step) -> Step:
+    def extend(step: Step) -> Step:
         cut_off = isinstance(step.fault, Partition) and step.fault.shape == "isolate" and step.fault.target in DEPOSED
         if not election_s or not cut_off or step.until is not None:
             return step
@@ -260,7 +301,7 @@ def _outlasting_elections(schedule: Schedule, election_s: float) -> Schedule:
         until = BecomesLeader(delay_ms=round(led_s * 1000))
         return replace(step, duration_s=round(max(step.duration_s, led_s + election_s), 3), until=until)
 
-    return replace(schedule, steps=tuple(map(longer, schedule.steps)))
+    return replace(schedule, steps=tuple(map(extend, schedule.steps)))
 
 
 def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:
@@ -269,14 +310,15 @@ def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:
     Raises Refused if a fault that was named needs one, or each step of a schedule that was given.
     """
     if not plan.config.schedule:
-        return _with_faults(plan, plan.config.faults)
-    return _checked(plan if "status" in plan.system.capabilities() else _without_leader(plan))
+        assert plan.generated is not None, "plan_for_backend chooses the default faults first"
+        return _adapt_schedule(plan, plan.generated)
+    return _validate(plan if "status" in plan.system.capabilities() else _drop_leader_faults(plan))
 
 
-def _without_leader(plan: RunPlan) -> RunPlan:
-    """Return the plan with the steps that need no leader. They hit any node in its place."""
+def _drop_leader_faults(plan: RunPlan) -> RunPlan:
+    """Return the plan with the steps that need no leader. They hit any node instead."""
     kinds = {step.kind: FAULTS.get(step.kind, type(step.fault)) for step in plan.schedule.steps}
-    free = {word for word, kind in kinds.items() if not kind.needs_status()}
+    free = {name for name, kind in kinds.items() if not kind.needs_status()}
     steps = tuple(
         replace(step, until=None) if isinstance(step.until, BecomesLeader) else step
         for step in plan.schedule.steps
@@ -286,11 +328,11 @@ def _without_leader(plan: RunPlan) -> RunPlan:
         return plan
     why = why_without(plan.system, ["status"])
     gone = [kind for kind in kinds if kind not in {step.kind for step in steps}]
-    schedule = aimed(replace(plan.schedule, steps=steps), [kinds[word] for word in free], plan.system)
+    schedule = aim_schedule(replace(plan.schedule, steps=steps), [kinds[name] for name in free], plan.system)
     return replace(plan, schedule=schedule, left_out=(*plan.left_out, *(f"{kind}: {why}" for kind in gone)))
 
 
-def _checked(plan: RunPlan) -> RunPlan:
+def _validate(plan: RunPlan) -> RunPlan:
     """Return the plan. Raises Refused for a fault that this system or this number of nodes rules out anywhere."""
     for step in plan.schedule.steps:
         check_target(step.fault.target, _node_names(plan))
@@ -305,3 +347,13 @@ def _checked(plan: RunPlan) -> RunPlan:
 
 def _node_names(plan: RunPlan) -> list[str]:
     return list(plan.system.node_names) or names_of(plan.config.nodes, plan.system.first_node)
+
+
+# Old names, until their callers use the new ones.
+aimed = aim_schedule
+can_ask = supports_workload
+fit = plan_for_backend
+usual_faults = list_default_faults
+usual_workloads = list_default_workloads
+why_not = explain_impossible
+why_unfair = explain_unfair

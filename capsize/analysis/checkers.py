@@ -1,0 +1,146 @@
+"""All checkers of a run, in one table. To add one, write a function of the evidence, and add a row to `CHECKERS`.
+
+A function returns no verdict if the run lacks its kind of evidence. The algorithms are in `checker/`, which reads no
+files; the functions here only hand them their input.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from capsize.analysis import coverage_gaps, library, raft_checks
+from capsize.analysis.evidence import Evidence
+from capsize.checker.checker import broken, checked
+from capsize.checker.cluster.alarms import check_alarms
+from capsize.checker.cluster.crashed import check_crashes
+from capsize.checker.cluster.digests import ReplicaDigests
+from capsize.checker.cluster.durability import check_durability
+from capsize.checker.cluster.health import Health
+from capsize.checker.cluster.polled import PolledState
+from capsize.checker.cluster.readmission import check_readmission
+from capsize.checker.cluster.replaced_leaders import was_asked
+from capsize.checker.cluster.unsynced_files import check_synced_files
+from capsize.checker.liveness.progress import check_progress
+from capsize.checker.workloads.revisions import check_revisions
+from capsize.errors import StoreError
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Axis, Finding, Verdict
+
+RunChecker = Callable[[Evidence], list[Verdict]]
+WORKLOAD = "workload"
+
+
+def _check_health(evidence: Evidence) -> list[Verdict]:
+    """Check that the run proves anything: operations succeeded, faults landed, and capsize itself worked."""
+    config = evidence.config
+    kinds = [str(kind) for kind in evidence.run.get("kinds", config.faults)]
+    health = Health(kinds, evidence.nodes, rate=config.rate, model=evidence.model, reads=evidence.reads)
+    return [health.check(evidence.history, evidence.budget)]
+
+
+def _check_workload(evidence: Evidence) -> list[Verdict]:
+    """Run the checkers of the workload and those of --checker. If one of them breaks, the others still count."""
+    own = [] if evidence.workload is None else evidence.workload.judges()
+    verdicts = [checked(checker, evidence.history, evidence.budget) for checker in (*own, *evidence.user_checkers)]
+    if evidence.workload is None:
+        name = evidence.config.workload
+        reason = (
+            f"not judged by its workload {name}, because capsize does not run code that only a file names; use capsize "
+            f"check {evidence.folder} --checker {name}"
+        )
+        verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
+    return verdicts
+
+
+def _check_completeness(evidence: Evidence) -> list[Verdict]:
+    """Return "unknown" if files are missing that the run should have: a check without them proves nothing."""
+    not_collected = evidence.run.get("not_collected", ())
+    if not_collected is None:
+        because = ["the nodes' logs and traces were not collected, because capsize ended before"]
+    else:
+        because = [str(problem) for problem in not_collected or ()]
+    for node, names in evidence.missing_traces().items():
+        because.append(f"{node}: its trace ({', '.join(names)}) is missing: Raft's rules were judged without it")
+    return [Verdict("evidence", {Axis.HARNESS: Finding("unknown", tuple(because))})] if because else []
+
+
+def _check_durability(evidence: Evidence) -> list[Verdict]:
+    if not evidence.disks:
+        return []
+    return [check_durability(evidence.history, evidence.disks, promised=evidence.run.get("durable") is True)]
+
+
+def _list_skipped_by_adapter(evidence: Evidence) -> list[Verdict]:
+    """Return a verdict with figures only: the adapter's own checks that did not run, each with the reason."""
+    unchecked = JsonObject.of(evidence.run.get("unchecked"))
+    return [Verdict("adapter", {}, figures={"unchecked": dict(unchecked)})] if unchecked else []
+
+
+def _check_synced_files(evidence: Evidence) -> list[Verdict]:
+    promised = evidence.system.synced_files
+    if not promised or not (unsynced := evidence.unsynced_files()):
+        return []
+    return [check_synced_files(evidence.history, unsynced, promised)]
+
+
+def _check_revisions(evidence: Evidence) -> list[Verdict]:
+    return [check_revisions(evidence.history)] if evidence.system.revisions else []
+
+
+def _check_alarms(evidence: Evidence) -> list[Verdict]:
+    alarms = evidence.system.alarms
+    if not alarms:
+        return []
+    return [check_alarms({node: evidence.node_log(node) for node in evidence.nodes}, alarms, evidence.history)]
+
+
+def _list_untested(evidence: Evidence) -> list[Verdict]:
+    """Return a verdict with figures only: what the run could have tested, but did not."""
+    history, timeline, reads = evidence.history, evidence.timeline, evidence.reads
+    verdict = coverage_gaps.find_untested(
+        evidence.run,
+        {fault.name for fault in timeline.faults.values() if fault.landed},
+        replaced=not reads & history.asked or was_asked(history, reads),
+        powerless=coverage_gaps.most_lost_power(timeline.landed(), len(evidence.nodes)),
+        simulated=library.was_simulated(evidence.folder),
+        unverified=coverage_gaps.has_unverified_snapshots(timeline.faults.values()),
+    )
+    return [verdict]
+
+
+CHECKERS: Mapping[str, RunChecker] = {
+    "health": _check_health,
+    "crashes": lambda evidence: [check_crashes(evidence.history)],
+    "polled-state": lambda evidence: [PolledState().check(evidence.history, evidence.budget)],
+    "replicas": lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)],
+    "readmission": lambda evidence: [check_readmission(evidence.history)],
+    "progress": lambda evidence: [check_progress(evidence.history, evidence.nodes, evidence.reads)],
+    WORKLOAD: _check_workload,
+    "raft-invariants": raft_checks.check_invariants,
+    "dumped-logs": raft_checks.check_dumped_logs,
+    "evidence": _check_completeness,
+    "durability": _check_durability,
+    "adapter": _list_skipped_by_adapter,
+    "synced-files": _check_synced_files,
+    "revisions": _check_revisions,
+    "alarms": _check_alarms,
+    "library": lambda evidence: [library.check_library(evidence.folder)],
+    "untested": _list_untested,
+}
+"""No checker depends on another. Their order is that of the reasons in a verdict."""
+
+
+def run_checkers(evidence: Evidence) -> dict[str, list[Verdict]]:
+    """Return the verdicts of each checker by its name. A checker that breaks answers "unknown", never valid.
+
+    Raises StoreError if a file of the run is unusable.
+    """
+    results: dict[str, list[Verdict]] = {}
+    for name, check in CHECKERS.items():
+        try:
+            results[name] = check(evidence)
+        except StoreError:
+            raise
+        except Exception as error:
+            results[name] = [broken(name, error)]
+    return results

@@ -1,0 +1,97 @@
+"""Checks Raft's invariants on what the nodes wrote: their traces, their logs of elections, or their dumped logs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from capsize.analysis.evidence import Evidence
+from capsize.checker.cluster import dumped
+from capsize.checker.cluster.durability import check_votes
+from capsize.checker.invariants import RaftInvariants
+from capsize.errors import HistoryError, in_words
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.trace.election_log import RULES, election_traces, read_log
+
+RAFT = "raft-invariants"
+ELECTIONS = "Raft's rules for elections"
+MAX_HELD_BYTES = 24 << 20
+"""Traces up to this size, all together, are kept in memory instead of being read twice, which is faster."""
+
+
+def check_invariants(evidence: Evidence) -> list[Verdict]:
+    """Check the nodes' traces; without traces, the elections that their logs show."""
+    verdicts = _check_traces(evidence) or _check_elections(evidence)
+    return [_add_times(verdict, evidence.origin_ns) for verdict in verdicts]
+
+
+def check_dumped_logs(evidence: Evidence) -> list[Verdict]:
+    """Compare the Raft logs that were dumped after the nodes had stopped, if there are any."""
+    try:
+        logs = evidence.dumped_logs()
+        return [dumped.check_dumped_logs(logs)] if logs else []
+    except (ValueError, LookupError, TypeError, OSError) as error:
+        reason = f"the nodes' dumped logs could not be read: {in_words(error)}"
+        return [Verdict(dumped.NAME, {Axis.HARNESS: Finding("unknown", (reason,))})]
+
+
+def _check_traces(evidence: Evidence) -> list[Verdict]:
+    traces = evidence.traces()
+    if not traces:
+        return []
+    held = sum(trace.path.stat().st_size for trace in traces) <= MAX_HELD_BYTES
+    try:
+        return [RaftInvariants(map(list, traces) if held else traces).check(evidence.history, evidence.budget)]
+    except HistoryError as error:
+        reason = f"the nodes' traces could not be read: {error}"
+        return [Verdict(RAFT, {Axis.HARNESS: Finding("unknown", (reason,))})]
+
+
+def _check_elections(evidence: Evidence) -> list[Verdict]:
+    lines_by_node, faults = evidence.election_logs(), evidence.timeline.intended()
+    if not lines_by_node:
+        return []
+    if any(fault.may("damages") for fault in faults):
+        return [_skip_elections("a fault damaged a disk, which may then forget a vote")]
+    offset_ns, origin_ns = evidence.wall_offset_ns(), evidence.origin_ns
+    logs = [read_log(node, lines) for node, lines in lines_by_node.items()]
+    wiped = {node for fault in faults if fault.may("forgets") for node in fault.targets}
+    traces = election_traces(logs, offset_ns=offset_ns, wiped=wiped)
+    verdict = RaftInvariants(traces, only=RULES).check()
+    if not verdict.figures["judged"]:
+        return [_skip_elections("the nodes' logs show no election of one cluster")]
+    if offset_ns is None or origin_ns is None:
+        return [_remove_times(verdict)]
+    if evidence.disks and evidence.run.get("durable") is True:
+        return [verdict, check_votes(traces, evidence.disks, origin_ns)]
+    return [verdict]
+
+
+def _skip_elections(reason: str) -> Verdict:
+    return Verdict("elections", {}, figures={"unchecked": {ELECTIONS: reason}})
+
+
+def _add_times(verdict: Verdict, origin_ns: int | None) -> Verdict:
+    """Return `verdict` with `at_s` in the details of each anomaly: when it was complete, in seconds of the run."""
+    if origin_ns is None:
+        return verdict
+
+    def add_time(anomaly: Anomaly) -> Anomaly:
+        seen = [mono for event in anomaly.events if isinstance(mono := event.get("mono"), int)]
+        if not seen:
+            return anomaly
+        return replace(anomaly, details={**anomaly.details, "at_s": round((max(seen) - origin_ns) / 1e9, 3)})
+
+    return replace(verdict, anomalies=tuple(map(add_time, verdict.anomalies)))
+
+
+def _remove_times(verdict: Verdict) -> Verdict:
+    """Return `verdict` without the monotonic times of its events, which are unknown."""
+    return replace(
+        verdict,
+        anomalies=tuple(
+            replace(
+                anomaly, events=tuple({key: event[key] for key in event if key != "mono"} for event in anomaly.events)
+            )
+            for anomaly in verdict.anomalies
+        ),
+    )

@@ -1,0 +1,74 @@
+"""All clients of a run: its loads, and the single clients of a test."""
+
+from __future__ import annotations
+
+import itertools
+
+from capsize.cluster.client import Client
+from capsize.cluster.cluster import Cluster
+from capsize.errors import CapsizeError
+from capsize.history.clock import MonotonicClock
+from capsize.history.recorder import Recorder
+from capsize.run.clients.load import Load
+from capsize.run.clients.worker import Worker, close_clients
+from capsize.run.plan.planner import RunPlan
+
+
+class ClientPool:
+    """Makes clients that share one sequence of process ids and one of requests, and closes them all."""
+
+    def __init__(self, plan: RunPlan, cluster: Cluster, recorder: Recorder, clock: MonotonicClock) -> None:
+        self.loads: list[Load] = []
+        self._plan = plan
+        self._cluster = cluster
+        self._recorder = recorder
+        self._clock = clock
+        self._processes = itertools.count()
+        self._requests = [plan.workload.requests(thread) for thread in range(plan.workload.threads)]
+        self._workers: list[Worker] = []
+
+    def new_load(self, rate: float | None = None) -> Load:
+        """Return a new load, not yet started; it continues the requests of the one before."""
+        plan = self._plan
+        load = Load(
+            plan.workload,
+            [node.name for node in self._cluster.nodes],
+            make=self._connect,
+            recorder=self._recorder,
+            clock=self._clock,
+            rate=rate or plan.config.rate,
+            timeout_s=plan.config.timeout_s,
+            processes=self._processes,
+            requests=self._requests,
+            election_s=plan.system.election_s,
+        )
+        self.loads.append(load)
+        return load
+
+    def new_client(self, node: str) -> Worker:
+        """Return an additional client, pinned to `node`, for the operations of a test."""
+        worker = Worker(
+            node,
+            processes=self._processes,
+            make=self._connect,
+            recorder=self._recorder,
+            reads=self._plan.workload.reads,
+            timeout_s=self._plan.config.timeout_s,
+            clock=self._clock,
+        )
+        self._workers.append(worker)
+        return worker
+
+    @property
+    def failure(self) -> CapsizeError | None:
+        """Why a load cannot continue, if one cannot."""
+        return next((load.failure for load in self.loads if load.failure is not None), None)
+
+    def close(self) -> None:
+        """Disconnect all clients."""
+        for load in self.loads:
+            load.close()
+        close_clients(self._workers)
+
+    def _connect(self, node: str, process: int) -> Client:
+        return self._plan.system.client(self._cluster.node(node), process)

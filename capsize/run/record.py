@@ -1,0 +1,135 @@
+"""The folder of a run in the store, with its run.json and schedule.json."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import threading
+from collections.abc import Sequence
+from dataclasses import asdict
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.cluster.cluster import Cluster
+from capsize.cluster.loading.declarations import stored_attributes
+from capsize.errors import CapsizeError, Refused, StoreError, UsageError, in_words
+from capsize.history import store
+from capsize.history.clock import wall_offset_ns
+from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.schedule import Schedule
+from capsize.run.plan.coverage import build_simulate_command, list_possible_faults
+from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
+from capsize.run.plan.planner import RunPlan
+from capsize.run.plan.rare_states import find_unreached, list_reachable_states
+from capsize.run.plan.requirements import refused_while_running
+from capsize.run.provenance import origin, product, tested_program, users_program
+from capsize.run.teardown import dump_logs
+
+
+class RunRecord:
+    """Makes the folder, and adds to run.json at each stage of the run, so that even a crashed run can be checked."""
+
+    def __init__(
+        self, plan: RunPlan, root: Path, *, repeat: str = "", argv: Sequence[str] = (), campaign: str = ""
+    ) -> None:
+        config, started = plan.config, datetime.now(UTC)
+        self.folder = store.new_folder(root, config.folder_name, config.seed, started)
+        self.nodes_folder = self.folder / "nodes"
+        self.label = f"{self.folder.name}-{os.getpid()}".lower()
+        self.metadata: dict[str, Any] = {
+            "version": 1,
+            "seed": config.seed,
+            "config": plan.resolved_config.to_json(),
+            "repeat": repeat or config.command(),
+            "kinds": _list_required_faults(plan.schedule),
+            "argv": list(argv),
+            "label": self.label,
+            "owner": str(ProcessIdentity.this()),
+            "campaign": campaign or None,
+            "model": plan.workload.model and plan.workload.model.name,
+            "isolation": plan.workload.isolation,
+            "durable": plan.system.durable,
+            "election_log": plan.system.election_log,
+            "tested": product(plan.system),
+            "client": users_program(plan.system),
+            "started_at": started.isoformat(timespec="seconds"),
+            **origin(),
+        }
+        """The content of run.json."""
+        self._lock = threading.RLock()
+
+    def update(self, **values: Any) -> None:
+        """Set these keys, and write run.json."""
+        with self._lock:
+            self.metadata |= values
+            store.write_json(self.folder / store.RUN, self.metadata)
+
+    def add_note(self, note: str) -> None:
+        """Add a note that the verdict shows."""
+        self.update(notes=[*self.metadata.get("notes", ()), note])
+
+    def add_backend(self, plan: RunPlan, cluster: Cluster, why: str) -> None:
+        """Add the hosts, and what depends on them: the default faults, and what the run could test."""
+        backend, system = cluster.backend, plan.system
+        self.update(
+            config=plan.resolved_config.to_json(),
+            kinds=_list_required_faults(plan.schedule),
+            backend={**backend.describe(), "name": backend.name, "why": why},
+            nodes=[node.name for node in cluster.nodes],
+            traces={node.name: list(system.traces(node)) for node in cluster.nodes},
+            not_collected=None,
+            possible=list_possible_faults(plan, backend),
+            library=build_simulate_command(plan),
+            program=tested_program(system),
+            attributes=stored_attributes(system),
+        )
+
+    def add_running_servers(self, plan: RunPlan, cluster: Cluster) -> None:
+        """Add what only the running servers show: their release, and what cannot be tested after all."""
+        refused = refused_while_running(cluster).keys()
+        values: dict[str, Any] = {}
+        values["possible"] = [name for name in self.metadata["possible"] if refused.isdisjoint(FAULTS[name].needs)]
+        if is_users_own(plan.config.system):
+            groups = missing_hooks(plan.system, cluster.backend.capabilities() - refused)
+            values["missing_hooks"] = [asdict(group) for group in groups if not needs_changed_code(group)]
+        self.update(**values, release=cluster.release())
+
+    def add_clock(self, origin_ns: int) -> None:
+        """Add what relates the times in the nodes' traces and logs to those of the run."""
+        self.update(origin_ns=origin_ns, wall_offsets_ns=[wall_offset_ns()])
+
+    def write_schedule(self, schedule: Schedule) -> None:
+        """Write schedule.json, and add its faults to run.json."""
+        with self._lock:
+            self.update(kinds=_list_required_faults(schedule))
+            store.write_text(self.folder / store.SCHEDULE, schedule.to_text())
+
+    def collect(self, plan: RunPlan, cluster: Cluster) -> list[str]:
+        """Fetch the nodes' logs, traces and Raft logs; return a sentence for each that is missing."""
+        values: dict[str, Any] = {
+            "wall_offsets_ns": [*self.metadata["wall_offsets_ns"], wall_offset_ns()],
+            "unchecked": cluster.unchecked(),
+        }
+        problems = cluster.collect(self.nodes_folder)
+        if not problems:
+            values["unreached"] = find_unreached(list_reachable_states(plan, cluster.backend), self.folder)
+        self.update(**values, not_collected=problems)
+        return [*problems, *dump_logs(cluster, self.nodes_folder)]
+
+    def abandon(self, error: BaseException) -> None:
+        """Record why the run could not start. If it was refused, remove its folder instead: nothing has run."""
+        if isinstance(error, UsageError | Refused):
+            for name in (store.RUN, store.SCHEDULE, store.LOG):
+                (self.folder / name).unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                self.folder.rmdir()
+        else:
+            with contextlib.suppress(StoreError):  # the user sees the first error
+                self.update(error=str(error) if isinstance(error, CapsizeError) else in_words(error))
+
+
+def _list_required_faults(schedule: Schedule) -> list[str]:
+    """Return the kinds of faults that must land for a valid verdict."""
+    return list(dict.fromkeys(step.kind for step in schedule.steps if not step.optional))

@@ -1,0 +1,55 @@
+"""Checks a finished run, and writes its verdict, issue and report. It needs only the run's folder, not its cluster."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from pathlib import Path
+
+from capsize.analysis.analyze import import_checkers, judge, write_verdict
+from capsize.errors import in_words
+from capsize.history import store
+from capsize.history.verdict import Verdict
+from capsize.workloads import Workload
+
+log = logging.getLogger(__name__)
+
+
+def preload() -> None:
+    """Import the checkers and the report, and compile the page's template. A run calls this while it has time."""
+    import_checkers()
+    from capsize.report.html.page import template
+
+    template()
+
+
+def check_run(folder: Path, workload: Workload, say: Callable[[str], object]) -> Verdict:
+    """Check the run and write verdict.json: first without explanations, because explaining may fail."""
+
+    def write_unexplained(verdict: Verdict) -> None:
+        write_verdict(folder, verdict)
+        if verdict.valid is False:
+            say("verdict   INVALID; looking for the smallest explanation")
+
+    log.info("judging")
+    verdict = judge(folder, workload=workload, on_verdict=write_unexplained)
+    write_verdict(folder, verdict)
+    log.info("judged: %s", verdict.valid)
+    return verdict
+
+
+def write_reports(folder: Path, say: Callable[[str], object]) -> Path | None:
+    """Write issue.md and the page, and return the page's path. A failure is only a warning: the verdict stands."""
+    page = None
+    try:
+        from capsize.report.html.page import write_html
+        from capsize.report.issue import write_issue
+
+        try:
+            write_issue(folder)  # first, because the page offers its text
+        finally:
+            page = write_html(folder)
+    except Exception as error:
+        log.exception("the report was not written")
+        say(f"warning   {store.REPORT} was not written: {in_words(error)}")
+    return page
