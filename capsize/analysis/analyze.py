@@ -161,14 +161,15 @@ def _explain(
         return verdict
     try:
         from capsize.checker.explain import explained
+        from capsize.diagnosis.catalog import most_severe_first
 
         traces = [] if evidence is None else evidence.traces_on_one_clock()
         origin_ns = None if evidence is None else evidence.origin_ns
         with_reasons = merge_with(
-            [explained(each, history, model, traces=traces, origin=origin_ns) for each in verdicts]
+            [most_severe_first(explained(each, history, model, traces=traces, origin=origin_ns)) for each in verdicts]
         )
         if evidence is not None:
-            from capsize.checker.explain.common import with_what_is_common
+            from capsize.diagnosis.root_cause.in_common import with_what_is_common
 
             with_reasons = with_what_is_common(with_reasons, history, evidence.installed_snapshots())
     except Exception:  # the verdict stands without an explanation
@@ -186,7 +187,13 @@ def _diagnose(verdict: Verdict, history: History, evidence: Evidence | None = No
         from capsize.diagnosis.root_cause import in_order
 
         verdict = in_order(verdict)
-    return verdict
+    if verdict.valid is True:
+        return verdict
+    from capsize.diagnosis.diagnose import with_diagnosis
+
+    if evidence is None:
+        return with_diagnosis(verdict, history)
+    return with_diagnosis(verdict, history, evidence.folder, evidence.run)
 
 
 def write_verdict(folder: Path, verdict: Verdict) -> None:

@@ -14,14 +14,14 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.durability import Synced
 from capsize.checker.cluster.unsynced_files import Unsynced
-from capsize.checker.explain.common import INSTALLED, NodeEvent
-from capsize.checker.explain.snapshot_lines import installations_ns
 from capsize.checker.models import Model
 from capsize.cluster.loading.declarations import stored_system
 from capsize.cluster.loading.find import load, system_words
 from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.config import RunConfig
+from capsize.diagnosis.root_cause.in_common import INSTALLED, NodeEvent
+from capsize.diagnosis.root_cause.snapshot_log import installations_ns
 from capsize.errors import StoreError
 from capsize.history import load_history
 from capsize.history.columns import History

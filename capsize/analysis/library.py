@@ -7,9 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
+from capsize.diagnosis.root_cause import first_sentence
 from capsize.errors import StoreError
 from capsize.history import store
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 
 SUMS = "library.json"
 FOLDER = "library"
@@ -28,18 +29,24 @@ def check_library(folder: Path) -> Verdict:
     reasons = [str(reason) for reason in invalid["because"]]
     try:
         first = Verdict.from_json(store.read_json(folder / FOLDER / store.VERDICT)).anomalies[0]
-        reasons, name = list(first.because), first.name
+        reasons, name, headline = list(first.because), first.name, first_sentence(first)
     except (StoreError, LookupError, TypeError, ValueError):  # it was not explained in time
-        name = anomaly_name(str(invalid["alarms"][0]))
+        name, headline = anomaly_name(str(invalid["alarms"][0])), reasons[0]
     which = f"the script {invalid['script']}," if "script" in invalid else f"simulated run {invalid['seed']},"
     where = f"its report is {FOLDER}/{store.REPORT}; " if (folder / FOLDER / store.REPORT).is_file() else ""
+    opening = f"{results['core']}, the Raft library of this system, went wrong in {which} without the servers"
     because = (
-        f"{results['core']}, the Raft library of this system, went wrong in {which} without the servers: {reasons[0]}",
+        f"{opening}: {reasons[0]}",
         *reasons[1:],
         f"{where}`{results['repeat']}` repeats it exactly.",
     )
     meaning = meaning_of_finding(name)
-    anomaly = Anomaly(f"library-{name}", because, details={"means": meaning, "simulated": invalid["seed"]})
+    anomaly = Anomaly(
+        f"library-{name}",
+        because,
+        details={"means": meaning, "simulated": invalid["seed"]},
+        facts=Facts(summary=f"{opening}: {headline}"),
+    )
     finding = Finding(False, (f"{anomaly.name}: {because[0]}",))
     return Verdict(FOLDER, {Axis.SAFETY: finding}, (anomaly,), figures)
 
