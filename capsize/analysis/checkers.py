@@ -16,6 +16,7 @@ from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.digests import ReplicaDigests
 from capsize.checker.cluster.durability import check_durability
 from capsize.checker.cluster.health import Health
+from capsize.checker.cluster.observations import check_observations
 from capsize.checker.cluster.polled import PolledState
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.replaced_leaders import was_asked
@@ -36,6 +37,11 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
     kinds = [str(kind) for kind in evidence.run.get("kinds", config.faults)]
     health = Health(kinds, evidence.nodes, rate=config.rate, model=evidence.model, reads=evidence.reads)
     return [health.check(evidence.history, evidence.budget)]
+
+
+def _check_observations(evidence: Evidence) -> list[Verdict]:
+    verdict = check_observations(evidence.history)
+    return [] if verdict is None else [verdict]
 
 
 def _check_workload(evidence: Evidence) -> list[Verdict]:
@@ -112,6 +118,7 @@ CHECKERS: Mapping[str, RunChecker] = {
     "health": _check_health,
     "crashes": lambda evidence: [check_crashes(evidence.history)],
     "polled-state": lambda evidence: [PolledState().check(evidence.history, evidence.budget)],
+    "observations": _check_observations,
     "replicas": lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)],
     "readmission": lambda evidence: [check_readmission(evidence.history)],
     "progress": lambda evidence: [check_progress(evidence.history, evidence.nodes, evidence.reads)],

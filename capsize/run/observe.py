@@ -2,7 +2,8 @@
 
 A `leader` line names the current leader. A `status` line has the answer of one node. The first two equal answers are
 recorded: a node may read its role and its term at two different moments, but two equal answers prove that both were
-true together. `checker/cluster/polled.py` judges them. A `crash` line reports a process that ended without a fault.
+true together. `checker/cluster/polled.py` checks them. A status with new `observations` is always recorded, with only
+those. A `crash` line reports a process that ended without a fault.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import logging
 import threading
 import time
 from collections.abc import Mapping
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 from capsize.cluster.agent.results import ProcessState
@@ -107,10 +108,10 @@ class StatusPoller:
 
     def look_for_crashes(self) -> list[str]:
         """Record and return the nodes whose process ended by itself since the last look, not because of a fault."""
-        gone = self._gone()
+        gone = self._find_ended()
         if not gone:
             return []
-        again = self._gone()  # a fault may have started or ended between the two looks
+        again = self._find_ended()  # a fault may have started or ended between the two looks
         crashed: list[str] = []
         for name, state in gone.items():
             if name in again and (name, state.pid) not in self._crashed:
@@ -123,7 +124,7 @@ class StatusPoller:
                 crashed.append(name)
         return crashed
 
-    def _gone(self) -> dict[str, ProcessState]:
+    def _find_ended(self) -> dict[str, ProcessState]:
         free = {name for name in self._active.names if not self._active.may_have_ended(name)}
         states = self._cluster.at_once(lambda node: node.process())
         return {
@@ -140,17 +141,23 @@ class StatusPoller:
         name = poll.status.node
         before = self._last.get(name)
         self._last[name] = poll
-        shrank = {} if before is None else _shrank(before.status, poll.status)
+        shrank = {} if before is None else _find_shrunk_indexes(before.status, poll.status)
         again = before is not None and _same_state(before.status, poll.status) and not shrank
         self._times[name] = self._times.get(name, 0) + 1 if again else 1
-        if self._times[name] <= MAX_SEEN or poll.status.wrong:
+        known = () if before is None else before.status.observations
+        observations = [dict(observation) for observation in poll.status.observations if observation not in known]
+        if self._times[name] <= MAX_SEEN or poll.status.wrong or observations:
             more: dict[str, Any] = {"before": shrank} if shrank else {}
             if before is not None:
                 more["last_call_ns"] = before.call_ns - self._origin_ns
+            if observations:
+                more["observations"] = observations
             self._record(poll, more)
 
     def _record(self, poll: Poll, more: Mapping[str, Any]) -> None:
-        known = {word: value for word, value in asdict(poll.status).items() if value is not None and value is not False}
+        fields = asdict(replace(poll.status, observations=()))
+        known = {name: value for name, value in fields.items() if value is not None and value is not False}
+        del known["observations"]
         if not poll.status.wrong:
             del known["wrong"]
         times = {"call_ns": poll.call_ns - self._origin_ns, "return_ns": poll.return_ns - self._origin_ns}
@@ -161,10 +168,10 @@ def _same_state(before: NodeStatus, after: NodeStatus) -> bool:
     return (before.role, before.term, before.vote, before.leader) == (after.role, after.term, after.vote, after.leader)
 
 
-def _shrank(before: NodeStatus, after: NodeStatus) -> dict[str, int]:
+def _find_shrunk_indexes(before: NodeStatus, after: NodeStatus) -> dict[str, int]:
     """Return the old values of indexes that shrank but must not. The last index may shrink: logs are truncated."""
     pairs = {
         "commit_index": (before.commit_index, after.commit_index),
         "applied_index": (before.applied_index, after.applied_index),
     }
-    return {word: old for word, (old, new) in pairs.items() if old is not None and new is not None and new < old}
+    return {name: old for name, (old, new) in pairs.items() if old is not None and new is not None and new < old}

@@ -106,3 +106,10 @@ def test_a_host_without_time_for_its_processes_is_recorded(cpus: tuple[float, ..
     recorder = Lines()
     look_for_starvation(cast(Cluster, SimpleNamespace(nodes=nodes)), cast(Recorder, recorder))
     assert recorder.lines == told
+
+
+def test_each_observation_is_recorded_once_even_if_the_status_is_unchanged() -> None:
+    first, second = {"kind": "watch-jumped", "number": 1}, {"kind": "watch-jumped", "number": 2}
+    rounds = [(), (), (), (first,), (first,), (first, second), (first, second)]
+    lines = heard(*[NodeStatus("n1", role="follower", observations=observations) for observations in rounds])
+    assert [value["observations"] for _, value in lines if "observations" in value] == [[first], [second]]

@@ -1,6 +1,6 @@
 """The adapter for etcd. It is also an example of a complete adapter: read `install`, `command` and `client` first.
 
-The class tells capsize how to install etcd on a node, how to start it, and how to read its status. `etcd_client` sends
+The class tells capsize how to install etcd on a node, how to start it, and how to read its status. `client.py` sends
 the operations of the workloads, through etcd's JSON gateway. Everything after `client` is optional: each further hook
 makes more faults or checks possible (docs/hooks.md).
 """
@@ -27,11 +27,11 @@ from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, g
 from capsize.cluster.simulated_libraries import etcd_raft
 from capsize.cluster.system import NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
-from capsize.cluster.systems.etcd import flags, monitors
+from capsize.cluster.systems.etcd import flags
 from capsize.cluster.systems.etcd.bugs import KNOWN_BUGS
 from capsize.cluster.systems.etcd.client import EtcdClient
 from capsize.cluster.systems.etcd.lock import EtcdLockClient
-from capsize.cluster.systems.etcd.monitors import Kept, KeptLease, KeptWatch
+from capsize.cluster.systems.etcd.monitors import LeaseMonitor, Monitor, WatchMonitor, list_unchecked
 from capsize.errors import AdapterError, DefiniteError
 
 __all__ = ["Etcd", "EtcdClient"]
@@ -90,7 +90,7 @@ class Etcd(System):
         self.election_ms = number(options, "election_ms", 1000, least=5 * self.heartbeat_ms, most=50_000)
         self.snapshot_count = number(options, "snapshot_count", 10_000, least=1, most=10_000_000)
         self.lock_lease_s = self.lease_s = number(options, "lease_s", 2, least=0, most=3600)
-        self._kept: dict[str, tuple[Kept, ...]] = {}
+        self._monitors: dict[str, tuple[Monitor, ...]] = {}
         self._turns: dict[int, Iterator[int]] = {}
         """Process -> the count of its requests. It outlives a client, because each failure ends one."""
         self._begun = False
@@ -224,21 +224,22 @@ class Etcd(System):
             leader=self._members.get(leader),
             commit_index=int(answer["raftIndex"]),
             applied_index=int(answer["raftAppliedIndex"]),
-            wrong=self._broken_promise(node),
+            observations=self._poll_monitors(node),
         )
 
     def release(self, node: Node) -> str:
         return str(post_json(node.reach("client"), "/v3/maintenance/status", {})["version"])
 
-    def _broken_promise(self, node: Node) -> str:
-        """Return what etcd did wrong with the lease and the watch that are kept open through this node."""
-        if node.name not in self._kept:
-            self._kept[node.name] = (KeptWatch(node), *((KeptLease(node),) if self.lease_s else ()))
-        return next(filter(None, [kept.look() for kept in self._kept[node.name]]), "")
+    def _poll_monitors(self, node: Node) -> tuple[Mapping[str, Any], ...]:
+        """Return the latest observations of the lease and the watch that are kept open through this node."""
+        if node.name not in self._monitors:
+            watch = WatchMonitor(node)
+            self._monitors[node.name] = (watch, LeaseMonitor(node)) if self.lease_s else (watch,)
+        return tuple(observation for monitor in self._monitors[node.name] for observation in monitor.poll())
 
     def unchecked(self) -> Mapping[str, str]:
-        reasons = monitors.unchecked(kept for of_node in self._kept.values() for kept in of_node)
-        return reasons if self.lease_s else {**reasons, KeptLease.check: "--opt lease_s=0 switches leases off"}
+        reasons = list_unchecked(monitor for of_node in self._monitors.values() for monitor in of_node)
+        return reasons if self.lease_s else {**reasons, LeaseMonitor.check: "--opt lease_s=0 switches leases off"}
 
     def transfer_leadership(self, leader: Node, to: Node) -> None:
         target = self.status(to)
@@ -294,7 +295,7 @@ class Etcd(System):
             if not refused or member.get("isLearner") or not self._learners[name]:
                 self._learners[name] = self._learners[name] or not refused
                 raise
-            # An earlier request without an answer was carried out.
+            # An earlier request without an answer took effect.
         del self._learners[name]
 
     def remove_member(self, through: Node, node: Node) -> None:
@@ -366,7 +367,7 @@ class Etcd(System):
         return at or int(answer["header"]["revision"]), digest
 
     def dump_log(self, node: Node) -> tuple[Mapping[str, Any], ...]:
-        """Return the entries of the write-ahead log, which `etcd_wal` reads on the node."""
+        """Return the entries of the write-ahead log, which `wal.py` reads on the node."""
         node.upload(Path(__file__).with_name("wal.py"), f"{node.install_dir}/etcd_wal.py")
         done = node.run([node.python, f"{node.install_dir}/etcd_wal.py", node.data_dir])
         if done.code:

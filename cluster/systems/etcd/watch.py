@@ -21,7 +21,7 @@ from capsize.history.operation import Reply, Value, freeze
 ALL_KEYS = "AA=="
 """As first key and as end of the range, this selects all keys."""
 KEPT = b"!capsize-lease/"
-"""The beginning of the keys of `etcd_kept`, which belong to no client. They sort before all JSON texts."""
+"""The beginning of the keys of `monitors.py`, which belong to no client. They sort before all JSON texts."""
 WAIT_S = 0.25
 """How long to wait for the first change."""
 MORE_S = 0.005

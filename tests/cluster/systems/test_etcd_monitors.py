@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.http_client import HttpStatusError
-from capsize.cluster.systems.etcd.monitors import KeptWatch, unchecked
+from capsize.cluster.systems.etcd.monitors import LeaseMonitor, WatchMonitor, list_unchecked
 from capsize.cluster.systems.etcd.watch import EtcdWatch
 
 
@@ -28,7 +29,7 @@ def change(revision: int, key: bytes = b"1", value: bytes = b"2") -> dict[str, A
     return {"events": [{"kv": {**texts, "mod_revision": str(revision)}}]}
 
 
-def watched(monkeypatch: pytest.MonkeyPatch, *steps: Mapping[str, Any] | Exception) -> KeptWatch:
+def watched(monkeypatch: pytest.MonkeyPatch, *steps: Mapping[str, Any] | Exception) -> WatchMonitor:
     """Return a kept watch that has got one of these messages or errors in each step."""
     waiting: list[Mapping[str, Any] | Exception] = []
 
@@ -40,7 +41,7 @@ def watched(monkeypatch: pytest.MonkeyPatch, *steps: Mapping[str, Any] | Excepti
 
     monkeypatch.setattr(EtcdWatch, "_begin", lambda *_: None)
     monkeypatch.setattr(EtcdWatch, "_message", message)
-    watch = KeptWatch(cast(Node, Nowhere()))
+    watch = WatchMonitor(cast(Node, Nowhere()))
     for step in steps:
         waiting.append(step)
         watch.step()
@@ -49,19 +50,37 @@ def watched(monkeypatch: pytest.MonkeyPatch, *steps: Mapping[str, Any] | Excepti
 
 def test_a_watch_goes_on_checking_after_keys_and_values_that_are_not_json(monkeypatch: pytest.MonkeyPatch) -> None:
     watch = watched(monkeypatch, change(2), change(3, b"locks/7/694d", b""), change(4, b"\xff", b"{}"), change(3))
-    assert watch.wrong == ["duplicate-event: A watch through n1 showed revision 3 again after revision 4."]
-    assert unchecked([watch]) == {}
+    assert watch.observations == ({"kind": "watch-jumped", "number": 1, "previous": 4, "revision": 3},)
+    assert list_unchecked([watch]) == {}
 
 
 def test_a_watch_that_no_node_ever_served_says_why(monkeypatch: pytest.MonkeyPatch) -> None:
     refused = watched(monkeypatch, HttpStatusError(401, "user name is empty"))
-    assert "user name is empty" in unchecked([refused])[KeptWatch.check]
-    assert unchecked([refused, watched(monkeypatch, change(2))]) == {}
+    assert "user name is empty" in list_unchecked([refused])[WatchMonitor.check]
+    assert list_unchecked([refused, watched(monkeypatch, change(2))]) == {}
 
 
 def test_a_watch_that_is_stuck_at_a_message_says_so_but_not_one_that_a_fault_cut_off(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    assert "KeyError" in unchecked([watched(monkeypatch, change(2), {"events": [{}]})])[KeptWatch.check]
-    assert unchecked([watched(monkeypatch, change(2), {"events": [{}]}, change(3))]) == {}
-    assert unchecked([watched(monkeypatch, change(2), ConnectionResetError())]) == {}
+    assert "KeyError" in list_unchecked([watched(monkeypatch, change(2), {"events": [{}]})])[WatchMonitor.check]
+    assert list_unchecked([watched(monkeypatch, change(2), {"events": [{}]}, change(3))]) == {}
+    assert list_unchecked([watched(monkeypatch, change(2), ConnectionResetError())]) == {}
+
+
+@pytest.mark.parametrize(("keys", "ended"), [([], True), ([{"key": "AA=="}], False)])
+def test_a_lease_has_ended_when_its_key_is_gone(keys: list[Any], ended: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers: dict[str, Any] = {
+        "lease/grant": {"ID": "255", "TTL": "2"},
+        "kv/put": {},
+        "lease/keepalive": {"result": {}},
+        "kv/range": {"kvs": keys},
+    }
+    times_s = iter((10.0, 10.5, 10.75))
+    monkeypatch.setattr(LeaseMonitor, "_ask", lambda self, path, body: answers[path])
+    monkeypatch.setattr("capsize.cluster.systems.etcd.monitors.time", SimpleNamespace(monotonic=lambda: next(times_s)))
+    lease = LeaseMonitor(cast(Node, Nowhere()))
+    lease.step()
+    lease.step()
+    observation = {"kind": "lease-ended", "number": 1, "lease": "ff", "ttl_s": 2.0, "after_s": 0.75}
+    assert (lease.error, lease.observations) == (None, (observation,) if ended else ())
