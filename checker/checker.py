@@ -1,6 +1,6 @@
 """Checkers of a history: functions, or classes with a name and a budget (docs/extending.md).
 
-A function takes the history and yields an `Anomaly` for everything wrong in it, the gravest first, or returns a whole
+A function takes the history and yields an `Anomaly` for each violation, the most severe first, or returns a whole
 `Verdict`. The first line of its docstring explains its anomalies to users; they need no registration anywhere.
 """
 
@@ -20,7 +20,7 @@ P = ParamSpec("P")
 
 
 class Checker(Protocol):
-    """Judges one history. Pure: no clock, no randomness, no I/O; out of budget is "unknown", never valid."""
+    """Checks one history. Pure: no clock, no randomness, no I/O; out of budget is "unknown", never valid."""
 
     @property
     def name(self) -> str:
@@ -28,7 +28,7 @@ class Checker(Protocol):
         ...
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        """Return the verdict on the axes that this checker judges."""
+        """Return the verdict on the axes that this checker checks."""
         ...
 
 
@@ -44,7 +44,7 @@ class FunctionChecker:
         return self.function.__name__
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge `history`.
+        """Check `history`.
 
         Raises TypeError if the function returns neither a verdict nor anomalies, and HistoryError with the file's name
         if it cannot read an answer in the history.
@@ -100,7 +100,7 @@ def as_checker(given: Any) -> Checker:
 def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool = False) -> Verdict:
     """Return the verdict of `checker`; "unknown" if it raises an exception.
 
-    With `refuses`, a CapsizeError is raised again: the checker cannot judge such a history.
+    With `refuses`, a CapsizeError is raised again: the checker cannot check such a history.
     """
     try:
         return checker.check(history, budget)
@@ -110,12 +110,12 @@ def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool
         return broken(checker.name, error)
 
 
-def guarded(judge: Callable[P, Verdict], *args: P.args, **kwargs: P.kwargs) -> Verdict:
-    """Return the verdict of a built-in function `judge_NAME`, which needs no budget; "unknown" if it raises."""
+def guarded(check: Callable[P, Verdict], *args: P.args, **kwargs: P.kwargs) -> Verdict:
+    """Return the verdict of a built-in function `check_NAME`, which needs no budget; "unknown" if it raises."""
     try:
-        return judge(*args, **kwargs)
+        return check(*args, **kwargs)
     except Exception as error:
-        return broken(judge.__name__.removeprefix("judge_"), error)
+        return broken(check.__name__.removeprefix("check_"), error)
 
 
 def safety_verdict(name: str, anomalies: Sequence[Anomaly], figures: Mapping[str, Any] | None = None) -> Verdict:

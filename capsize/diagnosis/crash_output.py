@@ -1,4 +1,4 @@
-"""Reads the last words of a core that died, so that crashes with different causes become different findings.
+"""Reads the crash output of a core that died, so that crashes with different causes become different findings.
 
 A stack is named by its innermost line, anything else by what the library wrote last. Line numbers are no part of a
 name: they change when the file is edited.
@@ -11,7 +11,7 @@ import signal
 from contextlib import suppress
 
 SHOWN = 1_500
-"""So many characters of the last words are shown."""
+"""This many characters of the crash output are shown."""
 PROCESS = re.compile(
     r"(The process (ended with exit code \d+|was ended by signal (?P<signal>\d+))|it did not answer within \S+ s)\. "
 )
@@ -77,7 +77,7 @@ def _of_go(message: str, stack: str) -> str:
 
 
 def shortened(words: str) -> str:
-    """Return the part of long last words that has the innermost line: of a process's stderr, that is the end."""
+    """Return the part of a long crash output that has the innermost line: of a process's stderr, that is the end."""
     lost = PROCESS.match(words)
     head = lost[0] if lost else ""
     if len(words) <= SHOWN:

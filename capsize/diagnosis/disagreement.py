@@ -23,7 +23,7 @@ class Applied(NamedTuple):
 
     at_us: int
     node: str
-    life: int
+    incarnation: int
     index: int  # type: ignore[assignment]  # hides tuple.index, which is not needed here
     term: int
     digest: str
@@ -41,7 +41,7 @@ class Leadership(NamedTuple):
 
     at_us: int
     node: str
-    life: int
+    incarnation: int
     term: int
 
 
@@ -90,7 +90,7 @@ def why_entries_differ(
 ) -> str:
     """Return how nodes could apply these different entries at one index; "" if that is not clear.
 
-    `elected` has the elections by leader and term, in a cluster of so many `nodes`; {} if its members changed.
+    `elected` has the elections by leader and term, in a cluster of this many `nodes`; {} if its members changed.
     """
     log = [Applied._make(fields) for fields in reports.applied]
     there = [one for one in log if one.index == index]
@@ -120,7 +120,7 @@ def why_entries_differ(
 def _led_twice(reports: Reports, term: int) -> str:
     """Explain two entries of one term by a leader that was elected again in its term."""
     leaders = [one for one in reports.led if one.term == term]
-    if len({one.node for one in leaders}) != 1 or len({one.life for one in leaders}) == 1:
+    if len({one.node for one in leaders}) != 1 or len({one.incarnation for one in leaders}) == 1:
         return ""
     first, last = leaders[0], leaders[-1]
     lost = [loss for loss in reports.lost if loss.node == first.node and first.at_us < loss.at_us < last.at_us]
@@ -166,7 +166,7 @@ def _missing(
 ) -> str:
     """Say why a leader could be elected without an entry that nodes `had` applied; "" if that is not clear.
 
-    It had `heard` from these nodes, and `needed` the votes of so many.
+    It had `heard` from these nodes, and `needed` the votes of this many.
     """
     first = min(had.values())
     lost = {loss.node: loss for loss in reports.lost if loss.at_us < leader.at_us and _took(loss, first, had, reports)}
@@ -199,7 +199,11 @@ def _took(loss: Loss, first: Applied, had: Mapping[str, Applied], reports: Repor
 
 def _is_outdated(log: Sequence[Applied], leader: Leadership, entry: Applied) -> bool:
     """Return whether a new leader's log was certainly older than any with this entry."""
-    its = (one for one in log if (one.node, one.life) == (leader.node, leader.life) and one.during <= leader.term)
+    its = (
+        one
+        for one in log
+        if (one.node, one.incarnation) == (leader.node, leader.incarnation) and one.during <= leader.term
+    )
     terms = {one.index: one.term for one in its}
     last = min((index for index, term in terms.items() if term == leader.term), default=0) - 1
     return last == 0 or (last in terms and (terms[last], last) < (entry.term, entry.index))

@@ -1,6 +1,6 @@
 """The verdict of a checker: valid, invalid or unknown on four axes, with the anomalies it found.
 
-`safety`    no committed write was lost, no read was stale, no rule of Raft was broken
+`safety`    no committed write was lost, no read was stale, no invariant of Raft was violated
 `liveness`  the system answered again in time after all faults were healed
 `coverage`  the run proves something: operations succeeded, faults landed, reads saw writes
 `harness`   capsize itself worked: clients, nemesis, collection of logs
@@ -146,7 +146,7 @@ class Anomaly:
 class Verdict:
     """The verdict of one checker, or of several merged.
 
-    `axes` has only the axes that the checker judges. `figures` are JSON values: operations judged, the engine of each
+    `axes` has only the axes that the checker checks. `figures` are JSON values: operations checked, the engine of each
     key, steps, bytes, latency …
 
     Checkers leave `cause` and `diagnosis` empty, and `merge` drops them. `capsize.diagnosis` fills them in the final
@@ -313,9 +313,9 @@ def most_severe_code(codes: Collection[int], planned: int = 1) -> int:
     >>> [most_severe_code(codes) for codes in ([0, 2, 1], [0, 255, 2], [0, 0])], most_severe_code([0, 0], 5)
     ([1, 255, 0], 2)
     """
-    for grave in (1, 255, 254, 2):
-        if grave in codes:
-            return grave
+    for code in (1, 255, 254, 2):
+        if code in codes:
+            return code
     return 0 if len(codes) >= planned else 2
 
 
@@ -325,7 +325,7 @@ def word_of(valid: object) -> str:
 
 
 def merge(name: str, verdicts: Iterable[Verdict]) -> Verdict:
-    """Merge verdicts: each axis gets its gravest result, anomalies are joined, figures are kept by checker."""
+    """Merge verdicts: each axis gets its most severe result, anomalies are joined, figures are kept by checker."""
     parts = list(verdicts)
     axes: dict[Axis, Finding] = {}
     for axis in Axis:

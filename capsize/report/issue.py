@@ -34,7 +34,7 @@ def write_issue(folder: Path) -> None:
     if stored.verdict.valid is not False:
         (folder / store.ISSUE).unlink(missing_ok=True)
         return
-    config = RunConfig.from_json(stored.facts.child("config")) if _was_carried_out(stored.facts) else None
+    config = RunConfig.from_json(stored.facts.child("config")) if _ran_on_real_nodes(stored.facts) else None
     needed = _own_files(config, stored.facts.child("client").text("command")) if config else {}
     store.write_text(folder / store.ISSUE, issue_text(stored, files_in(folder), needed))
 
@@ -58,7 +58,7 @@ def issue_of_page(stored: StoredRun, files: Files) -> str:
 def issue_text(stored: StoredRun, files: Files, needed: Mapping[str, str] | None = None) -> str:
     """Return the issue about a run, a simulated run or a checked history; `needed` are the user's files, by name."""
     run, config = stored.facts, stored.facts.child("config")
-    if not _was_carried_out(run):
+    if not _ran_on_real_nodes(run):
         system = visible(config.text("system") or Path(config.text("history")).name or "A history", 200)
         command = command_line(run.get("repeat") or run.get("argv"))
         return "\n".join([*_problems(system, stored), *to_repeat(command), *where(system, run)]) + "\n"
@@ -73,7 +73,7 @@ def issue_text(stored: StoredRun, files: Files, needed: Mapping[str, str] | None
     return "\n".join([*_problems(system, stored), *repeat, *where(system, run)]) + "\n"
 
 
-def _was_carried_out(run: JsonObject) -> bool:
+def _ran_on_real_nodes(run: JsonObject) -> bool:
     """Return whether `capsize run` repeats the run: it is neither simulated nor only a history."""
     config = run.child("config")
     return bool(config) and "history" not in config and run.child("backend").get("name") != "simulator"
@@ -182,7 +182,7 @@ def to_repeat(command: str, *, file: str = "", text: str = "", others: Mapping[s
 
 
 def where(system: str, run: JsonObject) -> list[str]:
-    """Return the section with the versions, and the place of the run whose run.json is given."""
+    """Return the section with the versions, and the backend of the run whose run.json is given."""
     commit = f" ({run['commit']})" if run.get("commit") else ""
     only_checked = "history" in run.child("config")
     did = "checked the history" if only_checked else "started the servers, the clients and the faults"

@@ -1,4 +1,4 @@
-"""The result of one run or one judged history, for JUnit files and CI summaries."""
+"""The result of one run or one checked history, for JUnit files and CI summaries."""
 
 from __future__ import annotations
 
@@ -46,6 +46,6 @@ class Result:
         return visible(anomaly_line(story.order[0], story.sentence) + (f" (and {others} more)" if others else ""), 600)
 
     def reasons(self) -> list[str]:
-        """Return all problems in lines, the gravest first."""
+        """Return all problems in lines, the most severe first."""
         lines = [self.error] if self.verdict is None else problems(self.verdict, in_full=MAX_EXPLAINED, rest="")
         return [visible(line, 2000) for line in lines]

@@ -45,12 +45,12 @@ class StoredRun:
         """Return the run that has these files; `where` stands before their names in `problems`."""
         problems: list[str] = []
         facts = JsonObject.of(read_stored(files, RUN, problems, where))
-        judged = read_stored(files, VERDICT, problems, where, optional=True)
-        word = word_of(JsonObject.of(judged).get("valid"))
-        if judged is not None and not word:
+        data = read_stored(files, VERDICT, problems, where, optional=True)
+        word = word_of(JsonObject.of(data).get("valid"))
+        if data is not None and not word:
             problems.append(f"{where}{VERDICT} does not say whether the run is valid")
         try:
-            return cls(facts, Verdict.from_json(judged), word, tuple(problems))
+            return cls(facts, Verdict.from_json(data), word, tuple(problems))
         except RecursionError:
             return cls(facts, Verdict("", {}), word, (*problems, f"{where}{VERDICT} has values nested too deeply"))
 

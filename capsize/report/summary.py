@@ -11,7 +11,7 @@ from capsize.report.result import Result
 from capsize.text.formatting import visible
 
 SIGNS = {"invalid": "❌", "error": "🛑", "unknown": "⚠️", "ignored": "☑️", "valid": "✅"}
-"""The gravest first."""
+"""The most severe first."""
 MAX_ROWS = 200
 MAX_CHARACTERS = 400_000
 """GitHub shows at most 1 MiB for each step."""
@@ -22,8 +22,8 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
     """Return the summary, with `note` at its end. Markup in texts of the system under test is escaped."""
     words = Counter(result.word for result in results)
     counted = ", ".join(f"{words[word]} {word}" for word in SIGNS if words[word])
-    gravest = next((word for word in SIGNS if words[word]), "unknown")
-    lines = [f"## {SIGNS[gravest]} {plain(title)}: {counted or 'no run was judged'}", ""]
+    worst = next((word for word in SIGNS if words[word]), "unknown")
+    lines = [f"## {SIGNS[worst]} {plain(title)}: {counted or 'no run was judged'}", ""]
     columns = list(dict.fromkeys(word for result in results for word, _ in result.facts))
     lines += ["| | " + " | ".join([plain(word) for word in ("run", *columns)]) + " | first problem |"]
     lines += ["|---" * (len(columns) + 3) + "|"]

@@ -3,7 +3,7 @@
     reported-corruption   a node logged that its data and its log contradict each other
 
 A server that notices this usually fetches everything from its peers again, so clients seldom see it. The adapter names
-the lines (`System.alarms`). Nothing is judged if a fault damaged data, or lost what the system had not synced.
+the lines (`System.alarms`). Nothing is checked if a fault damaged data, or lost what the system had not synced.
 """
 
 from __future__ import annotations

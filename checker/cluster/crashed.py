@@ -2,7 +2,7 @@
 
     crashed   a process ended with an error, or by a signal of its own, although no active fault may end a process
 
-Nodes with the same last words are one anomaly. These ends accuse no server: a fault that may end the process was active
+Nodes with the same crash output are one anomaly. These ends prove no bug: a fault that may end the process was active
 on it (its disk was full, it was removed from the members); a signal came from outside (SIGKILL: from the kernel because
 memory ran out, or from a person); its host lacked a resource; or it exited with code 0, as if it had been asked to.
 """
@@ -40,7 +40,7 @@ VARIABLE = re.compile(r"0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+", re.I)
 
 
 def check_crashes(history: History) -> Verdict:
-    """Judge the `crash` lines of a recording; without any, the verdict has no axes."""
+    """Check the `crash` lines of a recording; without any, the verdict has no axes."""
     timeline = Timeline.of(history)
     crashes, faults = timeline.lines("crash"), timeline.intended()
     alike: dict[str, list[Line]] = {}
@@ -59,7 +59,7 @@ def check_crashes(history: History) -> Verdict:
 
 
 def signature(words: str) -> str:
-    """Return the last words without the parts that differ between crashes with the same cause.
+    """Return the crash output without the parts that differ between crashes with the same cause.
 
     >>> signature("BUG: revision 4286 not locked at 0x7f3a")
     'BUG: revision # not locked at #'

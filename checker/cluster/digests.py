@@ -37,7 +37,7 @@ class ReplicaDigests:
     name = NAME
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge the last `replicas` line."""
+        """Check the last `replicas` line."""
         del budget
         timeline = Timeline.of(history)
         lines = timeline.lines(NAME)

@@ -72,7 +72,7 @@ class Synced:
 
 
 def check_durability(history: History, disks: Mapping[str, Synced], *, promised: bool) -> Verdict:
-    """Judge the acknowledged writes; `promised`: the system claims that they are on a majority's disks."""
+    """Check the acknowledged writes; `promised`: the system claims that they are on a majority's disks."""
     writes = [op for op in history if op.outcome == "ok" and op.return_ns is not None and changes(op)]
     if not writes or not disks:
         return Verdict(NAME, {})
@@ -119,7 +119,7 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
 
 
 def check_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Synced], origin_ns: int) -> Verdict:
-    """Judge the votes whose sending and receipt the traces show. All disks and nodes must share one clock.
+    """Check the votes whose sending and receipt the traces show. All disks and nodes must share one clock.
 
     A vote is sent after its event `send`, which may come before the vote is written. `origin_ns` is the start of the
     run on the traces' clock.
@@ -129,17 +129,17 @@ def check_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Sync
     for event in (event for trace in traces for event in trace if event.msg.get("type") == "RVR"):
         if event.msg.get("granted") and event.msg.get("id") is not None and event.mono:
             (votes if event.ev == "send" else receipts)[event.msg["id"]] = event
-    judged = 0
+    checked = 0
     early: list[tuple[TraceEvent, TraceEvent]] = []
     for vote, receipt in ((vote, receipts[name]) for name, vote in votes.items() if name in receipts):
         disk, got_ns = disks.get(vote.node), receipt.mono - origin_ns + INACCURATE_NS
         if disk is None or not len(disk.at_ns) or disk.at_ns[-1] < got_ns:  # its log may have ended before
             continue
-        judged += 1
+        checked += 1
         voted_ns = vote.mono - origin_ns - INACCURATE_NS
         if not disk.since(np.array([voted_ns]), np.array([got_ns]))[0]:
             early.append((vote, receipt))
-    figures = {"votes": judged, "before_durable": len(early)}
+    figures = {"votes": checked, "before_durable": len(early)}
     if not early:
         return Verdict(VOTES, {}, figures=figures)
     vote, receipt = min(early, key=lambda pair: pair[0].mono)
@@ -147,7 +147,7 @@ def check_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Sync
     because = (
         f"{voter} voted for {candidate} in term {term} at {at(vote.mono - origin_ns)}, and {candidate} had the vote at "
         f"{at(receipt.mono - origin_ns)}, but {voter} had synced nothing in between.",
-        f"The same holds for {len(early)} of {judged} votes. After a power failure, such a node can vote again in the "
+        f"The same holds for {len(early)} of {checked} votes. After a power failure, such a node can vote again in the "
         "same term, for another leader (Raft paper, Figure 2: votedFor is on stable storage).",
     )
     voters = sorted({vote.node for vote, _ in early})

@@ -1,4 +1,4 @@
-"""Judges whether a run proved anything, from its history alone, on three axes:
+"""Checks whether a run proved anything, from its history alone, on three axes:
 
 `coverage`  operations succeeded, every kind of fault landed, reads saw writes, every key was read on every node at last
 `liveness`  the system answered again, within its bound, after all faults were healed

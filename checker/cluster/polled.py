@@ -60,33 +60,35 @@ class PolledState:
     name = NAME
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge the `status` lines of a recording. Cost: linear in them."""
+        """Check the `status` lines of a recording. Cost: linear in them."""
         del budget
         timeline = Timeline.of(history)
         polls = timeline.statuses
         if not polls:
             return Verdict(NAME, {}, figures={"polls": 0})
         faults = timeline.intended()
-        judge = _Judge(faults, timeline, Leaders(history, polls)).process_all(polls)
+        checker = _PollChecker(faults, timeline, Leaders(history, polls)).process_all(polls)
         if any(fault.does is None for fault in faults):
             harmless = [replace(fault, does=fault.does or frozenset()) for fault in faults]
-            for which, anomaly in _Judge(harmless, timeline, judge.took_writes).process_all(polls).anomalies.items():
+            for which, anomaly in (
+                _PollChecker(harmless, timeline, checker.took_writes).process_all(polls).anomalies.items()
+            ):
                 word = f"{anomaly.name}, unless it was caused by a fault whose effects are not recorded"
-                judge.unproven.setdefault(which, f"{word}: {anomaly.because[0]}")
+                checker.unproven.setdefault(which, f"{word}: {anomaly.because[0]}")
         told: dict[tuple[str, str], Anomaly] = {}
         for status in polls:
             if status.line.get("wrong"):
                 anomaly = _told(status)
                 told.setdefault((status.node, anomaly.name), anomaly)
-        anomalies = (*judge.anomalies.values(), *told.values())
+        anomalies = (*checker.anomalies.values(), *told.values())
         figures = {
             "polls": len(polls),
-            "terms_led": len(judge.leaders),
+            "terms_led": len(checker.leaders),
             "highest_term": max((status.term for status in polls if status.term is not None), default=None),
-            "terms_lower_after_restart": judge.lower,
+            "terms_lower_after_restart": checker.lower,
         }
-        if judge.unproven and not anomalies:
-            return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(judge.unproven.values()))}, figures=figures)
+        if checker.unproven and not anomalies:
+            return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(checker.unproven.values()))}, figures=figures)
         return safety_verdict(NAME, anomalies, figures)
 
 
@@ -110,7 +112,7 @@ class Leaders:
         return [(op.node, op.call_ns, op.return_ns or 0) for op in rows if op.value is not None]
 
 
-class _Judge:
+class _PollChecker:
     def __init__(self, faults: Sequence[ActiveFault], timeline: Timeline, leaders: Leaders) -> None:
         self.faults = faults
         self.timeline = timeline
@@ -124,7 +126,7 @@ class _Judge:
         self.lower = 0
         self.anomalies: dict[tuple[str, str], Anomaly] = {}
 
-    def process_all(self, polls: Iterable[Status]) -> _Judge:
+    def process_all(self, polls: Iterable[Status]) -> _PollChecker:
         """Process all polls in order; return self."""
         for status in polls:
             self.process(status)

@@ -27,7 +27,7 @@ MIN_REFUSED_S = 10.0
 
 
 def check_readmission(history: History) -> Verdict:
-    """Judge the `member-refused` lines of a recording; without any, the verdict has no axes."""
+    """Check the `member-refused` lines of a recording; without any, the verdict has no axes."""
     timeline = Timeline.of(history)
     lines = refusals(timeline)
     if not lines:

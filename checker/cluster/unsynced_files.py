@@ -3,7 +3,7 @@
     promised-before-durable   such a file stayed unsynced for seconds, while the node went on
 
 This needs no power failure: capsize's own disk notes files that stay unsynced, and the adapter names those that matter
-(`System.synced_files`). A change from shortly before a restart accuses no node: the old process could not sync it.
+(`System.synced_files`). A change from shortly before a restart proves nothing: the old process could not sync it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Unsynced:
 
 
 def check_synced_files(history: History, unsynced: Sequence[Unsynced], must: Mapping[str, str]) -> Verdict:
-    """Judge the files that the adapter has named; `must`: pattern for their paths -> what they hold."""
+    """Check the files that the adapter has named; `must`: pattern for their paths -> what they hold."""
     timeline = Timeline.of(history)
     faults = timeline.intended()
 

@@ -80,9 +80,9 @@ def _indices(history: History, keys: Iterable[Value], *, placed: bool) -> set[in
     if not history.has_evidence("log_index"):
         return set()
     parts = [history if key is None else history.only(key) for key in keys]
-    indices = {place[0] for part in parts for op in part if (place := place_of(op)) is not None}
+    indices = {position[0] for part in parts for op in part if (position := place_of(op)) is not None}
     if not placed:
-        named = (place[0] for op in history if (place := place_of(op)) is not None)
+        named = (position[0] for op in history if (position := place_of(op)) is not None)
         indices.update(islice(named, 2 * MAX_PLACED))
     return indices
 
@@ -99,16 +99,16 @@ class Fate(NamedTuple):
 
 def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
     """Return the fate of an acknowledged change until `until_ns` or the end, in up to four sentences."""
-    place, acknowledged_ns = place_of(op), op.return_ns
-    if context.placed is None or place is None or acknowledged_ns is None:
+    position, acknowledged_ns = place_of(op), op.return_ns
+    if context.placed is None or position is None or acknowledged_ns is None:
         return Fate()
-    index, term = place
+    index, term = position
     origin, slack = context.placed
-    digest = _digest(place, str(op.meta.get("served_by") or op.node), origin + acknowledged_ns + slack, context)
+    digest = _digest(position, str(op.meta.get("served_by") or op.node), origin + acknowledged_ns + slack, context)
 
     def is_its(entry: Entry) -> bool:
-        """Two leaders of one term can write different entries at one place."""
-        return (entry.index, entry.term) == place and (None in (digest, entry.digest) or entry.digest == digest)
+        """Two leaders of one term can write different entries at one position."""
+        return (entry.index, entry.term) == position and (None in (digest, entry.digest) or entry.digest == digest)
 
     had: dict[str, int] = {}
     has: set[str] = set()
@@ -161,10 +161,10 @@ def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
     return Fate(sentences, gone=bool(lost and other) and not has, truncations=truncations[:MAX_LOST])
 
 
-def _digest(place: tuple[int, int], server: str, until_ns: int, context: Context) -> str | None:
-    """Return the hash of the entry that `server` last had at `place`, until this time of the traces' clock."""
+def _digest(position: tuple[int, int], server: str, until_ns: int, context: Context) -> str | None:
+    """Return the hash of the entry that `server` last had at `position`, until this time of the traces' clock."""
     its = (event for event in reversed(context.events) if event.node == server and event.mono <= until_ns)
-    return next((entry.digest for event in its for entry in event.entries() if entry[:2] == place), None)
+    return next((entry.digest for event in its for entry in event.entries() if entry[:2] == position), None)
 
 
 MAX_LOST = 5

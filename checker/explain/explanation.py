@@ -34,7 +34,7 @@ SEVERITY = (
     "duplicate-token", "duplicate-element", "double-increment", "dequeued-twice", "diverged-reads", "fractured-read",
     "dirty-read", "garbage-read", "future-read", "out-of-order", "stale-read",
 )  # fmt: skip
-"""Names, the gravest first."""
+"""Names, the most severe first."""
 
 
 def _at_key(key: Value) -> str:
@@ -65,10 +65,10 @@ def explained(
     left = 4 * STEPS
     pairs: list[tuple[Anomaly, Anomaly]] = []
     for number, old in enumerate(verdict.anomalies):
-        allowance = SearchBudget(left // 4)
-        new = explain(old, history, model, context, roles, allowance) if number < MAX_EXPLAINED else old
+        budget = SearchBudget(left // 4)
+        new = explain(old, history, model, context, roles, budget) if number < MAX_EXPLAINED else old
         pairs.append((old, new))
-        left -= left // 4 - max(0, allowance.left)
+        left -= left // 4 - max(0, budget.left)
     pairs.sort(key=lambda pair: SEVERITY.index(pair[1].name) if pair[1].name in SEVERITY else len(SEVERITY))
     axes = dict(verdict.axes)
     safety = axes.get(Axis.SAFETY)
@@ -86,12 +86,12 @@ def explain(
     model: Model[Any],
     context: Context | None = None,
     roles: RoleHistory | None = None,
-    allowance: SearchBudget | None = None,
+    budget: SearchBudget | None = None,
 ) -> Anomaly:
     """Return `anomaly` with its smallest proven witness, its name and its argument; unchanged if none is proven.
 
-    If `allowance` runs out, the smallest witness so far counts, and a sentence says that a smaller one may exist.
-    Cost: linear passes over the operations of its key, and the steps of `allowance`.
+    If `budget` runs out, the smallest witness so far counts, and a sentence says that a smaller one may exist.
+    Cost: linear passes over the operations of its key, and the steps of `budget`.
     """
     if anomaly.name != NOT_LINEARIZABLE or not anomaly.operations:
         return anomaly
@@ -101,8 +101,8 @@ def explain(
     numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}
     until = _until(anomaly, everything, numbers)
     case = Case(anomaly.key, (), everything, numbers, context or Context.of(history), timed=history.timed, until=until)
-    allowance = allowance or SearchBudget(STEPS)
-    proof = smallest_proof(case, model, allowance)
+    budget = budget or SearchBudget(STEPS)
+    proof = smallest_proof(case, model, budget)
     if proof is None:
         return anomaly
     shown = {op.identity: op for op in (*proof.beside, *(item.shown for item in proof.items))}
@@ -116,7 +116,7 @@ def explain(
     elif proof.either_read:
         because = [f"{because[0][:-1]}, so one of the two reads is stale.", *because[1:]]
     sentences = because + known + _faults(case, witness)
-    if allowance.left <= 0 and len(proof.items) > 2:
+    if budget.left <= 0 and len(proof.items) > 2:
         sentences.append("Fewer operations may be enough: the search for them ran out of its budget.")
     details = {
         **anomaly.details,

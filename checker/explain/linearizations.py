@@ -27,9 +27,9 @@ MAX_TRIED = 60_000
 
 @dataclass(frozen=True, slots=True)
 class PartialLinearization:
-    """Operations in an order that the model allows, by their places in the witness, with the state after each of them.
+    """Operations in an order that the model allows, by their positions in the witness, with the state after each.
 
-    `refused` are the operations that would be next: (place, why it is impossible). One with an unknown outcome is
+    `refused` are the operations that would be next: (position, why it is impossible). One with an unknown outcome is
     never among them: it need not take effect at all.
     """
 
@@ -59,24 +59,24 @@ def partial_linearizations(operations: Sequence[Operation], model: Model[Any]) -
     """Return how far `operations` can be ordered; None if completely, or if they are too many or accumulate."""
     if not 0 < len(operations) <= MAX_OPERATIONS or any(op.f in ACCUMULATE for op in operations):
         return None
-    judged, as_writes = list(operations), list[int]()
-    for place, op in enumerate(operations):  # the witness may lack the write of the compared value
+    checked, as_writes = list(operations), list[int]()
+    for position, op in enumerate(operations):  # the witness may lack the write of the compared value
         if op.f == "cas" and op.outcome == "ok" and op.result is not False and model.name in PLAIN_WRITES:
-            tried = [*judged[:place], as_write(op, model), *judged[place + 1 :]]
+            tried = [*checked[:position], as_write(op, model), *checked[position + 1 :]]
             if _Ordering(tried, model).run() is not None:
-                judged, as_writes = tried, [*as_writes, place]
-    orders = _Ordering(judged, model).run()
+                checked, as_writes = tried, [*as_writes, position]
+    orders = _Ordering(checked, model).run()
     return None if orders is None else replace(orders, as_writes=tuple(as_writes))
 
 
 _End = tuple[tuple[int, ...], tuple[Any, ...], tuple[tuple[int, str], ...]]
-"""The end of an order: its places, the state after each of them, and the operations that are impossible next."""
+"""The end of an order: its positions, the state after each of them, and the operations that are impossible next."""
 
 
 class _Ordering:
     def __init__(self, operations: Sequence[Operation], model: Model[Any]) -> None:
         self.operations, self.model = operations, model
-        self.must = sum(1 << place for place, op in enumerate(operations) if op.ret is not None and _happened(op))
+        self.must = sum(1 << position for position, op in enumerate(operations) if op.ret is not None and _happened(op))
         self.best: dict[int, _End] = {}
         self.ending_at: dict[int, _End] = {}  # the longest order after which only this operation could come
         self.first: _End | None = None
@@ -93,39 +93,41 @@ class _Ordering:
                 return None
             refused: list[tuple[int, str]] = []
             went_on = False
-            for place in self._next(done):
+            for position in self._next(done):
                 self.steps += 1
-                following = self.model.step(state, self.operations[place])
+                following = self.model.step(state, self.operations[position])
                 if isinstance(following, Inconsistent):
-                    refused += [(place, following.reason)] * (self.must >> place & 1)
+                    refused += [(position, following.reason)] if self.must >> position & 1 else []
                     continue
                 went_on = True
-                if (done | 1 << place, following) not in seen:
-                    seen.add((done | 1 << place, following))
-                    waiting.append((done | 1 << place, following, (*order, place), (*states, following)))
+                if (done | 1 << position, following) not in seen:
+                    seen.add((done | 1 << position, following))
+                    waiting.append((done | 1 << position, following, (*order, position), (*states, following)))
             if not went_on:
                 self._keep(order, states, tuple(refused))
         return self._orders(start, complete=not waiting)
 
     def _next(self, done: int) -> list[int]:
-        left = [place for place, op in enumerate(self.operations) if not done >> place & 1 and _happened(op)]
-        first = min((ret for place in left if (ret := self.operations[place].ret) is not None), default=None)
-        return [place for place in left if first is None or self.operations[place].call <= first]
+        left = [position for position, op in enumerate(self.operations) if not done >> position & 1 and _happened(op)]
+        first = min((ret for position in left if (ret := self.operations[position].ret) is not None), default=None)
+        return [position for position in left if first is None or self.operations[position].call <= first]
 
     def _keep(self, order: tuple[int, ...], states: tuple[Any, ...], refused: tuple[tuple[int, str], ...]) -> None:
-        for place in order or (-1,):
-            if place not in self.best or len(order) > len(self.best[place][0]):
-                self.best[place] = (order, states, refused)
+        for position in order or (-1,):
+            if position not in self.best or len(order) > len(self.best[position][0]):
+                self.best[position] = (order, states, refused)
         if len(refused) == 1:
-            place = refused[0][0]
-            if place not in self.ending_at or len(order) > len(self.ending_at[place][0]):
-                self.ending_at[place] = (order, states, refused)
+            position = refused[0][0]
+            if position not in self.ending_at or len(order) > len(self.ending_at[position][0]):
+                self.ending_at[position] = (order, states, refused)
         if self.first is None or self._rank(order) > self._rank(self.first[0]):
             self.first = (order, states, refused)
 
     def _rank(self, order: tuple[int, ...]) -> tuple[int, int]:
         """Return the rank of an order: agreement with the log indices of the answers, then length."""
-        indices = [index for place in order if isinstance(index := self.operations[place].meta.get("log_index"), int)]
+        indices = [
+            index for position in order if isinstance(index := self.operations[position].meta.get("log_index"), int)
+        ]
         return -sum(later < index for index, later in combinations(indices, 2)), len(order)
 
     def _orders(self, start: Any, *, complete: bool) -> PartialLinearizations | None:
@@ -138,12 +140,12 @@ class _Ordering:
             PartialLinearization(order, tuple(map(self.model.describe_state, states[order])), refused)
             for order, refused in kinds
         )
-        place_of = {(order, refused): number for number, (order, refused) in enumerate(kinds)}
+        position_of = {(order, refused): number for number, (order, refused) in enumerate(kinds)}
         of = tuple(
-            place_of[self.best[place][0], self.best[place][2]] if place in self.best else -1
-            for place in range(len(self.operations))
+            position_of[self.best[position][0], self.best[position][2]] if position in self.best else -1
+            for position in range(len(self.operations))
         )
-        longest = place_of[self.first[0], self.first[2]]
+        longest = position_of[self.first[0], self.first[2]]
         return PartialLinearizations(each, of, longest, self.model.describe_state(start), complete=complete)
 
 

@@ -35,35 +35,35 @@ MAX_SOURCES, MAX_SHOWN = 6, 12
 """Appends shown beside a proof for one value that they made; operations shown at most with such additions."""
 
 
-def smallest_proof(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
+def smallest_proof(case: Case, model: Model[Any], budget: SearchBudget) -> Match | None:
     """Return a recognised pattern if it is small; else the smaller one of that pattern and of the reduced history."""
-    pattern = _recognised(case, model, allowance)
+    pattern = _recognised(case, model, budget)
     if pattern is not None and len(pattern.items) <= MAX_SHOWN:
         return pattern
-    proof = _in_registers(case, model, allowance) or _narrowed(case, model, allowance)
+    proof = _in_registers(case, model, budget) or _narrowed(case, model, budget)
     return min(
         (match for match in (pattern, proof) if match is not None), key=lambda match: len(match.items), default=None
     )
 
 
-def _recognised(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
+def _recognised(case: Case, model: Model[Any], budget: SearchBudget) -> Match | None:
     """Return the first pattern of the whole key whose operations the oracle finds impossible."""
     # Reads, writes and compare-and-sets fit no other patterns: their modules need not be loaded.
     for pattern in PATTERNS[:1] if reads_and_writes_only(case.happened, model) else PATTERNS:
         match = pattern(case, model)
-        if match is not None and allowance.confirmed([item.judged for item in match.items], match.judge):
+        if match is not None and budget.confirmed([item.checked for item in match.items], match.model):
             return match
     return None
 
 
-def _in_registers(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
+def _in_registers(case: Case, model: Model[Any], budget: SearchBudget) -> Match | None:
     """Return the smallest proof as registers, explained by a pattern of registers if one fits."""
     from capsize.checker.explain.anomalies import register_patterns, transition_patterns
     from capsize.checker.explain.minimize.registers import shrunk
 
-    proof = shrunk(case.happened, model, case.until, allowance)
-    # Each operation as it was claims more than what was judged of it, so these are impossible, too.
-    if proof is None or not allowance.confirmed([item.shown for item in proof], model):
+    proof = shrunk(case.happened, model, case.until, budget)
+    # Each operation as it was claims more than what was checked of it, so these are impossible, too.
+    if proof is None or not budget.confirmed([item.shown for item in proof], model):
         return None
     case = replace(case, proof=proof)
     is_register = reads_and_writes_only(case.everything, model)
@@ -71,21 +71,21 @@ def _in_registers(case: Case, model: Model[Any], allowance: SearchBudget) -> Mat
         return match
     shown = [item.shown for item in proof][-MAX_STEPS:]  # the patterns compare every pair with all writes
     match = transition_patterns.find(case, model, shown)
-    if match is not None and allowance.confirmed([item.judged for item in match.items], match.judge):
+    if match is not None and budget.confirmed([item.checked for item in match.items], match.model):
         return match
-    return _without_pattern(case, model, _writers_of(case, model, allowance), is_register=is_register)
+    return _without_pattern(case, model, _writers_of(case, model, budget), is_register=is_register)
 
 
-def _narrowed(case: Case, model: Model[Any], allowance: SearchBudget) -> Match | None:
+def _narrowed(case: Case, model: Model[Any], budget: SearchBudget) -> Match | None:
     """Return the proof by rules that hold for any model; for a queue or a list it keeps only a few values."""
     from capsize.checker.explain.minimize.generic import CONTAINERS, narrowed
 
-    proof = narrowed(case.happened, model, case.until, allowance)
+    proof = narrowed(case.happened, model, case.until, budget)
     if proof is None:
         return None
     sentences: list[str] = []
     if type(model) in CONTAINERS:
-        end = max(item.judged.ret or 0 for item in proof)
+        end = max(item.checked.ret or 0 for item in proof)
         puts = [op for op in case.happened if op.f in ("append", "enqueue") and op.call <= end]
         shown = {item.shown.identity for item in proof}
         values = {plain(op.value): op.value for op in puts if op.identity in shown}
@@ -100,7 +100,7 @@ def _narrowed(case: Case, model: Model[Any], allowance: SearchBudget) -> Match |
     return case.match(NOT_LINEARIZABLE, _no_order(len(proof)), (proof, model), *sentences)
 
 
-def _writers_of(case: Case, model: Model[Any], allowance: SearchBudget) -> list[Operation]:
+def _writers_of(case: Case, model: Model[Any], budget: SearchBudget) -> list[Operation]:
     """Return the last write before each read of the proof whose value no operation of the proof wrote."""
     if model.name not in PLAIN_WRITES:
         return []
@@ -114,7 +114,7 @@ def _writers_of(case: Case, model: Model[Any], allowance: SearchBudget) -> list[
             elif not any(_brought(other, value) for other in (*shown, *writers) if other is not op):
                 writers += sources[-1:]
     writers = writers[-max(0, MAX_SHOWN - len(shown)) :] if len(shown) < MAX_SHOWN else []
-    return writers if allowance.confirmed([*shown, *writers], model) else []
+    return writers if budget.confirmed([*shown, *writers], model) else []
 
 
 def _brought(op: Operation, value: Value) -> bool:
@@ -133,9 +133,9 @@ def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *,
     If only plain writes, and operations that never returned, wrote the values that were found, then "no order" means
     that in each order a client finds a value that had been replaced.
     """
-    judged = [item.judged for item in case.proof]
-    name, summary = NOT_LINEARIZABLE, _no_order(len(judged))
-    if is_register and not any(observed(op) and written(op) and op.ret is not None for op in judged):
+    checked = [item.checked for item in case.proof]
+    name, summary = NOT_LINEARIZABLE, _no_order(len(checked))
+    if is_register and not any(observed(op) and written(op) and op.ret is not None for op in checked):
         name = "stale-read"
         summary = "Whatever the order of these operations, a client read a value that had been replaced."
     reads = [item.shown for item in case.proof if item.shown.f in READS]

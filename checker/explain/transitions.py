@@ -85,7 +85,7 @@ class Registers(Model[tuple[int, ...]]):
         return self._start
 
     def step(self, state: tuple[int, ...], op: Operation) -> tuple[int, ...] | Inconsistent:
-        """Check every precondition, then carry out every write."""
+        """Check every precondition, then apply every write."""
         assert isinstance(op.value, int)
         preconditions, writes = self._compiled[op.value]
         registers = list(state)
@@ -136,7 +136,7 @@ class Registers(Model[tuple[int, ...]]):
         return code
 
 
-def judged_as_transitions(
+def with_transitions(
     operations: Sequence[Operation], transitions: Sequence[Transition], initial: Value, *, known: bool = True
 ) -> tuple[list[Operation], Registers]:
     """Return the operations for the model of their registers, and that model; equal transitions share a number."""
@@ -151,9 +151,9 @@ def judged_as_transitions(
 def proof_by_transitions(
     operations: Sequence[Operation], transitions: Sequence[Transition], initial: Value = None, *, known: bool = True
 ) -> tuple[tuple[Item, ...], Registers]:
-    """Return the operations as the items of a proof, each judged by its transition, and the model that judges them."""
-    judged, registers = judged_as_transitions(operations, transitions, initial, known=known)
-    return tuple(map(Item, operations, judged)), registers
+    """Return the operations as the items of a proof, each checked by its transition, and the model that checks them."""
+    checked, registers = with_transitions(operations, transitions, initial, known=known)
+    return tuple(map(Item, operations, checked)), registers
 
 
 def as_transitions(model: Model[Any], operations: Sequence[Operation]) -> Transitions | None:

@@ -101,11 +101,12 @@ class Invariant:
             if at_index is None:
                 at_index = next((piece.index for piece in pieces if isinstance(piece, Entry)), None)
             stored = tuple(event.to_json() for event in proof)
+            term = JsonObject(stored[-1]).child("st").whole("term") if stored else None
             facts = Facts(
                 kind=kind,
                 after=after,
                 nodes=tuple(offenders),
-                term=JsonObject(stored[-1]).child("st").whole("term") if stored else None,
+                term=term or None,  # 0: the trace has no terms
                 index=at_index,
                 summary=f"{summarize(pieces)}.",
                 hashes=hashes_in(pieces),

@@ -7,7 +7,7 @@
 
 Any acknowledged write of the workload is progress. But a workload's requests may fail for reasons of its own, such as a
 lock that is held, so only failed `write-probe` lines prove a stall. `vitals` lines show that the machine was not the
-cause. A run without a `liveness` line has neither, and is not judged.
+cause. A run without a `liveness` line has neither, and is not checked.
 """
 
 from __future__ import annotations
@@ -41,10 +41,10 @@ from capsize.history.verdict import Axis, Finding, Verdict
 
 NAME = "progress"
 ELECTIONS = 3
-"""A majority must serve after so many election times: the first elections may end in split votes."""
+"""A majority must serve after this many election times: the first elections may end in split votes."""
 MIN_LIMIT_S = 5.0
 UNDECLARED_SPREAD = 2
-"""Without a declared election time, an election may take so many times the median failover of the run."""
+"""Without a declared election time, an election may take this many times the median failover of the run."""
 PROOF_S = 6.0
 """What a proof needs beyond the limit: the backoff after the fault before, and the timeout of the last probe."""
 MIN_PROBES = 2

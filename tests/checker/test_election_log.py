@@ -108,7 +108,7 @@ def late(second: str, ms: int) -> dict[str, list[str]]:
 def test_a_vote_of_an_earlier_term_does_not_count(second: str, ms: int) -> None:
     (anomaly,) = judged(late(second, ms)).anomalies
     assert anomaly.name == "elected-without-a-majority"
-    assert anomaly.details["deed"].endswith("after it had received votes of an earlier term")
+    assert anomaly.facts.after == "votes-of-earlier-term"
 
 
 def test_without_a_common_clock_a_vote_may_have_come_in_time() -> None:

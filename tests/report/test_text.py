@@ -136,3 +136,13 @@ def test_skipped_faults_are_not_counted_as_intended() -> None:
     faults = {"kill-leader": {"intended": 2, "landed": 1, "skipped": 1, "failed": 0}}
     assert "faults landed 1/2, 1 skipped" in text(verdict(True, faults=faults))
     assert "no faults" in text(verdict(True, faults={}))
+
+
+def test_a_long_note_is_wrapped_and_its_command_stands_alone() -> None:
+    summary, command = "not tested: " + "clock jumps, " * 30, "capsize run " + "--opt a=b " * 20 + "--seed 1"
+    figures = {"untested": {"summary": summary, "commands": [{"label": "", "command": command}]}}
+    verdict = Verdict("run", {Axis.SAFETY: Finding(True)}, figures=figures)
+    _, *note, alone, last = text.render(verdict, workload="kv", seed=1, report=None, repeat="again").splitlines()
+    assert " ".join(note).split() == ["note", *summary.split()]
+    assert max(map(len, note)) <= text.NOTE_WIDTH
+    assert (alone.strip(), last) == (command, "  repeat  again")

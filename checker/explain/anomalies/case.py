@@ -26,14 +26,14 @@ MAX_STEPS = 40
 """Operations described one by one."""
 
 Proof = tuple[tuple[Item, ...], Model[Any]]
-"""The `items` and the `judge` of a `Match`."""
+"""The `items` and the `model` of a `Match`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """A recognised pattern: its name, its argument, and the operations that prove it, as they are judged.
+    """A recognised pattern: its name, its argument, and the operations that prove it, as they are checked.
 
-    `judge` is the model that must find them impossible: it allows at least what the history's own model allows.
+    `model` must find them impossible: it allows at least what the history's own model allows.
     `beside` are operations that are shown with them and prove nothing by themselves. `wrong` is the answer that the
     argument proves wrong: an old value, or the "ok" to a change that was lost; None if it could be one of several.
     """
@@ -41,7 +41,7 @@ class Match:
     name: str
     because: list[str]
     items: tuple[Item, ...]
-    judge: Model[Any]
+    model: Model[Any]
     beside: tuple[Operation, ...] = ()
     wrong: Operation | None = None
     either_read: bool = False
@@ -130,14 +130,14 @@ class Case:
 
     def account(self, items: Iterable[Item]) -> list[str]:
         """Return a sentence for each operation of a proof, and then sentences about their order in time."""
-        ordered = sorted(items, key=lambda item: item.judged.call)
+        ordered = sorted(items, key=lambda item: item.checked.call)
         sentences: list[str] = []
         for item in ordered[:MAX_STEPS]:
-            late = item.judged.ret is None and item.shown.ret is not None
+            late = item.checked.ret is None and item.shown.ret is not None
             sentences.append(self.describe(item.shown) + ("; only its call matters." if late else "."))
         if len(ordered) > MAX_STEPS:
             sentences.append(f"And {counted(len(ordered) - MAX_STEPS, 'more operation')}.")
-        ops = [item.judged for item in ordered[:MAX_STEPS]]
+        ops = [item.checked for item in ordered[:MAX_STEPS]]
         for first in ops:
             after = [op for op in ops if ends_before(first, op)]
             if nearest := [op for op in after if not any(ends_before(other, op) for other in after)]:
@@ -176,7 +176,7 @@ def by_call(operations: Iterable[Operation]) -> list[Operation]:
 
 
 def as_they_are(operations: Iterable[Operation]) -> tuple[Item, ...]:
-    """Return the operations by their calls, each judged as it is shown."""
+    """Return the operations by their calls, each checked as it is shown."""
     return tuple(Item(op, op) for op in by_call(operations))
 
 

@@ -1,6 +1,6 @@
 """The rules and sentences that sets, lists and queues share.
 
-A proof keeps a few elements: it leaves out the operations on others, and judges reads as if they had shown only those
+A proof keeps a few elements: it leaves out the operations on others, and checks reads as if they had shown only those
 few. A set, list or queue without some of its elements is still one, so what is impossible then was impossible before.
 """
 
@@ -39,11 +39,11 @@ def contradicted(
 
 @dataclass(frozen=True)
 class Container:
-    """A set, list or queue that is not linearizable; `judge` is its model, and `verb` the operation that adds to it."""
+    """A set, list or queue that is not linearizable; `verb` is the operation that adds to it."""
 
     case: Case
     ledger: Ledger
-    judge: Model[Any]
+    model: Model[Any]
     verb: str
 
     @property
@@ -61,16 +61,16 @@ class Container:
         """Return the elements that were added once, by the call of that operation."""
         return sorted((entry for entry in self.ledger if entry.is_unique), key=lambda entry: entry.put.call)
 
-    def proof(self, operations: Iterable[Operation], *entries: Entry, judge: Model[Any] | None = None) -> Proof:
-        """Return the operations, judged as if the container had held only `entries`."""
+    def proof(self, operations: Iterable[Operation], *entries: Entry, model: Model[Any] | None = None) -> Proof:
+        """Return the operations, checked as if the container had held only `entries`."""
         items: list[Item] = []
         for op in by_call({op.identity: op for op in operations}.values()):
-            judged = replace(op, f=self.verb) if op.f in PUTS else op
+            checked = replace(op, f=self.verb) if op.f in PUTS else op
             if op.f in READS:
                 shown = tuple(entry.value for entry in self.reads[op.identity].entries if entry in entries)
-                judged = replace(op, f="read", result=shown)
-            items.append(Item(op, judged))
-        return tuple(items), judge or self.judge
+                checked = replace(op, f="read", result=shown)
+            items.append(Item(op, checked))
+        return tuple(items), model or self.model
 
     # --- rules ---
 

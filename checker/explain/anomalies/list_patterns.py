@@ -86,7 +86,7 @@ def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
             seen = f"seen it {times(was[entry])}" if entry in now else "seen it"
             either_read = bool(resets)  # then the earlier read may be older than a reset
             summary = f"{items.case.opening(read.op, found)}, but {name(before)} had already {seen}."
-            proof = items.proof([before, read.op], entry, judge=OnlyGrows())
+            proof = items.proof([before, read.op], entry, model=OnlyGrows())
             return items.case.match(
                 "stale-read",
                 summary,
@@ -107,7 +107,7 @@ def _disagreeing(items: Container) -> Match | None:
                 return items.diverged(
                     reads,
                     f"lists: at place {place} one has {quoted(one.value)}, the other {quoted(other.value)}",
-                    items.proof(reads, one, other, judge=OnlyGrows()),
+                    items.proof(reads, one, other, model=OnlyGrows()),
                     "Nothing is ever removed from the list, so one of two reads must be the beginning of the other.",
                     beside=_only_appends(one, other),
                 )

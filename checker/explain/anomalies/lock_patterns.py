@@ -17,7 +17,7 @@ from capsize.checker.explain.anomalies.case import (
 )
 from capsize.checker.explain.anomalies.phrases import clients, counted, name
 from capsize.checker.explain.minimize.ddmin import Item, cut
-from capsize.checker.explain.transitions import Transition, judged_as_transitions, proof_by_transitions
+from capsize.checker.explain.transitions import Transition, proof_by_transitions, with_transitions
 from capsize.checker.models import FencedLock, Model, Mutex
 from capsize.checker.models.locks import token_of
 from capsize.history.operation import Operation
@@ -67,7 +67,7 @@ def _token(op: Operation) -> int:
 
 
 def _tokens(*grants: Operation) -> Proof:
-    """Return the grants, judged by their tokens alone."""
+    """Return the grants, checked by their tokens alone."""
     transitions = [Transition((("token", "below", _token(op)),), (("token", "to", _token(op)),)) for op in grants]
     return proof_by_transitions(grants, transitions)
 
@@ -184,8 +184,8 @@ def _explain_too_many(case: Case, inside: list[Operation], over: list[Operation]
     items = sorted([*as_they_are(inside), *(Item(op, cut(op)) for op in over)], key=lambda item: item.shown.call)
     held = [item.shown.f == "release" for item in items]
     transitions = [Transition(((None, "is", was),), ((None, "to", not was),)) for was in held]
-    judged, judge = judged_as_transitions([item.judged for item in items], transitions, False, known=from_start)
-    proof = tuple(Item(item.shown, op) for item, op in zip(items, judged, strict=True)), judge
+    checked, model = with_transitions([item.checked for item in items], transitions, False, known=from_start)
+    proof = tuple(Item(item.shown, op) for item, op in zip(items, checked, strict=True)), model
     if takes and not over and len(inside) == 2:
         summary = f"{clients(inside)} both held the lock{case.when(last)}."
         return case.match("two-holders", summary, proof, "No release can have taken effect between the two.")

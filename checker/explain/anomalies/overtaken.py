@@ -179,9 +179,9 @@ def _is_outvoted(case: Case, op: Operation) -> bool:
     return server(op) in case.context.outvoted
 
 
-def _reads_name_the_write(case: Case, accused: Operation) -> bool:
+def _reads_name_the_write(case: Case, wrong: Operation) -> bool:
     """Return whether reads answer with the revision of the write that they saw, not with the store's newest one."""
-    old = case.register[observed(accused)[0]]
+    old = case.register[observed(wrong)[0]]
     revisions = [(entry, entry.puts[-1].meta.get("revision")) for entry in case.register if entry.puts]
     agree = [
         op.meta.get("revision") == revision

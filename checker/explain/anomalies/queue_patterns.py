@@ -1,4 +1,4 @@
-"""Queues, judged on a few elements: a queue without the others is still a queue."""
+"""Queues, checked on a few elements: a queue without the others is still a queue."""
 
 from __future__ import annotations
 

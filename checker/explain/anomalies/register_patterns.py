@@ -47,10 +47,10 @@ def find(case: Case, model: Model[Any]) -> Match | None:
 
 def argue(case: Case, model: Model[Any]) -> Match | None:
     """Return the first pattern that the operations of `case.proof` show."""
-    answers = [item for item in case.proof if item.judged.outcome == "ok"]
-    readers = by_call(item.shown for item in answers if observed(item.judged))
+    answers = [item for item in case.proof if item.checked.outcome == "ok"]
+    readers = by_call(item.shown for item in answers if observed(item.checked))
     found = [(op, case.register[observed(op)[0]]) for op in readers]
-    values = [(item.shown, case.register[value]) for item in answers for value in written(item.judged)]
+    values = [(item.shown, case.register[value]) for item in answers for value in written(item.checked)]
     values += [(entry.put, entry) for _, entry in found if entry.is_unique] + found
     suspects = ((read, op, new) for read in readers for op, new in values if new.is_unique and ends_before(op, read))
     if overtaken := _overtaken(case, model, suspects, found):

@@ -1,4 +1,4 @@
-"""Sets, judged element by element: an element is a register that is true or false, independent of the others."""
+"""Sets, checked element by element: an element is a register that is true or false, independent of the others."""
 
 from __future__ import annotations
 

@@ -23,15 +23,15 @@ T = TypeVar("T")
 STEPS_EACH = 10_000
 """Most steps for one question, so that a hard one leaves enough for the others."""
 STEPS_TO_CONFIRM = 20_000
-"""Steps for the oracle to confirm a proof; it may use them even if the allowance is empty."""
+"""Steps for the oracle to confirm a proof; it may use them even if the budget is empty."""
 
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One operation of a proof: as it was, and as it is judged (a compare-and-set may count as a write)."""
+    """One operation of a proof: as it was, and as it is checked (a compare-and-set may count as a write)."""
 
     shown: Operation
-    judged: Operation
+    checked: Operation
 
 
 def cut(op: Operation) -> Operation:
@@ -58,7 +58,7 @@ class SearchBudget:
         return isinstance(outcome, Illegal)
 
     def confirmed(self, operations: Sequence[Operation], model: Model[Any]) -> bool:
-        """Return whether the independent oracle proves that there is no order, even if the allowance is empty."""
+        """Return whether the independent oracle proves that there is no order, even if the budget is empty."""
         outcome = decide_wgl(History.of(operations), model, Budget(steps=STEPS_TO_CONFIRM))
         self.spend(outcome.steps + len(operations))
         return isinstance(outcome, Illegal)

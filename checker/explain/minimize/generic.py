@@ -34,7 +34,7 @@ MAX_OPERATIONS = 250
 
 
 def narrowed(
-    everything: Sequence[Operation], model: Model[Any], until: int | None, allowance: SearchBudget
+    everything: Sequence[Operation], model: Model[Any], until: int | None, budget: SearchBudget
 ) -> tuple[Item, ...] | None:
     """Return a small set of operations that is impossible by itself, by their calls; None if none is found.
 
@@ -45,7 +45,7 @@ def narrowed(
         return None
 
     def impossible(some: Sequence[Item]) -> bool:
-        return allowance.impossible([item.judged for item in some], model)
+        return budget.impossible([item.checked for item in some], model)
 
     # The proof may be a later answer of an operation that was open at `until`.
     parts = (whole,) if until is None else (_cut_off(whole, until), whole)
@@ -53,26 +53,26 @@ def narrowed(
     if not items:
         return None
     if type(model) in CONTAINERS:
-        values = list({typed(value): value for item in items for value in _values(item.judged)}.values())
+        values = list({typed(value): value for item in items for value in _values(item.checked)}.values())
         values = smallest(values, lambda some: some if impossible(_restricted(items, some)) else None)
         items = _restricted(items, values)
-    ends = sorted(item.judged.ret for item in items if item.judged.ret is not None)
+    ends = sorted(item.checked.ret for item in items if item.checked.ret is not None)
     end = bisect_left(ends, True, key=lambda ret: impossible(_cut_off(items, ret)))
     items = _cut_off(items, ends[min(end, len(ends) - 1)])
     if type(model) is Queue:
         before: list[Item] = []
         while len(items) != len(before):
             before, items = items, _without_needless(items, matched(items), impossible)
-    items = _without_needless(items, [[item] for item in items if model.observes(item.judged)], impossible)
-    return tuple(items) if allowance.confirmed([item.judged for item in items], model) else None
+    items = _without_needless(items, [[item] for item in items if model.observes(item.checked)], impossible)
+    return tuple(items) if budget.confirmed([item.checked for item in items], model) else None
 
 
 def _cut_off(items: Sequence[Item], end: int) -> list[Item]:
     """Return the operations that were called up to position `end`; those without a return by then count as open."""
     return [
-        item if item.judged.ret is not None and item.judged.ret <= end else Item(item.shown, cut(item.judged))
+        item if item.checked.ret is not None and item.checked.ret <= end else Item(item.shown, cut(item.checked))
         for item in items
-        if item.judged.call <= end
+        if item.checked.call <= end
     ]
 
 
@@ -81,7 +81,7 @@ def _restricted(items: Sequence[Item], values: Sequence[Value]) -> list[Item]:
     wanted = set(map(typed, values))
     rest: list[Item] = []
     for item in items:
-        op = item.judged
+        op = item.checked
         if op.f == "read":
             listed = op.result if isinstance(op.result, tuple) else ()
             result = tuple(value for value in listed if typed(value) in wanted)
@@ -113,10 +113,10 @@ def _without_needless(
 
 def matched(items: Sequence[Item]) -> list[list[Item]]:
     """Return groups of queue operations that may be left out: enqueues, with the dequeues that took their values."""
-    if any(item.judged.f == "read" for item in items):
+    if any(item.checked.f == "read" for item in items):
         return []
-    puts = [item for item in items if item.judged.f == "enqueue"]
-    takes = [item for item in items if item.judged.f == "dequeue" and not _found_empty(item.judged)]
+    puts = [item for item in items if item.checked.f == "enqueue"]
+    takes = [item for item in items if item.checked.f == "dequeue" and not _found_empty(item.checked)]
     certain = _ranks(puts)
     both = sorted(set(certain) & set(_ranks(takes)))
     groups = [puts[start:end] + takes[start:end] for start, end in pairwise(both)]
@@ -132,9 +132,9 @@ def _ranks(items: Sequence[Item]) -> list[int]:
     """Return every n for which the same n operations come first in every order; `items` are sorted by their calls."""
     ranks, latest = [0], -1
     for number, item in enumerate(items, 1):
-        if item.judged.ret is None:
+        if item.checked.ret is None:
             break
-        latest = max(latest, item.judged.ret)
-        if number == len(items) or latest < items[number].judged.call:
+        latest = max(latest, item.checked.ret)
+        if number == len(items) or latest < items[number].checked.call:
             ranks.append(number)
     return ranks

@@ -23,7 +23,7 @@ from typing import Any
 
 from capsize.checker.explain.effects import as_write, written
 from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, cut, smallest
-from capsize.checker.explain.transitions import Transition, as_transitions, judged_as_transitions
+from capsize.checker.explain.transitions import Transition, as_transitions, with_transitions
 from capsize.checker.models.model import Model, typed
 from capsize.history.operation import Operation, Value
 
@@ -35,15 +35,15 @@ _NEVER = 1 << 62
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """One remaining operation: as it was (`shown`), and as it is judged; a cut one never returned."""
+    """One remaining operation: as it was (`shown`), and as it is checked; a cut one never returned."""
 
     shown: Operation
-    judged: Operation
+    checked: Operation
     transition: Transition
 
 
 def shrunk(
-    everything: Sequence[Operation], model: Model[Any], until: int | None, allowance: SearchBudget
+    everything: Sequence[Operation], model: Model[Any], until: int | None, budget: SearchBudget
 ) -> tuple[Item, ...] | None:
     """Return a small set of operations that the oracle confirms to be impossible by itself; None if none is found.
 
@@ -60,8 +60,8 @@ def shrunk(
         for op, transition in zip(operations, transitions.each, strict=True)
         if op.call <= until
     ]
-    kept = [item for item in kept if item.judged.ret is not None or item.transition.changes]
-    shrinking = _Shrinking(transitions.initial, allowance)
+    kept = [item for item in kept if item.checked.ret is not None or item.transition.changes]
+    shrinking = _Shrinking(transitions.initial, budget)
     kept, known = shrinking.window(kept)
     if not kept:
         return None
@@ -70,33 +70,33 @@ def shrunk(
 
 
 def _item(kept: Kept, model: Model[Any]) -> Item:
-    """Return the item of a remaining operation; a compare-and-set without its precondition is judged as a write."""
-    is_write = kept.judged.outcome == "ok" and written(kept.judged) and not kept.transition.preconditions
-    return Item(kept.shown, as_write(kept.judged, model) if is_write else kept.judged)
+    """Return the item of a remaining operation; a compare-and-set without its precondition is checked as a write."""
+    is_write = kept.checked.outcome == "ok" and written(kept.checked) and not kept.transition.preconditions
+    return Item(kept.shown, as_write(kept.checked, model) if is_write else kept.checked)
 
 
 class _Shrinking:
-    """Leaves out operations as long as the rest is impossible and the allowance lasts."""
+    """Leaves out operations as long as the rest is impossible and the budget lasts."""
 
-    def __init__(self, initial: Value, allowance: SearchBudget) -> None:
-        self.initial, self.allowance = initial, allowance
+    def __init__(self, initial: Value, budget: SearchBudget) -> None:
+        self.initial, self.budget = initial, budget
 
     def impossible(self, kept: Sequence[Kept], *, known: bool) -> bool:
-        return self.allowance.left > 0 and self.allowance.impossible(*self._judged(kept, known=known))
+        return self.budget.left > 0 and self.budget.impossible(*self._to_check(kept, known=known))
 
     def confirmed(self, kept: Sequence[Kept], *, known: bool) -> bool:
         """Return whether the independent oracle also finds them impossible."""
-        return self.allowance.confirmed(*self._judged(kept, known=known))
+        return self.budget.confirmed(*self._to_check(kept, known=known))
 
-    def _judged(self, kept: Sequence[Kept], *, known: bool) -> tuple[list[Operation], Model[Any]]:
-        return judged_as_transitions(
-            [item.judged for item in kept], [item.transition for item in kept], self.initial, known=known
+    def _to_check(self, kept: Sequence[Kept], *, known: bool) -> tuple[list[Operation], Model[Any]]:
+        return with_transitions(
+            [item.checked for item in kept], [item.transition for item in kept], self.initial, known=known
         )
 
     def window(self, kept: list[Kept]) -> tuple[list[Kept], bool]:
         """Return the first impossible window, growing from the end, and whether it includes the history's start."""
-        ends = [item.judged.call for item in kept]
-        ends += [item.judged.ret for item in kept if item.judged.ret is not None]
+        ends = [item.checked.call for item in kept]
+        ends += [item.checked.ret for item in kept if item.checked.ret is not None]
         ends.sort(reverse=True)
         size = FIRST_WINDOW
         while size < len(ends) and size <= LAST_WINDOW:
@@ -114,13 +114,13 @@ class _Shrinking:
         whole = kept
 
         def attempt(some: list[Kept]) -> list[Kept] | None:
-            if self.allowance.left <= 0:
+            if self.budget.left <= 0:
                 return None
             settled = self._settled(some, whole)
             return settled if len(settled) < len(kept) and self.impossible(settled, known=known) else None
 
         before: list[Kept] = []
-        while kept != before and self.allowance.left > 0:
+        while kept != before and self.budget.left > 0:
             before = kept
             kept = smallest(kept, attempt)
             kept = self._without_preconditions(kept, known=known)
@@ -129,7 +129,7 @@ class _Shrinking:
     def _settled(self, kept: list[Kept], whole: list[Kept]) -> list[Kept]:
         """Return `kept` without the operations that may have seen the effect of a removed one."""
         while True:
-            self.allowance.spend(1 + len(whole) // 10)  # ten times cheaper than an engine
+            self.budget.spend(1 + len(whole) // 10)  # ten times cheaper than an engine
             staying = {item.shown.identity for item in kept}
             removed = _Writes(
                 [item for item in whole if item.transition.changes and item.shown.identity not in staying], kept
@@ -172,7 +172,7 @@ class _Writes:
             for register, how, value in item.transition.writes:
                 kind = (how, typed(value))
                 self.values[kind] = how, value
-                interval = item.judged.call, _NEVER if item.judged.ret is None else item.judged.ret
+                interval = item.checked.call, _NEVER if item.checked.ret is None else item.checked.ret
                 writes.setdefault(typed(register), {}).setdefault(kind, []).append(interval)
         self.writes = {
             register: {kind: _latest(intervals) for kind, intervals in kinds.items()}
@@ -182,8 +182,8 @@ class _Writes:
         setting: dict[Hashable, list[tuple[int, int]]] = {}
         for item in kept:
             for register, how, _ in item.transition.writes:
-                if how == "to" and item.judged.ret is not None and typed(register) in writes:
-                    setting.setdefault(typed(register), []).append((item.judged.ret, item.judged.call))
+                if how == "to" and item.checked.ret is not None and typed(register) in writes:
+                    setting.setdefault(typed(register), []).append((item.checked.ret, item.checked.call))
         self.setting = {register: _latest(intervals) for register, intervals in setting.items()}
 
     def seen_by(self, item: Kept) -> bool:
@@ -207,11 +207,11 @@ class _Writes:
 
     def _visible(self, register: Hashable, kind: Hashable, item: Kept) -> bool:
         calls, latest_ends = self.writes[register][kind]
-        called = len(calls) if item.judged.ret is None else bisect_right(calls, item.judged.ret)
+        called = len(calls) if item.checked.ret is None else bisect_right(calls, item.checked.ret)
         if not called:
             return False
         returns, latest_calls = self.setting.get(register, ([], []))
-        covered = bisect_left(returns, item.judged.call)
+        covered = bisect_left(returns, item.checked.call)
         return latest_ends[called - 1] >= (latest_calls[covered - 1] if covered else -1)
 
 
@@ -240,10 +240,10 @@ def _since(kept: Sequence[Kept], start: int) -> list[Kept]:
     """Return the window from `start` on; operations that were open then may take effect before it, in it, or never."""
     inside: list[Kept] = []
     for item in kept:
-        if item.judged.call >= start:
+        if item.checked.call >= start:
             inside.append(item)
-        elif item.transition.changes and (item.judged.ret is None or item.judged.ret > start):
-            inside.append(replace(item, judged=cut(item.judged)))
+        elif item.transition.changes and (item.checked.ret is None or item.checked.ret > start):
+            inside.append(replace(item, checked=cut(item.checked)))
     return _without_idle(inside)
 
 
@@ -253,7 +253,7 @@ def _without_idle(kept: list[Kept]) -> list[Kept]:
         moved = _moved(kept)
         preconditions: dict[Hashable, dict[Hashable, tuple[str, Value, list[tuple[int, int]]]]] = {}
         for number, item in enumerate(kept):
-            end = _NEVER if item.judged.ret is None else item.judged.ret
+            end = _NEVER if item.checked.ret is None else item.checked.ret
             for register, word, needed in item.transition.preconditions:
                 alike = preconditions.setdefault(typed(register), {}).setdefault(
                     (word, typed(needed)), (word, needed, [])
@@ -266,12 +266,12 @@ def _without_idle(kept: list[Kept]) -> list[Kept]:
         def is_seen(number: int, item: Kept, preconditions: Any = preconditions, moved: Any = moved) -> bool:
             return any(
                 _fits(how, value, word, needed, moved.get(typed(register), set()))
-                and any(end >= item.judged.call and other != number for end, other in ends)
+                and any(end >= item.checked.call and other != number for end, other in ends)
                 for register, how, value in item.transition.writes
                 for word, needed, ends in preconditions.get(typed(register), {}).values()
             )
 
-        seen = [item for number, item in enumerate(kept) if item.judged.ret is not None or is_seen(number, item)]
+        seen = [item for number, item in enumerate(kept) if item.checked.ret is not None or is_seen(number, item)]
         if len(seen) == len(kept):
             return kept
         kept = seen

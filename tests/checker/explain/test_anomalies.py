@@ -19,7 +19,7 @@ from capsize.checker.explain.minimize.ddmin import Item, SearchBudget
 from capsize.checker.explain.minimize.generic import matched, narrowed
 from capsize.checker.explain.minimize.registers import shrunk
 from capsize.checker.explain.proof import PATTERNS
-from capsize.checker.explain.transitions import as_transitions, judged_as_transitions
+from capsize.checker.explain.transitions import as_transitions, with_transitions
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
@@ -28,9 +28,8 @@ from capsize.checker.models.model import typed
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
-
-from .random_histories import DRAW, draw, mutate
-from .scripts import history, impossible
+from tests.checker.random_histories import DRAW, draw, mutate
+from tests.checker.scripts import history, impossible
 
 BUDGET = Budget(steps=100_000)
 
@@ -379,7 +378,7 @@ def test_no_pattern_and_no_reduction_finds_anything_in_a_legal_history(name: str
         found = [pattern(case, model) for pattern in PATTERNS]
         found.append(transition_patterns.find(case, model, case.happened))
         for one in found:
-            assert one is None or not impossible([item.judged for item in one.items], one.judge), one
+            assert one is None or not impossible([item.checked for item in one.items], one.model), one
         until = dice.choice([None, *[op.ret for op in drawn if op.ret is not None]])
         assert shrunk(tuple(drawn), model, until, SearchBudget(50_000)) is None
         assert narrowed(tuple(drawn), model, until, SearchBudget(50_000)) is None
@@ -390,7 +389,7 @@ def test_no_pattern_and_no_reduction_finds_anything_in_a_legal_history(name: str
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("unique", [False, True])
+@pytest.mark.parametrize("unique", [False, pytest.param(True, marks=pytest.mark.long)])
 @pytest.mark.parametrize("name", DRAW)
 def test_every_illegal_history_is_proven_by_few_operations_that_are_impossible_by_themselves(
     name: str, unique: bool
@@ -433,7 +432,7 @@ def test_a_key_of_a_map_that_is_only_counted_is_told_as_a_counter_and_a_legal_on
         if isinstance(judged, Legal):
             legal += 1
             found = counter_patterns.find(case_of(drawn), model)
-            assert found is None or not impossible([item.judged for item in found.items], found.judge), found
+            assert found is None or not impossible([item.checked for item in found.items], found.model), found
         elif isinstance(judged, Illegal):
             told = explained(drawn, model)
             names.add(told.name)
@@ -465,7 +464,7 @@ def test_what_is_said_in_registers_allows_all_that_the_model_allows(name: str) -
         if told is None:
             continue
         whole = decide_general(History.of(happened), model, BUDGET)
-        judged, registers = judged_as_transitions(happened, told.each, told.initial)
+        judged, registers = with_transitions(happened, told.each, told.initial)
         said = decide_general(History.of(judged), registers, BUDGET)
         if isinstance(whole, Exhausted) or isinstance(said, Exhausted):
             continue
@@ -544,7 +543,7 @@ def test_a_legal_queue_stays_legal_without_what_is_said_to_belong_to_one_another
         for block in matched(items):
             tried += 1
             out = {item.shown.identity for item in block}
-            rest = [item.judged for item in items if item.shown.identity not in out]
+            rest = [item.checked for item in items if item.shown.identity not in out]
             assert not impossible(rest, MODELS["queue"]()), [op.identity for op in rest]
     assert tried > 100
 

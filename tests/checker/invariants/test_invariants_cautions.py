@@ -383,6 +383,7 @@ def test_nothing_at_all_is_unknown() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_hundred_thousand_events_take_seconds() -> None:
     """Linear: ten times the events, about ten times the time. The bound is generous; it is measured at about 1 s."""
     began = time.process_time()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.checker.explain.common import INSTALLED, NodeEvent, with_what_is_common
+from capsize.diagnosis.root_cause.in_common import INSTALLED, NodeEvent, with_what_is_common
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict

@@ -18,8 +18,7 @@ from capsize.checker.models.model import plain
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
-
-from .random_histories import draw, mutate
+from tests.checker.random_histories import draw, mutate
 
 READ = re.compile(r"p(\d+) read ([^ ()]+) \(#(\d+)")
 WROTE = re.compile(r"p(\d+) (wrote|appended) ([^ ()]+) \(#(\d+)")
@@ -74,7 +73,10 @@ def deserved(told: Anomaly, ops: list[Operation]) -> bool:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("unique", [False, True])
-@pytest.mark.parametrize("name", ["register", "cas-register", "kv", "counter", "list"])
+@pytest.mark.parametrize(
+    "name",
+    ["register", *(pytest.param(name, marks=pytest.mark.long) for name in ("cas-register", "kv", "counter", "list"))],
+)
 def test_a_witness_is_impossible_by_itself_and_every_sentence_about_it_is_true(name: str, unique: bool) -> None:
     model, illegal = MODELS[name](), 0
     for number in range(25):

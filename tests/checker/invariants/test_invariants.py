@@ -12,14 +12,21 @@ from capsize.history.verdict import Axis
 from .tracelang import judge, script
 
 
+class Violation(NamedTuple):
+    kind: str
+    nodes: tuple[str, ...]
+    term: int | None = None
+    index: int | None = None
+
+
 class Case(NamedTuple):
-    """`word` stands in the because-sentence of the broken trace."""
+    """Three traces for an invariant, and the facts about the one that violates it."""
 
     id: str
     holds: str
     broken: str
     silent: str
-    word: str
+    violation: Violation
 
 
 CASES = [
@@ -28,7 +35,7 @@ CASES = [
         "n1 become_leader term=1\nn2 become_leader term=2\nn1 become_leader term=3",
         "n1 become_leader term=1\nn1 become_follower term=2\nn2 become_leader term=1",
         "n1 recover\nn2 recover",
-        "n2 became leader of term 1, which n1 already led",
+        Violation("led-a-taken-term", ("n2",), term=1),
     ),
     Case(
         "I2",  # §5.2: across a restart
@@ -36,98 +43,98 @@ CASES = [
         "n3 vote_granted term=2 vote=n2",
         "n3 vote_granted term=1 vote=n1\nn3 send RVR>n1 #a granted\nn3 recover term=1\nn3 vote_granted term=1 vote=n2",
         "n3 send RVR>n1 #a",
-        "n3 voted for n2 in term 1 after it had voted for n1 in the same term",
+        Violation("voted-twice", ("n3",), term=1),
     ),
     Case(
         "I3",  # §5.3
         "n1 become_leader term=2\nn1 append 1.2:a\nn1 append 2.2:b\nn1 become_follower term=3\nn1 truncate 1",
         "n1 become_leader term=2\nn1 append 1.2:a\nn1 append 2.2:b\nn1 truncate 1",
         "n1 become_leader term=2",
-        "n1 truncated its log while it was leader of term 2",
+        Violation("leader-truncated", ("n1",), term=2),
     ),
     Case(
         "I4",  # §5.3: the hash tells two entries of one (index, term) apart
         "n1 append 1.1:a\nn2 append 1.1:a\nn3 append 1.2:b",
         "n1 append 1.1:a\nn2 append 1.1:b",
         "n1 become_leader term=1",
-        "n2 appended entry 1 of term 1 with hash b; n1 had appended the same entry with hash a",
+        Violation("same-position-differs", ("n1", "n2"), index=1),
     ),
     Case(
         "I5",  # §5.4.1: a longer log of an older term is behind
         "n2 recover term=3 last=4.3\nn1 send RV>n2 #v term=4 last=4.3\nn2 recv #v\nn2 vote_granted term=4 vote=n1",
         "n2 recover term=3 last=4.3\nn1 send RV>n2 #v term=4 last=9.2\nn2 recv #v\nn2 vote_granted term=4 vote=n1",
         "n2 recover term=3 last=4.3\nn2 vote_granted term=4 vote=n1",
-        "although n1's log was behind: it ended at index 9 of term 2, that of n2 at index 4 of term 3",
+        Violation("vote-for-stale-log", ("n2",), term=4),
     ),
     Case(
         "I6",  # §5.4.3
         "n1 append 1.1:a term=1\nn1 commit 1\nn2 append 1.1:a term=1\nn2 become_leader term=2",
         "n1 append 1.1:a term=1\nn1 commit 1\nn2 recover term=1\nn2 become_leader term=2",
         "n2 become_leader term=2",
-        "n2 became leader of term 2 without entry 1 of term 1 (a), which had been committed in term 1 (reported by n1)",
+        Violation("leader-lacks-committed", ("n2",), term=2, index=1),
     ),
     Case(
         "I7",  # §5.4.2, Figure 8
         "n1 append 1.2:a term=2 cfg=n1\nn1 become_leader term=4\nn1 append 2.4:b\nn1 commit 2",
         "n1 append 1.2:a term=2 cfg=n1\nn1 become_leader term=4\nn1 commit 1",
         "n1 append 1.2:a term=2\nn1 commit 1",
-        "n1, leader of term 4, committed up to index 1 by counting copies of an entry of term 2",
+        Violation("old-term-committed", ("n1",), term=4, index=1),
     ),
     Case(
         "I8",  # §5.4.3
         "n1 append 1.1:a\nn2 append 1.1:a\nn1 commit 1\nn2 commit 1",
         "n1 append 1.1:a\nn2 append 1.2:b term=2\nn1 commit 1\nn2 commit 1",
         "n1 append 1.1:a",
-        "n2 committed entry 1 of term 2 (b); n1 had committed entry 1 of term 1 (a)",
+        Violation("committed-entries-differ", ("n1", "n2"), term=2, index=1),
     ),
     Case(
         "I9",  # Figure 2
         "n1 recover term=3\nn1 term_changed term=4\nn1 commit 2\nn1 commit 3\nn1 term_changed term=5 vote=none",
         "n1 recover term=3\nn1 term_changed term=4\nn1 term_changed term=3",
         "n1 recover term=3",
-        "n1 went back from term 4 to term 3",
+        Violation("term-decreased", ("n1",), term=3),
     ),
     Case(
         "I10",  # §5.4.3
         "n1 apply 1.1:a\nn2 apply 1.1:a",
         "n1 apply 1.1:a\nn2 apply 1.2:b",
         "n1 commit 1",
-        "n2 applied entry 1 of term 2 (b); n1 had applied entry 1 of term 1 (a)",
+        Violation("applied-entries-differ", ("n1", "n2"), index=1),
     ),
     Case(
         "I11",  # Figure 2, lastApplied
         "n1 recover base=2.1 last=2.1\nn1 apply 3.1:a\nn1 apply 4.1:b",
         "n1 recover base=2.1 last=2.1\nn1 apply 3.1:a\nn1 apply 3.1:a",
         "n1 recover\nn1 commit 1",
-        "n1 applied index 3 again; it had applied up to index 3",
+        Violation("entries-applied-again", ("n1",)),
     ),
     Case(
         "I12",  # Figure 2
         "n1 recover\nn1 append 1.1:a\nn1 commit 1\nn1 apply 1.1:a",
         "n1 recover\nn1 append 1.1:a\nn1 apply 1.1:a",
         "n1 send RVR>n2 #a",
-        "n1 had a higher applied index (1) than commit index (0)",
+        Violation("applied-before-commit", ("n1",)),
     ),
     Case(
         "I13",  # Figure 2, persistent state
         "n2 recover term=1\nn2 append 1.1:a\nn2 send AER>n1 #a ok idx=1\nn2 recover term=1 last=1.1",
         "n2 recover term=1\nn2 append 1.1:a\nn2 send AER>n1 #a ok idx=1\nn2 recover term=1",
         "n2 send RVR>n1 #a",
-        "n2 restarted with a log that ends at index 0 after it had acknowledged entries up to index 1",
+        Violation("acked-entries-lost", ("n2",), term=1, index=1),
     ),
     Case(
         "I14",  # Figure 2, persistent state
         "n2 recover term=1\nn2 append 1.1:a\nn2 persist log\nn2 send AER>n1 #a ok idx=1",
         "n2 recover term=1\nn2 append 1.1:a\nn2 send AER>n1 #a ok idx=1",
         "n2 send RVR>n1 #b granted",
-        "n2 acknowledged entries up to index 1 while its disk held them up to 0",
+        Violation("ack-before-sync", ("n2",), term=1, index=1),
     ),
     Case(
         "I15",  # §5.3
         "n2 append 1.1:a 2.1:b\nn2 truncate 1\nn2 append 2.2:c term=2",
         "n2 append 1.1:a 2.1:b\nn2 truncate 1\nn2 append 2.1:b",
         "n2 append 1.1:a 2.1:b",
-        "n2 truncated its log from entry 2 of term 1 (b) on, then appended an entry with the same index and term",
+        Violation("truncated-without-conflict", ("n2",), index=2),
     ),
     Case(
         "I16",  # §5.3
@@ -156,14 +163,14 @@ CASES = [
         n2 persist log
         """,
         "n2 commit 1",
-        "committed index 1 with confirmed copies on only 1 of 3 voters; a majority is 2",
+        Violation("acked-copies-unsynced", ("n1",), term=1, index=1),
     ),
     Case(
         "I17",  # §2
         "n1 apply 1.1:a h=aa\nn2 apply 1.1:a h=aa",
         "n1 apply 1.1:a h=aa\nn2 apply 1.1:a h=bb",
         "n1 apply 1.1:a\nn2 apply 1.1:a",
-        "n2 had state hash bb after it applied index 1; n1 had aa at the same index",
+        Violation("states-differ", ("n1", "n2"), index=1),
     ),
     Case(
         "I18",  # thesis §4.1
@@ -185,7 +192,7 @@ CASES = [
         n1 append 3.1:cfg!n1,n2,n3,n4,n5
         """,
         "n1 recover cfg=n1,n2,n3\nn1 append 1.1:a",
-        "appended a configuration at index 3 before the previous one, at index 2, was committed",
+        Violation("concurrent-config-changes", ("n1",), term=1, index=3),
     ),
     Case(
         "I19",  # thesis §6.4
@@ -194,14 +201,14 @@ CASES = [
         "n1 append 1.1:a term=1\nn1 become_leader term=2\nn1 commit 1\nn1 read_index rid=r\nn1 apply 1.1:a\n"
         "n1 read_served rid=r index=1",
         "n1 become_leader term=2",
-        "before it had committed an entry of its own term",
+        Violation("read-before-own-term", ("n1",), term=2, index=1),
     ),
     Case(
         "I20",  # §8
         "n1 apply 1.1:a/c1.7 h=aa\nn1 apply 2.1:a/c1.7 h=aa\nn1 apply 3.1:a/c1.8 h=cc",
         "n1 apply 1.1:a/c1.7 h=aa\nn1 apply 2.1:a/c1.7 h=bb",
         "n1 apply 1.1:a h=aa",
-        "n1 let request 7 of client c1 change its state again at index 2, after it had been applied at index 1",
+        Violation("request-applied-again", ("n1",), index=2),
     ),
     Case(
         "I21",  # §5.2: a doubled reply, a reply of an earlier term and a pre-vote's reply are no votes
@@ -211,7 +218,7 @@ CASES = [
         "n3 send RVR>n1 #b granted term=2\nn4 send PVR>n1 #c granted term=2\nn1 become_candidate term=2\n"
         "n1 recv #a\nn1 recv #b\nn1 recv #b\nn1 recv #c\nn1 become_leader term=2",
         "n1 become_candidate term=2 cfg=n1,n2,n3\nn1 become_leader term=2",
-        "n1 became leader of term 2 with only 2 of 5 votes (n1, n3); a majority is 3",
+        Violation("elected-by-minority", ("n1",), term=2),
     ),
     Case(
         "I22",  # Figure 2: n2 voted for n3 already; n1's request is refused by right, n4's is not
@@ -222,7 +229,7 @@ CASES = [
         "n2 recover term=2 last=9.1\nn1 send RV>n2 #v term=3 last=4.2\nn2 recv #v\nn2 term_changed term=3\n"
         "n2 send RVR>n1 #a",
         "n2 recover term=2\nn2 send RVR>n1 #a",
-        "n2 refused to vote for n1 in term 3 although it had not voted for another candidate",
+        Violation("vote-refused", ("n2",), term=3),
     ),
     Case(
         "I23",  # §5.1: a granted pre-vote names a term that nobody is in yet
@@ -230,7 +237,7 @@ CASES = [
         "n1 term_changed term=3\nn2 send AE>n1 #b term=3\nn1 recv #b",
         "n1 recover term=2\nn2 send PVR>n1 #a term=3\nn1 recv #a\nn3 send AER>n1 #b term=2\nn1 recv #b",
         "n1 recover term=2",
-        "n1 was only in term 2 after it had received a message of term 3 from n2",
+        Violation("newer-term-ignored", ("n1",), term=2),
     ),
     Case(
         "I24",  # §5.3: a log that is too short refuses by right, and so does one in a newer term
@@ -238,7 +245,7 @@ CASES = [
         "n1 send AE>n2 #c term=1 prev=4.2\nn2 recv #c\nn2 send AER>n1 #d idx=4",
         "n2 recover term=2 last=4.2\nn1 send AE>n2 #a term=2 prev=4.2\nn2 recv #a\nn2 send AER>n1 #b idx=4",
         "n2 recover term=2 last=4.2",
-        "n2 refused an AppendEntries message from n1, leader of term 2, although its log matched",
+        Violation("matching-entries-refused", ("n2",), term=2, index=4),
     ),
     Case(
         "I25",  # thesis §6.4.1: also across a restart; a candidate that the leader has chosen is excepted
@@ -249,7 +256,7 @@ CASES = [
         "n2 recover term=2 lease_ms=300 at=150\nn3 send RV>n2 #c term=3\nn2 recv #c at=200\n"
         "n2 vote_granted term=3 vote=n3 to=n3 at=200",
         "n2 recover term=2\nn2 vote_granted term=3 vote=n3 to=n3",
-        "n2 voted for n3 in term 3, 100 ms after it had heard from n1, leader of term 2, whose lease lasts 300 ms",
+        Violation("vote-during-lease", ("n2",), term=3),
     ),
     Case(
         "I26",  # §8
@@ -258,7 +265,7 @@ CASES = [
         "n2 send FW>n1 #f rid=r1\nn2 client_reply rid=r1 outcome=fail\nn1 become_leader term=1\nn1 recv #f\n"
         "n1 append 1.1:a/c1.7",
         "n2 client_reply rid=r1 outcome=fail",
-        "n1 appended request r1 after n2 had answered the client that it was refused",
+        Violation("refused-request-appended", ("n1",), term=1),
     ),
 ]
 
@@ -322,7 +329,9 @@ def test_a_broken_invariant_is_an_anomaly_with_its_events_and_its_source(case: C
     verdict = judge(case.broken, case.id)
     assert verdict.valid is False
     (anomaly,) = verdict.anomalies
-    assert case.word in anomaly.because[0]
+    facts = anomaly.facts
+    assert (facts.kind, facts.nodes, facts.term, facts.index) == case.violation
+    assert all(node in anomaly.because[0] and node in facts.summary for node in facts.nodes)
     assert INVARIANTS[case.id].source in anomaly.because[0]
     assert anomaly.name == INVARIANTS[case.id].name
     assert anomaly.events
@@ -419,19 +428,19 @@ def test_a_rule_remembers_nothing_of_a_node_that_comes_back_as_a_new_server(case
 def test_what_a_leader_without_a_majority_may_have_counted_is_named() -> None:
     begins = "n2 send RVR>n1 #a granted term=2\nn3 send PVR>n1 #p granted term=2\n"
     begins += "n1 become_candidate term=2 cfg=n1,n2,n3,n4,n5\nn1 recv #a\n"
-    for what, reply in {"a vote twice": "n1 recv #a", "late pre-votes": "n1 recv #p"}.items():
+    for what, reply in {"duplicate-vote": "n1 recv #a", "late-pre-votes": "n1 recv #p"}.items():
         (anomaly,) = judge(f"{begins}{reply}\nn1 become_leader term=2", "I21").anomalies
-        assert anomaly.details["deed"].endswith(f"after it had received {what}")
+        assert (anomaly.facts.kind, anomaly.facts.after) == ("elected-by-minority", what)
 
 
 def test_where_different_data_comes_from_is_named() -> None:
     same = "n1 apply 1.1:a h=aa\nn2 apply 1.1:a h=aa\n"
     cases = {
-        "got different data by applying the same entry": same + "n1 apply 2.1:b h=bb\nn2 apply 2.1:b h=cc",
-        "ignored commands that changed the data of other nodes": same + "n1 apply 2.1:b h=bb\nn2 apply 2.1:b h=aa",
-        "got other data from a snapshot than from the log": "n1 apply 1.1:a h=aa\n"
+        "nondeterministic-apply": same + "n1 apply 2.1:b h=bb\nn2 apply 2.1:b h=cc",
+        "command-ignored": same + "n1 apply 2.1:b h=bb\nn2 apply 2.1:b h=aa",
+        "snapshot-state-differs": "n1 apply 1.1:a h=aa\n"
         "n2 snapshot_installed base=1.1 applied=1 h=bb",
-        "got other data when it applied the same entry again": "n1 apply 1.1:a h=aa\nn1 recover\nn1 apply 1.1:a h=bb",
+        "replay-state-differs": "n1 apply 1.1:a h=aa\nn1 recover\nn1 apply 1.1:a h=bb",
     }  # fmt: skip
-    for deed, told in cases.items():
-        assert judge(told, "I17").anomalies[0].details["deed"] == deed
+    for kind, told in cases.items():
+        assert judge(told, "I17").anomalies[0].facts.kind == kind

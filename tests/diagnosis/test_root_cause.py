@@ -1,23 +1,24 @@
-"""One cause, one story: the earliest broken rule that explains others comes first, and one sentence says what it is."""
+"""One cause, one story: the earliest violation that explains others comes first, and one sentence says what it is."""
 
 from __future__ import annotations
 
-import re
-from pathlib import Path
 from typing import Any
 
-from capsize.checker import invariants
-from capsize.diagnosis.root_cause import in_order, in_plural, tell
+from capsize.diagnosis.root_cause import in_order, tell
 from capsize.history.operation import Operation
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 
 S = 10**9
 
 
-def broken(name: str, node: str, event: int, deed: str, rule: str = "I1") -> Anomaly:
-    """Return a rule that `node` broke with the event number `event`."""
-    details = {"invariant": rule, "node": node, "deed": deed, "event": event, "at_s": float(event)}
-    return Anomaly(name, (f"{node} {deed}.",), events=({"node": node},), details=details)
+def broken(name: str, node: str, event: int, kind: str, invariant: str = "I1", after: str | None = None) -> Anomaly:
+    """Return an invariant that `node` violated with the event number `event`. Its sentence says nothing."""
+    details = {"invariant": invariant, "node": node, "event": event, "at_s": float(event)}
+    return Anomaly(name, ("?",), events=({"node": node},), details=details, facts=Facts(kind, after, (node,)))
+
+
+def counted(invariant: str, kind: str, after: str | None = None, **nodes: int) -> dict[str, Any]:
+    return {"invariant": invariant, "kind": kind, "after": after, "nodes": nodes}
 
 
 def answer(name: str, node: str, at_s: float, key: int = 1, f: str = "read", **facts: Any) -> Anomaly:
@@ -31,12 +32,12 @@ def verdict(*anomalies: Anomaly, **figures: Any) -> Verdict:
     return Verdict("run", {Axis.SAFETY: Finding(False)}, anomalies, figures)
 
 
-def test_the_earliest_rule_that_explains_others_comes_first_and_the_others_follow() -> None:
+def test_the_earliest_violation_that_explains_others_comes_first_and_the_others_follow() -> None:
     told = verdict(
         answer("stale-read", "n1", 9),
-        broken("state-machines-differ", "n1", 7, "held different data"),
-        broken("applied-before-committed", "n1", 3, "applied entries before they were committed"),
-        broken("applied-before-committed", "n2", 4, "applied entries before they were committed"),
+        broken("state-machines-differ", "n1", 7, "states-differ"),
+        broken("applied-before-committed", "n1", 3, "applied-before-commit"),
+        broken("applied-before-committed", "n2", 4, "applied-before-commit"),
     )
     story = tell(told)
     assert story.sentence == "n1 and n2 applied entries before they were committed."
@@ -45,8 +46,8 @@ def test_the_earliest_rule_that_explains_others_comes_first_and_the_others_follo
     assert [anomaly.name for anomaly in in_order(told).anomalies][2:] == ["state-machines-differ", "stale-read"]
 
 
-def test_what_came_before_a_breach_or_cannot_be_its_effect_does_not_follow_from_it() -> None:
-    unsafe = broken("unsafe-read", "n1", 5, "served reads before a majority had confirmed it as leader", "I19")
+def test_what_came_before_a_violation_or_cannot_be_its_effect_does_not_follow_from_it() -> None:
+    unsafe = broken("unsafe-read", "n1", 5, "read-without-majority", "I19")
     earlier, lost, elsewhere = (
         answer("stale-read", "n1", 1),
         answer("lost-write", "n1", 9),
@@ -58,19 +59,16 @@ def test_what_came_before_a_breach_or_cannot_be_its_effect_does_not_follow_from_
     assert len(story.order) == 5
 
 
-def test_a_breach_of_every_node_is_said_of_all_nodes() -> None:
-    deed = "acknowledged entries before they were on its disk"
-    figures = {"nodes": ["n1", "n2"], "deeds": {"I14": {deed: {"n1": 7, "n2": 1}}}}
-    story = tell(verdict(broken("promised-before-durable", "n1", 1, deed, "I14"), **{"raft-invariants": figures}))
-    assert story.sentence == "All nodes acknowledged entries before they were on their disks."
-
-
-def test_every_deed_of_a_rule_can_be_said_of_several_nodes() -> None:
-    rules = Path(invariants.__file__).parent.glob("*.py")
-    deeds = [deed for path in rules for deed in re.findall(r'deed="(.+?)"', path.read_text())]
-    assert len(deeds) > 50
-    for deed in deeds:
-        assert not re.search(r"\bits\b|\bit (had|was not)\b|as a (new leader|follower)", in_plural(deed)), deed
+def test_a_violation_by_every_node_is_said_of_all_nodes() -> None:
+    figures = {"nodes": ["n1", "n2"], "violations": [counted("I14", "ack-before-sync", n1=7, n2=1)]}
+    checked = verdict(
+        broken("promised-before-durable", "n1", 1, "ack-before-sync", "I14"), **{"raft-invariants": figures}
+    )
+    stored = in_order(checked).to_json()
+    assert stored["cause"] == "All nodes acknowledged entries before they were on their disks."
+    phrase = stored["anomalies"][0]["details"]["deed"]
+    assert stored["figures"]["raft-invariants"]["deeds"] == {"I14": {phrase: {"n1": 7, "n2": 1}}}
+    assert tell(Verdict.from_json(stored)).sentence == stored["cause"]
 
 
 def test_reads_of_a_deposed_leader_are_named_by_the_two_terms() -> None:
@@ -107,7 +105,8 @@ def test_a_node_that_forwarded_reads_is_not_accused_of_their_answers() -> None:
 
 
 def test_a_sentence_that_ends_with_a_question_gets_no_full_stop() -> None:
-    story = tell(verdict(broken("crashed", "n1", 1, "crashed: panic: was the log lost?")))
+    facts = Facts(kind="process-crashed", nodes=("n1",))
+    story = tell(verdict(Anomaly("crashed", ("?",), details={"error": "panic: was the log lost?"}, facts=facts)))
     assert story.sentence == "n1 crashed: panic: was the log lost?"
 
 
@@ -135,15 +134,18 @@ def test_a_verdict_without_anomalies_says_why_it_is_invalid() -> None:
     assert tell(Verdict("run", {Axis.SAFETY: Finding(True)})).sentence == ""
 
 
-def test_what_came_before_a_breach_is_no_cause_if_other_nodes_broke_the_rule_without_it() -> None:
-    deed = "became leader without the votes of a majority"
-    late = f"{deed}, after it had received late pre-votes"
-    breach = broken("elected-without-a-majority", "n1", 1, late, "I21")
-    assert tell(verdict(breach, deeds={"I21": {late: {"n1": 1}}})).sentence.endswith(
-        "after it had received late pre-votes."
-    )
-    both = tell(verdict(breach, deeds={"I21": {late: {"n1": 1}, deed: {"n2": 1}}}))
+def test_what_came_before_a_violation_is_no_cause_if_other_nodes_did_the_same_without_it() -> None:
+    kind, after = "elected-by-minority", "late-pre-votes"
+    elected = broken("elected-without-a-majority", "n1", 1, kind, "I21", after)
+    late = counted("I21", kind, after, n1=1)
+    assert tell(verdict(elected, violations=[late])).sentence.endswith("after it had received late pre-votes.")
+    both = tell(verdict(elected, violations=[late, counted("I21", kind, n2=1)]))
     assert both.sentence == "n1 and n2 became leaders without the votes of a majority."
+
+
+def test_a_kind_of_a_later_release_is_told_by_its_summary() -> None:
+    facts = Facts(kind="new-kind", nodes=("n1",), summary="n1 did something new.")
+    assert tell(verdict(Anomaly("new", ("?",), facts=facts))).sentence == facts.summary
 
 
 def test_what_the_disks_and_the_replicas_show_comes_before_what_clients_saw() -> None:

@@ -22,8 +22,7 @@ from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis
 from capsize.trace.events import NodeState, TraceEvent
-
-from .scripts import impossible
+from tests.checker.scripts import impossible
 
 CAS = MODELS["cas-register"]()
 MS = 1_000_000

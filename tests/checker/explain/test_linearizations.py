@@ -12,8 +12,7 @@ from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models import MODELS, Inconsistent
 from capsize.history.columns import History
-
-from .random_histories import DRAW, draw, mutate
+from tests.checker.random_histories import DRAW, draw, mutate
 
 
 @pytest.mark.parametrize("name", DRAW)

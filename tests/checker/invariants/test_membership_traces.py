@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import sys
 from dataclasses import replace
-from pathlib import Path
 
 from capsize.checker.invariants import InvariantChecker
 
-sys.path.insert(0, str(Path(__file__).resolve().parent))
-from tracelang import judge, script
+from .tracelang import judge, script
 
 
 def broken(text: str, *only: str) -> dict[str, int]:

@@ -23,7 +23,7 @@ PARTIAL = 12
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 12))])
 def test_what_a_trace_does_not_say_accuses_nobody(seed: int) -> None:
     outcome = simulated([], seed, operations=100)
     assert outcome.verdict.anomalies == ()

@@ -20,9 +20,8 @@ from capsize.checker.models import MODELS, Inconsistent, Model
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.report.html.anomaly.drawings import _accusing  # pyright: ignore[reportPrivateUsage]
-
-from .random_histories import answer
-from .scripts import history
+from tests.checker.random_histories import answer
+from tests.checker.scripts import history
 
 READS = ("read", "get", "contains")
 

@@ -16,16 +16,15 @@ from capsize.checker.linearizability.outcome import Illegal, Legal
 from capsize.checker.models import MODELS, Model, Mutex, Register
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-
-from .permutations import linearizable_by_permutation
-from .random_histories import DRAW, draw, mutate
-from .scripts import history
+from tests.checker.permutations import linearizable_by_permutation
+from tests.checker.random_histories import DRAW, draw, mutate
+from tests.checker.scripts import history
 
 BUDGET = Budget(steps=100_000)
 
 
 def smallest(operations: Sequence[Operation], model: Model[Any], steps: int = 50_000) -> list[Operation]:
-    return [item.judged for item in narrowed(operations, model, None, SearchBudget(steps)) or ()]
+    return [item.checked for item in narrowed(operations, model, None, SearchBudget(steps)) or ()]
 
 
 def witness(text: str, model: Model[Any]) -> list[str]:

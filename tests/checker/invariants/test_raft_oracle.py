@@ -17,7 +17,7 @@ BEYOND = {"I20", "I23", "I24", "I25", "I26"}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 8))])
 def test_rules_and_the_paper_agree_on_whole_traces_and_on_falsified_ones(seed: int) -> None:
     events = simulated([], seed, lasting=False, operations=100).recorded
     assert events
