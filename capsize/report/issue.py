@@ -87,9 +87,9 @@ def _problems(system: str, stored: StoredRun) -> list[str]:
             lines += ["", f"## Also seen: {visible(chapter.sentence, 300).rstrip('.')}"]
         lines += _evidence(chapter)
         if number == 0:
-            lines += _diagnosis(stored.verdict)
+            lines += diagnosis_paragraphs(stored.verdict)
     if not story.chapters:
-        lines += _diagnosis(stored.verdict)
+        lines += diagnosis_paragraphs(stored.verdict)
     if len(story.chapters) > 1:
         more = len(story.chapters) - MAX_GROUPS
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
@@ -147,7 +147,7 @@ def _evidence(chapter: Chapter) -> Iterator[str]:
         yield from ("", "What clients saw of it:", *proof(chapter.seen))
 
 
-def _diagnosis(verdict: Verdict) -> Iterator[str]:
+def diagnosis_paragraphs(verdict: Verdict) -> Iterator[str]:
     """Yield a paragraph for each sentence of the diagnosis."""
     for line in verdict.added_diagnosis:
         yield from ("", f"**{visible(line.label, 100)}:** {visible(line.text, 600)}")

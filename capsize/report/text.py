@@ -148,13 +148,13 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
             because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
     story = _story_lines(verdict, in_full, rest) if verdict.anomalies else []
-    story += _diagnosis_lines(verdict, rest)
+    story += diagnosis_lines(verdict, rest)
     story += _known_lines(verdict)
     # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
     return story + reasons if verdict.valid is False else reasons + story
 
 
-def _diagnosis_lines(verdict: Verdict, rest: str) -> list[str]:
+def diagnosis_lines(verdict: Verdict, rest: str = ", in the report") -> list[str]:
     """Return the first sentences of the diagnosis, each after its label."""
     lines = [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis]
     if len(lines) > DIAGNOSES_SHOWN:

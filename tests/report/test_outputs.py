@@ -139,7 +139,7 @@ def test_run_replay_check_and_list_print_what_the_schema_says(
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "workload",
-    [name if name in ("register", "list-append") else pytest.param(name, marks=pytest.mark.long) for name in WORKLOADS],
+    [name if name in ("register", "txn-append") else pytest.param(name, marks=pytest.mark.long) for name in WORKLOADS],
 )
 def test_the_run_of_every_workload_is_kept_as_the_schema_says(
     workload: str, fake: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

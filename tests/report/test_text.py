@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, merge
-from capsize.report.text import render
+from capsize.report.text import NOTE_WIDTH, render
 
 REPEAT = "capsize run --system raft --workload register --seed 7"
 HEALTH: dict[str, Any] = {
@@ -23,7 +24,9 @@ def verdict(safety: Validity, *anomalies: Anomaly, **health: Any) -> Verdict:
 
 
 def text(of: Verdict, report: Path | None = Path("store/register/x/report.html")) -> str:
-    return render(of, workload="register", seed=7, report=report, repeat=REPEAT)
+    """Return the text with each note in one line."""
+    wrapped = render(of, workload="register", seed=7, report=report, repeat=REPEAT)
+    return re.sub(r"\n {10}(?! )", " ", wrapped)
 
 
 def test_a_valid_run_is_three_lines() -> None:
@@ -142,7 +145,7 @@ def test_a_long_note_is_wrapped_and_its_command_stands_alone() -> None:
     summary, command = "not tested: " + "clock jumps, " * 30, "capsize run " + "--opt a=b " * 20 + "--seed 1"
     figures = {"untested": {"summary": summary, "commands": [{"label": "", "command": command}]}}
     verdict = Verdict("run", {Axis.SAFETY: Finding(True)}, figures=figures)
-    _, *note, alone, last = text.render(verdict, workload="kv", seed=1, report=None, repeat="again").splitlines()
+    _, *note, alone, last = render(verdict, workload="kv", seed=1, report=None, repeat="again").splitlines()
     assert " ".join(note).split() == ["note", *summary.split()]
-    assert max(map(len, note)) <= text.NOTE_WIDTH
+    assert max(map(len, note)) <= NOTE_WIDTH
     assert (alone.strip(), last) == (command, "  repeat  again")

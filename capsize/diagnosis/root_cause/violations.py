@@ -106,7 +106,9 @@ KINDS: dict[str, Wording] = {
     ),
     # logs
     "leader-truncated": Wording("truncated its own log as leader", "truncated their own logs as leaders"),
-    "leader-appended-other-term": Wording("appended entries of other terms as leader"),
+    "leader-appended-other-term": Wording(
+        "appended entries of other terms as leader", "appended entries of other terms as leaders"
+    ),
     "leader-appended-off-end": Wording(
         "as leader appended entries that do not follow the end of its log",
         "as leaders appended entries that do not follow the end of their logs",
