@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from capsize.errors import HistoryError
 from capsize.history.formats.blocks import parse_json
+from capsize.history.json_object import JsonObject
 
 Position = tuple[int, int]
 """(index, term) of a log entry."""
@@ -58,13 +59,23 @@ class Entry(NamedTuple):
     cid: str | None = None
     seq: int | None = None
 
+    @property
+    def session(self) -> tuple[str, str] | None:
+        """Its client and the number of the request, as text; None if no client asked for it."""
+        return (str(self.cid), "" if self.seq is None else str(self.seq)) if self.cid else None
+
     def __str__(self) -> str:
         return f"entry {self.index} of term {self.term}" + (f" ({self.digest})" if self.digest else "")
 
 
 @dataclass(slots=True)
 class TraceEvent:
-    """One event of one node. `state` is complete, although the file holds only the changes."""
+    """One event of one node. The attributes are named as in the file.
+
+    There are two readers. `parse_trace` is strict and reads a whole trace, so `state` is complete although the file
+    holds only the changes. `tolerant.read_event` reads one event by itself: `state` has only what that event `shows`,
+    and `mono` is on the clock of the run.
+    """
 
     node: str
     inc: int
@@ -80,6 +91,45 @@ class TraceEvent:
     parsed: list[Entry] | None = None
     part: tuple[int, int] = (1, 1)
     """(number, count) if one line held several events of this kind (`one_by_one`)."""
+    shown: Mapping[str, Any] | None = None
+    """Its "st" as recorded, if it was read by itself; None if `state` is complete."""
+
+    @property
+    def at_ns(self) -> int:
+        return self.mono
+
+    @property
+    def order(self) -> tuple[int, int]:
+        """Its incarnation and number: the node's own order, also of events with equal times."""
+        return self.inc, self.lc
+
+    @property
+    def message(self) -> JsonObject:
+        """`msg`, to be read by type."""
+        return self.msg if isinstance(self.msg, JsonObject) else JsonObject(self.msg)
+
+    @property
+    def extra(self) -> JsonObject:
+        """`x`, to be read by type."""
+        return self.x if isinstance(self.x, JsonObject) else JsonObject(self.x)
+
+    @property
+    def request(self) -> str:
+        """The id of the client's request that it belongs to; "" if it names none."""
+        return (self.message or self.extra).text("rid")
+
+    @property
+    def indices(self) -> list[int]:
+        return [entry.index for entry in self.entries()]
+
+    @property
+    def hashes(self) -> list[str]:
+        """The hash of the node's data after each of its entries, or only after the event; [""] if it has none."""
+        return self.extra.texts("hashes") or [self.h or ""]
+
+    def shows(self, field: str) -> bool:
+        """Return whether `state` has this field from the trace, and not by default."""
+        return self.shown is None or field in self.shown
 
     @property
     def own_ns(self) -> int:

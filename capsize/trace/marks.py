@@ -1,14 +1,12 @@
-"""The events of Raft nodes' traces, and their words in a sequence diagram."""
+"""The events of a trace as a sequence diagram names them."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import visible
-from capsize.trace.events import ROLES
+from capsize.trace.events import ROLES, TraceEvent
 
 WITH_TERM = ("become_leader", "become_candidate", "become_follower", "term_changed")
 SYNCED = {"log": " its log", "meta": " term and vote", "snap": " its snapshot", "truncate": " the truncation"}
@@ -17,7 +15,7 @@ TURNS = frozenset({
     "recover", "boot", "stop", "become_leader", "become_candidate", "truncate", "snapshot_installed", "config",
     "vote_granted", "become_follower", "term_changed", "status",
 })  # fmt: skip
-WORDS = {
+VERBS = {
     "recover": "starts", "boot": "starts", "stop": "stops",
     "become_leader": "becomes leader", "become_candidate": "becomes candidate",
     "become_follower": "becomes follower", "truncate": "truncates its log", "snapshot_installed": "installs a snapshot",
@@ -34,48 +32,6 @@ NAMES = {
 }  # fmt: skip
 
 
-@dataclass(frozen=True, slots=True)
-class Event:
-    """One event of a node's trace. Fields that are missing or malformed are empty."""
-
-    at_ns: int
-    node: str
-    word: str
-    place: tuple[int, int]
-    """Boot and number of the event: the node's own order of events with equal times."""
-    state: JsonObject
-    message: JsonObject
-    extra: JsonObject
-    entries: list[JsonObject]
-    """The log entries that it names."""
-    digest: str = ""
-    """The hash of the node's data after it."""
-
-    @property
-    def indices(self) -> list[int | None]:
-        return [entry.whole("i") for entry in self.entries]
-
-    @property
-    def request(self) -> str:
-        """The id of the client's request that it belongs to; "" if it names none."""
-        return (self.message or self.extra).text("rid")
-
-    @classmethod
-    def of(cls, recorded: Mapping[str, Any], at_ns: int = 0) -> Event:
-        event = JsonObject(recorded)
-        return cls(
-            at_ns,
-            event.text("node"),
-            event.text("ev"),
-            (event.whole("inc") or 0, event.whole("lc") or 0),
-            event.child("st"),
-            event.child("msg"),
-            event.child("x"),
-            event.children("e"),
-            event.text("h"),
-        )
-
-
 @dataclass(slots=True)
 class Mark:
     """One thing that a diagram may show: an event on a node, one end of a message, or a client's request or answer."""
@@ -88,8 +44,8 @@ class Mark:
     peer: str = ""
     """The node at the other end of the message, or the one node that an outage hits."""
     accused: bool = False
-    place: tuple[int, int] = (0, 0)
-    """As in `Event`."""
+    order: tuple[int, int] = (0, 0)
+    """As in `TraceEvent`."""
     phase: str = ""
     """The CSS class of its colour, on the page of `capsize trace`."""
     rank: int = 0
@@ -101,22 +57,22 @@ class Mark:
 
     @property
     def moment(self) -> tuple[int, int, int]:
-        """Its place among the events of its node."""
-        return self.at_ns, *self.place
+        """Its position among the events of its node."""
+        return self.at_ns, *self.order
 
 
 # -- words -------------------------------------------------------------------------------------------------------------
 
 
-def mark_of(event: Event, rank: int = 0) -> Mark:
+def mark_of(event: TraceEvent, rank: int = 0) -> Mark:
     """Return an event in words."""
-    message = event.message if event.word in ("send", "recv") else JsonObject()
-    kind = "turn" if event.word in TURNS else event.word
+    message = event.message if event.ev in ("send", "recv") else JsonObject()
+    kind = "turn" if event.ev in TURNS else event.ev
     text = visible(_message_text(message) if message else _event_text(event), 120)
-    peer = message.text("to" if event.word == "send" else "from")
+    peer = message.text("to" if event.ev == "send" else "from")
     # For another library the simulator does not see the term in a message.
     term = None if message.text("type") in ELECTIONS or "matters" in message else message.whole("term")
-    return Mark(event.at_ns, event.node, kind, text, message.text("id"), peer, place=event.place, rank=rank, term=term)
+    return Mark(event.at_ns, event.node, kind, text, message.text("id"), peer, order=event.order, rank=rank, term=term)
 
 
 def sent_entries(message: JsonObject) -> range | None:
@@ -131,41 +87,44 @@ def _short(value: object) -> str:
     return visible(str(value), 20)
 
 
-def _event_text(event: Event) -> str:
-    word, state, extra, indices = event.word, event.state, event.extra, event.indices
-    text = WORDS.get(word) or visible(word, 40).replace("_", " ")
-    if word in ("append", "apply") and indices:
+def _event_text(event: TraceEvent) -> str:
+    kind, state, extra, indices = event.ev, event.state, event.extra, event.indices
+    text = VERBS.get(kind) or visible(kind, 40).replace("_", " ")
+    if kind in ("append", "apply") and indices:
         text += f" {indices[0]}" + (f" to {indices[-1]}" if indices[-1] != indices[0] else "")
-        text += ", one of them twice" * (1 < len(set(indices)) < len(indices)) + " twice" * (indices[1:] == indices[:1])
-    elif word == "commit" and "commit" in state:
-        text += f" up to {_short(state['commit'])}"
-    elif word == "truncate" and "to" in extra:
+        if 1 < len(set(indices)) < len(indices):
+            text += ", one of them twice"
+        elif indices[1:] == indices[:1]:
+            text += " twice"
+    elif kind == "commit" and state.commit is not None:
+        text += f" up to {state.commit}"
+    elif kind == "truncate" and "to" in extra:
         text += f" back to {_short(extra['to'])}"
-    elif word == "vote_granted" and "to" in extra:
+    elif kind == "vote_granted" and "to" in extra:
         text += f" for {visible(str(extra['to']), 40)}"
-    elif word == "read_index" and "index" in extra:
+    elif kind == "read_index" and "index" in extra:
         text = f"sets read index {_short(extra['index'])}"
-    elif word == "read_served" and "applied" in extra:
+    elif kind == "read_served" and "applied" in extra:
         text += f", applied {_short(extra['applied'])}"
-    elif word == "recover" and extra.array("last"):
+    elif kind == "recover" and extra.array("last"):
         text += f", its log ends at {_short(extra['last'][0])}"
-    elif word == "snapshot_installed" and (base := extra.array("base") or state.array("base")):
+    elif kind == "snapshot_installed" and (base := extra.array("base") or state.base):
         text += f" up to {_short(base[0])}"
-    elif word == "persist" and extra.text("what") in SYNCED:
+    elif kind == "persist" and extra.text("what") in SYNCED:
         text += " its term, with no vote" if extra.get("vote", True) is None else SYNCED[extra.text("what")]
-        text += f" up to {_short(state['dur'][0])}" if extra["what"] == "log" and state.array("dur") else ""
-    elif word == "client_submit" and "f" in extra:
+        text += f" up to {state.dur[0]}" if extra["what"] == "log" and state.dur else ""
+    elif kind == "client_submit" and "f" in extra:
         text += f": {_short(extra['f'])} {_short(extra.text('key'))}".rstrip()
-    elif word == "client_reply" and "outcome" in extra:
+    elif kind == "client_reply" and "outcome" in extra:
         text += f": {_short(extra['outcome'])}" + (f", index {_short(extra['index'])}" if extra.get("index") else "")
-    elif word == "config" and state.array("cfg"):
-        text = f"has the voters {visible(' '.join(state.texts('cfg')), 40)}"
-    elif word == "become_candidate" and extra.get("pre"):
+    elif kind == "config" and state.cfg:
+        text = f"has the voters {visible(' '.join(state.cfg), 40)}"
+    elif kind == "become_candidate" and extra.get("pre"):
         text = "becomes pre-candidate"
-    elif word == "status":
-        text = f"is {ROLES.get(state.text('role')) or _short(state.text('role') or 'running')}"
-    if "term" in state and word in (*WITH_TERM, "recover", "status"):
-        text += f", {'now in ' * (word == 'recover')}term {_short(state['term'])}"
+    elif kind == "status":
+        text = f"is {ROLES.get(state.role or '') or _short(state.role or 'running')}"
+    if event.shows("term") and kind in (*WITH_TERM, "recover", "status"):
+        text += f", now in term {state.term}" if kind == "recover" else f", term {state.term}"
     return text
 
 

@@ -13,11 +13,13 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.text.formatting import visible
-from capsize.trace.knowledge import Knowledge
-from capsize.trace.marks import Event, Mark, mark_of
+from capsize.trace.events import TraceEvent
+from capsize.trace.marks import Mark, mark_of
 from capsize.trace.origin import one_clock, recorded_origin_ns
 from capsize.trace.outages import Outage, natural, outages_of
 from capsize.trace.reader import MAX_LINES, events_between, host_shifts, message_event, origin_ns, trace_files
+from capsize.trace.replay import Replay
+from capsize.trace.tolerant import read_event
 
 
 class NodeClock(NamedTuple):
@@ -45,24 +47,28 @@ class Traces:
         mono, shift = JsonObject(event).whole("mono"), self.shifts.get(str(event.get("node"))) if self.shifts else 0
         return None if mono is None or shift is None or self.origin is None else mono + shift - self.origin
 
-    def between(self, start_ns: int, end_ns: int, words: Iterable[str] = ()) -> list[Event]:
+    def on_run_clock(self, recorded: Iterable[Mapping[str, Any]]) -> list[TraceEvent]:
+        """Return those events of an anomaly whose time in the run is known."""
+        return [read_event(event, at_ns) for event in recorded if (at_ns := self.time_ns(event)) is not None]
+
+    def between(self, start_ns: int, end_ns: int, words: Iterable[str] = ()) -> list[TraceEvent]:
         """Return the events of a period of the run, in order of time; with `words`, of the lines that have one."""
         if self.origin is None:
             return []
         events = events_between(self.files, self.origin + start_ns, self.origin + end_ns, self.shifts, words)
-        return [Event.of(event, event["mono"] - self.origin) for event in events]
+        return [read_event(event, event["mono"] - self.origin) for event in events]
 
-    def whole_run(self, words: Iterable[str]) -> list[Event]:
+    def whole_run(self, words: Iterable[str]) -> list[TraceEvent]:
         """Return the events of all lines that have one of `words`; none if a trace has too many to read."""
         events = self.between(0, self.history.last_ns, words)
         return events if max(Counter(event.node for event in events).values(), default=0) < MAX_LINES else []
 
-    def leaderships(self, words: Iterable[str]) -> list[list[Event]]:
+    def leaderships(self, words: Iterable[str]) -> list[list[TraceEvent]]:
         """Return the events of `whole_run` that leaders recorded, for each leader and term."""
-        led: dict[tuple[str, int, int | None], list[Event]] = {}
+        led: dict[tuple[str, int, int], list[TraceEvent]] = {}
         for event in self.whole_run(words):
-            if event.state.get("role") == "L":
-                led.setdefault((event.node, event.place[0], event.state.whole("term")), []).append(event)
+            if event.state.role == "L":
+                led.setdefault((event.node, event.inc, event.state.term), []).append(event)
         return list(led.values())
 
     def other_end(self, mark: Mark) -> Mark | None:
@@ -73,12 +79,12 @@ class Traces:
         event = message_event(self.files[mark.peer], word, mark.message, mark.at_ns - offset_ns)
         if event is None:
             return None
-        return mark_of(Event.of({**event, "node": mark.peer}, event["mono"] + offset_ns), mark.rank)
+        return mark_of(read_event({**event, "node": mark.peer}, event["mono"] + offset_ns), mark.rank)
 
     @cached_property
-    def knowledge(self) -> dict[str, Knowledge]:
+    def replays(self) -> dict[str, Replay]:
         """The states of each node."""
-        return {node: Knowledge(paths, self.offset_ns(node)) for node, paths in self.files.items()}
+        return {node: Replay(node, paths, self.offset_ns(node)) for node, paths in self.files.items()}
 
     @cached_property
     def outages(self) -> list[Outage]:

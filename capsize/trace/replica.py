@@ -1,13 +1,14 @@
 """Rebuild each node from its own events: its log, the durable part of it, and the entries that all nodes committed.
 
-A rule sees the replica before the event that it checks; `event.state` is the state after it. "Unknown" and "absent" are
-kept apart. These things are unknown: events of a kind that the node never records (`writes`), the log before the first
-event, and everything after a gap or after the end of the trace.
+An invariant sees the replica before the event that it checks; `event.state` is the state after it. `replay` keeps its
+states for diagrams. "Unknown" and "absent" are kept apart. These things are unknown: events of a kind that the node
+never records (`writes`), the log before the first event, and everything after a gap or after the end of the trace.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from sys import intern
 from typing import Any
@@ -18,6 +19,24 @@ from capsize.trace.events import Entry, NodeState, TraceEvent
 ACKNOWLEDGEMENTS = ("AER", "ISR")
 WHOLE = 50_000
 """How many of the latest remembered events keep all their data, and how many log entries are shared between nodes."""
+
+
+class Log(dict[int, Entry]):
+    """The known entries of a log by index. `Replica` changes it only by assignment, `remove` and `clear`."""
+
+    __slots__ = ()
+
+    def remove(self, index: int) -> Entry | None:
+        return self.pop(index, None)
+
+
+def majority_value(values: Sequence[int]) -> int:
+    """Return the highest value that a majority of the voters has reached; each voter gives one value.
+
+    >>> majority_value([9, 2, 7]), majority_value([9, 2, 7, 1])
+    (7, 2)
+    """
+    return sorted(values, reverse=True)[len(values) // 2]
 
 
 @dataclass(slots=True)
@@ -31,7 +50,7 @@ class Replica:
     gap: str = ""
     """Why nothing is known about it until it recovers, or ""."""
     state: NodeState = field(default_factory=NodeState)
-    log: dict[int, Entry] = field(default_factory=dict[int, Entry])
+    log: Log = field(default_factory=Log)
     last: int | None = None
     """The index at which its log ends, where that is known."""
     meta: tuple[int, str | None] | None = None
@@ -82,10 +101,8 @@ class Replica:
     def acknowledged_by_majority(self) -> int:
         """Return the highest index that a majority of the configuration, with the leader itself, has acknowledged."""
         cfg, acknowledged = self.state.cfg or (), self.acknowledged or {}
-        reached = sorted(
-            (self.last or 0 if node == self.node else acknowledged.get(node, 0) for node in cfg), reverse=True
-        )
-        return reached[len(cfg) // 2] if cfg else 0
+        reached = [self.last or 0 if node == self.node else acknowledged.get(node, 0) for node in cfg]
+        return majority_value(reached) if cfg else 0
 
     def update(self, event: TraceEvent) -> None:
         """Apply `event` to this replica."""
@@ -136,7 +153,7 @@ class Replica:
 
     def _truncate(self, to: int) -> None:
         end = to if self.last is None else self.last
-        gone = {index: self.log.pop(index, None) for index in range(to + 1, end + 1)}
+        gone = {index: self.log.remove(index) for index in range(to + 1, end + 1)}
         self.overwritten = gone | self.overwritten
         self.removed = tuple(entry for entry in gone.values() if entry is not None)
         self.last = to
@@ -152,7 +169,7 @@ class Replica:
         held = self.log.get(last[0])
         if held is None or held.term != last[1]:
             for index, entry in self.overwritten.items():
-                self.log.pop(index, None)
+                self.log.remove(index)
                 if entry is not None and index <= last[0]:
                     self.log[index] = entry
         held = self.log.get(last[0])
@@ -161,7 +178,7 @@ class Replica:
         # If the last entry is unknown, lines are missing, and only the committed entries are certain.
         sure = last[0] if held is not None else self.state.commit or 0
         for index in [index for index in self.log if index > sure]:
-            del self.log[index]
+            self.log.remove(index)
         self.overwritten.clear()
         self.removed = ()
         self.last = last[0]
@@ -173,13 +190,13 @@ class Replica:
             self.replaced = (self.state.dur or (0, 0))[0]
         self.removed = ()
         for index in [index for index in self.log if index <= base[0] or index > last[0]]:
-            del self.log[index]
+            self.log.remove(index)
         self.last = last[0]
 
 
 @dataclass(slots=True)
 class Remembered:
-    """An event that a rule may have to report later. Old ones keep only their node, position and time."""
+    """An event that an invariant may have to report later. Old ones keep only their node, position and time."""
 
     node: str
     inc: int
@@ -221,7 +238,7 @@ class TracedCluster:
     """The latest entries, each as one object that all replicas share."""
 
     def remember(self, event: TraceEvent) -> Remembered:
-        """Return a small record of `event`, for rules that keep one for every log entry."""
+        """Return a small record of `event`, for invariants that keep one for every log entry."""
         latest = self._remembered
         if latest and latest[-1].event is event:
             return latest[-1]

@@ -12,8 +12,9 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.text.formatting import answer_text, middle_out, value_text, visible, word_text
-from capsize.trace.knowledge import LATEST
-from capsize.trace.marks import Event, Mark
+from capsize.trace.events import TraceEvent
+from capsize.trace.marks import Mark
+from capsize.trace.replay import LATEST
 
 MAX_OPEN = 200
 """Operations that were called last before a request are compared with it."""
@@ -27,14 +28,14 @@ class Request(NamedTuple):
     wrong: bool = False
 
 
-def request_ids(requests: Sequence[Request], events: Sequence[Event]) -> dict[str, Request]:
+def request_ids(requests: Sequence[Request], events: Sequence[TraceEvent]) -> dict[str, Request]:
     """Return the operations by the ids that the nodes gave them, also when they were sent again.
 
     A trace does not have the number of an operation. So an id counts only if no other one fits: the node received the
     request at the very time of the call, or gave the same answer between call and return.
     """
-    submits = [event for event in events if event.word == "client_submit" and event.request]
-    replies = {event.request: event for event in events if event.word == "client_reply"}
+    submits = [event for event in events if event.ev == "client_submit" and event.request]
+    replies = {event.request: event for event in events if event.ev == "client_reply"}
     ids: dict[str, Request] = {}
     for request in requests:
         op = request.op
@@ -49,13 +50,13 @@ def request_ids(requests: Sequence[Request], events: Sequence[Event]) -> dict[st
     return ids
 
 
-def _asks_for(op: Operation, submit: Event) -> bool:
+def _asks_for(op: Operation, submit: TraceEvent) -> bool:
     asked = submit.extra
     same_value = "value" not in asked or value_text(asked["value"]) == value_text(op.value)
     return (asked.get("f"), asked.get("key")) == (op.f, op.key) and same_value and submit.at_ns >= op.call_ns
 
 
-def _answers(op: Operation, reply: Event | None) -> bool:
+def _answers(op: Operation, reply: TraceEvent | None) -> bool:
     if reply is None or op.outcome != "ok" or op.return_ns is None or reply.extra.get("outcome") != "ok":
         return False
     index = reply.extra.get("index")
@@ -63,26 +64,26 @@ def _answers(op: Operation, reply: Event | None) -> bool:
 
 
 def session_of(named: JsonObject) -> tuple[str, str] | None:
-    """Return the client's session and the number of its request, from a log entry or a request."""
+    """Return the client's session and the number of its request; see `Entry.session`."""
     return (named.text("cid"), named.text("seq")) if named.get("cid") else None
 
 
-def sessions_of(ids: Mapping[str, Request], events: Sequence[Event]) -> dict[tuple[str, str], Request]:
+def sessions_of(ids: Mapping[str, Request], events: Sequence[TraceEvent]) -> dict[tuple[str, str], Request]:
     """Return the operations by the session and number that their log entries carry."""
-    submits = (event for event in events if event.word == "client_submit" and event.request in ids)
+    submits = (event for event in events if event.ev == "client_submit" and event.request in ids)
     return {session: ids[event.request] for event in submits if (session := session_of(event.extra))}
 
 
-def appended(event: Event, sessions: Mapping[tuple[str, str], Request]) -> dict[int, str]:
+def appended(event: TraceEvent, sessions: Mapping[tuple[str, str], Request]) -> dict[int, str]:
     """Return the names of the operations whose entries an event appends, by their indices."""
-    entries = ((entry.whole("i"), session_of(entry)) for entry in event.entries if event.word == "append")
+    entries = ((entry.index, entry.session) for entry in event.entries() if event.ev == "append")
     return {index: sessions[session].name for index, session in entries if index and session and session in sessions}
 
 
-def open_requests(history: History, events: Sequence[Event], ids: Collection[str]) -> list[Request]:
+def open_requests(history: History, events: Sequence[TraceEvent], ids: Collection[str]) -> list[Request]:
     """Return the operations that may be the requests with these ids."""
     requests: dict[int, Request] = {}
-    for submit in (event for event in events if event.word == "client_submit" and event.request in ids):
+    for submit in (event for event in events if event.ev == "client_submit" and event.request in ids):
         for row in np.flatnonzero(history.columns.call_ns <= submit.at_ns)[-MAX_OPEN:].tolist():
             op = history[row]
             if _asks_for(op, submit) and op.call_ns >= events[0].at_ns:
@@ -90,17 +91,17 @@ def open_requests(history: History, events: Sequence[Event], ids: Collection[str
     return list(requests.values())
 
 
-def named(mark: Mark, event: Event, ids: Mapping[str, Request]) -> Mark:
+def named(mark: Mark, event: TraceEvent, ids: Mapping[str, Request]) -> Mark:
     """Return the mark of an event with the name of the operation that it belongs to."""
     request = ids.get(event.request)
     if request is None:
         return mark
     name, kind = request.name, event.message.text("type")
-    if event.word == "client_submit":
+    if event.ev == "client_submit":
         return replace(mark, kind="client", text=f"receives {name}: {_asked(request)}")
-    if event.word == "client_reply":
+    if event.ev == "client_reply":
         return replace(mark, kind="client", text=mark.text.replace("its client", name))
-    if event.word == "read_served":
+    if event.ev == "read_served":
         return replace(mark, text=mark.text.replace("a read", name))
     if kind == "FW":
         return replace(mark, text=f"forwarded {name}")
@@ -109,23 +110,25 @@ def named(mark: Mark, event: Event, ids: Mapping[str, Request]) -> Mark:
     return replace(mark, text=f"{mark.text} for {name}")
 
 
-def client_marks(requests: Sequence[Request], events: Sequence[Event], ids: Mapping[str, Request]) -> Iterator[Mark]:
+def client_marks(
+    requests: Sequence[Request], events: Sequence[TraceEvent], ids: Mapping[str, Request]
+) -> Iterator[Mark]:
     """Yield where each operation reached a node, or else its call, and its answer."""
     answered = {(op.node, op.return_ns): op.ret or 0 for _, op, _ in requests}
     for request in requests:
         name, op, node = request.name, request.op, str(request.op.node or "")
         its = [event for event in events if ids.get(event.request) is request]
-        submits = [event for event in its if event.word == "client_submit"]
+        submits = [event for event in its if event.ev == "client_submit"]
         for event in submits:
             text = f"receives {name} again" if event is not submits[0] else f"receives {name}: {_asked(request)}"
-            yield Mark(event.at_ns, event.node, "client", text, place=event.place)
+            yield Mark(event.at_ns, event.node, "client", text, order=event.order)
         if not submits:
-            place = (LATEST, op.call) if answered.get((op.node, op.call_ns), LATEST) < op.call else (0, 0)
-            yield Mark(op.call_ns, node, "client", f"{name} is called: {_asked(request)}", place=place)
+            order = (LATEST, op.call) if answered.get((op.node, op.call_ns), LATEST) < op.call else (0, 0)
+            yield Mark(op.call_ns, node, "client", f"{name} is called: {_asked(request)}", order=order)
         if op.return_ns is not None:
-            replies = (e.place for e in its if (e.word, e.node, e.at_ns) == ("client_reply", node, op.return_ns))
-            place = next(replies, (LATEST, op.ret or 0))
-            yield Mark(op.return_ns, node, "client", _answer(request), accused=request.wrong, place=place)
+            replies = (e.order for e in its if (e.ev, e.node, e.at_ns) == ("client_reply", node, op.return_ns))
+            order = next(replies, (LATEST, op.ret or 0))
+            yield Mark(op.return_ns, node, "client", _answer(request), accused=request.wrong, order=order)
 
 
 def _asked(request: Request) -> str:

@@ -11,12 +11,12 @@ import pytest
 
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.html.sequence.selection import Traces, around_operations, before_a_breach
+from capsize.report.html.sequence.selection import Traces, around_operations, before_a_violation
 from capsize.report.html.sequence.stepping import as_attribute, logs_key, step_data
 from capsize.report.html.sequence.steps import Diagram, in_order, sentence
 from capsize.report.html.sequence.svg import as_svg, walls_of
-from capsize.trace.knowledge import LATEST
 from capsize.trace.marks import Mark
+from capsize.trace.replay import LATEST
 from capsize.trace.requests import Request, request_ids
 
 MS = 1_000_000
@@ -98,12 +98,12 @@ def test_the_arrow_of_a_doubled_message_ends_at_its_effect(tmp_path: Path) -> No
     assert [flight.lands for flight in diagram.steps[1].flights] == [2, 3]
 
 
-def test_the_old_message_that_caused_a_breach_is_drawn_from_its_sending_with_its_term(tmp_path: Path) -> None:
+def test_the_old_message_that_caused_a_violation_is_drawn_from_its_sending_with_its_term(tmp_path: Path) -> None:
     old, commit = entry(5, "a"), {"at": 5000, "ev": "commit", "st": {"commit": 5}}
     later = {"at": 5000, "ev": "become_leader", "st": {"term": 9}}
     start = {"at": 0, "ev": "recover", "st": {"term": 3, "role": "F"}}
     recorded = traces(tmp_path, n1=[send(10, old)], n2=[start, recv(5000, old), commit, later])
-    diagram = before_a_breach(recorded, [{"node": "n2", "inc": 1, "lc": 3, "mono": 5000 * MS, **commit}])
+    diagram = before_a_violation(recorded, [{"node": "n2", "inc": 1, "lc": 3, "mono": 5000 * MS, **commit}])
     assert told(diagram) == [
         "n1 sends “AppendEntries 5, term 1” to n2 (arrives after 5.0 s).",
         "n2 receives “AppendEntries 5, term 1” from n1.",
@@ -142,10 +142,10 @@ def test_a_long_exchange_is_cut_to_what_matters_most(tmp_path: Path) -> None:
 
 def test_of_one_instant_causes_stand_above_what_they_allowed() -> None:
     """A node stamps all that it did in one turn alike; two nodes may even share the instant."""
-    commit = Mark(5, "n2", "commit", "commits up to 1", place=(1, 9))
-    early, late = (Mark(5, "n2", "recv", "has up to 1", name, place=(1, lc)) for name, lc in (("n4.7", 7), ("n5.7", 8)))
-    sent = Mark(5, "n5", "send", "has up to 1", "n5.7", "n2", place=(1, 3))
-    before = Mark(4, "n4", "send", "has up to 1", "n4.7", "n2", place=(1, 3))
+    commit = Mark(5, "n2", "commit", "commits up to 1", order=(1, 9))
+    early, late = (Mark(5, "n2", "recv", "has up to 1", name, order=(1, lc)) for name, lc in (("n4.7", 7), ("n5.7", 8)))
+    sent = Mark(5, "n5", "send", "has up to 1", "n5.7", "n2", order=(1, 3))
+    before = Mark(4, "n4", "send", "has up to 1", "n4.7", "n2", order=(1, 3))
     assert in_order([commit, sent, before, late, early]) == [before, early, sent, late, commit]
 
 
@@ -202,11 +202,11 @@ def test_a_log_is_known_through_truncations_but_not_through_a_restart_that_chang
         {"at": 6, "inc": 2, "ev": "recover", "st": {"last": [2, 2]}},
         {"at": 7, "inc": 3, "ev": "recover", "st": {"last": [3, 1]}},
     ]  # fmt: skip
-    knowledge = traces(tmp_path, n1=events).knowledge["n1"]
+    replay = traces(tmp_path, n1=events).replays["n1"]
 
     def terms(at: int) -> list[int | None]:
-        known = knowledge.at((at * MS, LATEST, LATEST))
-        return [(knowledge.entry(known, index) or [None])[0] for index in (1, 2, 3)]
+        known = replay.at((at * MS, LATEST, LATEST))
+        return [entry.term if (entry := replay.entry(known, index)) else None for index in (1, 2, 3)]
 
     assert [terms(at) for at in (7, 3, 4, 6)] == [[None, None, 1], [1, 1, 1], [1, None, None], [1, 2, None]]
 

@@ -135,7 +135,7 @@ def test_transfers_during_an_unexplained_read_are_listed(tmp_path: Path) -> None
     history = [accounts(20, 20, 20, 0), transfer("a", "b", 7, 2, 9), accounts(21, 20, 20, 6)]
     rows, sentences = table(report(tmp_path, history))
     assert "meanwhile: transfer #1|-7|+7||" in rows
-    assert "These transfers ran during #2" in sentences
+    assert "#1 ran during #2" in sentences
 
 
 def test_a_long_read_is_labelled_with_its_gap(tmp_path: Path) -> None:

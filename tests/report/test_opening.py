@@ -164,6 +164,6 @@ def test_no_words_of_the_small_timeline_overlap_or_leave_the_page(
     assert all(a["y"] + a["height"] <= b["y"] + 1 for a, b in zip(boxes, boxes[1:], strict=False))  # noqa: RUF007
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     colours = "node => ['color', 'backgroundColor'].map((name) => getComputedStyle(node)[name])"
-    for text in (".scene .breach b", ".scene .roles .leader"):
+    for text in (".scene .violation b", ".scene .roles .leader"):
         ink, paper = (sum(json.loads(f"[{rgb[4:-1]}]")) for rgb in page.locator(text).first.evaluate(colours))
         assert abs(ink - paper) > 300

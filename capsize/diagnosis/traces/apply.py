@@ -14,9 +14,10 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import count, visible, word_text
 from capsize.text.joining import joined
-from capsize.trace.events import ROLES, STARTS
+from capsize.trace.events import ROLES, STARTS, Entry, TraceEvent
 from capsize.trace.recording import Traces
 from capsize.trace.requests import session_of
+from capsize.trace.tolerant import read_event
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")
@@ -32,7 +33,7 @@ class Applied:
     at_ns: int
     boot: int
     index: int
-    entry: JsonObject
+    entry: Entry
     role: str
     before: str
     after: str
@@ -41,7 +42,7 @@ class Applied:
 
     @property
     def request(self) -> Request | None:
-        return session_of(self.entry)
+        return self.entry.session
 
     @property
     def changed(self) -> bool | None:
@@ -55,7 +56,7 @@ def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -
         return
     applications = _Applications(traces)
     if cause.name == "state-machines-differ":
-        events = [JsonObject(event) for event in cause.events]
+        events = [read_event(event, traces.time_ns(event) or 0) for event in cause.events]
         yield line("nondeterministic-apply", _equal_inputs(events, applications))
         yield line("skipped-entries", _skipped(applications))
         yield line("snapshot-index", _shifted(events[-1], applications))
@@ -81,13 +82,13 @@ class _Applications:
         applied: list[Applied] = []
         digest, reloads = "", 0
         for event in events:
-            if event.word in RELOADS:
-                digest, reloads = event.digest, reloads + 1
-            elif event.word == "apply":
-                hashes = [*[""] * len(event.entries), *(event.extra.texts("hashes") or [event.digest])]
-                for entry, after in zip(event.entries, hashes[-len(event.entries) :], strict=False):
-                    index, role = entry.whole("i") or 0, ROLES.get(event.state.text("role"), "")
-                    applied.append(Applied(event.at_ns, event.place[0], index, entry, role, digest, after, reloads))
+            if event.ev in RELOADS:
+                digest, reloads = event.h or "", reloads + 1
+            elif event.ev == "apply":
+                hashes = [*[""] * len(event.e), *event.hashes]
+                for entry, after in zip(event.entries(), hashes[-len(event.e) :], strict=False):
+                    index, role = entry.index, ROLES.get(event.state.role or "", "")
+                    applied.append(Applied(event.at_ns, event.inc, index, entry, role, digest, after, reloads))
                     digest = after
         return applied
 
@@ -97,7 +98,7 @@ class _Applications:
 
     @cached_property
     def keys(self) -> dict[Request | None, object]:
-        submits = (event.extra for event in self._events if event.word == "client_submit")
+        submits = (event.extra for event in self._events if event.ev == "client_submit")
         return {session_of(asked): asked.get("key") for asked in submits if asked.get("cid")}
 
 
@@ -108,14 +109,14 @@ def _repeats(node: str, applications: _Applications) -> str:
     effective = {entry.index for entry in applied if entry.changed}
     own = {(entry.index, entry.reloads) for entry in applied}
     skipped = {(entry.index, entry.reloads) for entry in applied if entry.changed is False}
-    places: dict[Request, list[int]] = {}
+    indices_of: dict[Request, list[int]] = {}
     for index, request in sorted(log.items()):
         if request is not None:
-            places.setdefault(request, []).append(index)
+            indices_of.setdefault(request, []).append(index)
     repeats: dict[int, tuple[int, bool]] = {}
     """By index: the other clients since the request's last entry, and whether only a snapshot had that entry."""
     for entry in applied:
-        earlier = [index for index in places.get(entry.request or ("", ""), ()) if index < entry.index]
+        earlier = [index for index in indices_of.get(entry.request or ("", ""), ()) if index < entry.index]
         if not earlier or all((index, entry.reloads) in skipped for index in earlier):
             continue
         clients = {request[0] for index in range(earlier[-1], entry.index) if (request := log.get(index))}
@@ -138,16 +139,16 @@ def _repeats(node: str, applications: _Applications) -> str:
     return f"{text}; the run has no repeat with fewer, so this may be chance."
 
 
-def _equal_inputs(events: Sequence[JsonObject], applications: _Applications) -> str:
+def _equal_inputs(events: Sequence[TraceEvent], applications: _Applications) -> str:
     """Return that one entry changed equal data in different ways, if it did."""
     sides = [
         applied
         for event in events
-        for applied in applications.of(event.text("node"))
-        if event.get("ev") == "apply"
-        and applied.boot == event.whole("inc")
-        and applied.after == event.text("h")
-        and [applied.entry] == event.children("e")[-1:]
+        for applied in applications.of(event.node)
+        if event.ev == "apply"
+        and applied.boot == event.inc
+        and applied.after == (event.h or "")
+        and [applied.entry] == event.entries()[-1:]
     ]
     if len(sides) != 2 or not all(side.changed for side in sides):
         return ""
@@ -170,7 +171,7 @@ def _skipped(applications: _Applications) -> str:
     nodes, roles = (joined(sorted(names)) for names in ({n for n, _ in skips}, {entry.role for _, entry in skips}))
     restarts = "always after a restart" if all(entry.boot > 1 for _, entry in skips) else "also without any restart"
     indices = sorted({entry.index for _, entry in skips})
-    which = joined([*map(str, indices[:MAX_SKIPPED]), *["more"] * (len(indices) > MAX_SKIPPED)])
+    which = joined([*map(str, indices[:MAX_SKIPPED]), *(["more"] if len(indices) > MAX_SKIPPED else [])])
     return visible(
         f"At least {'entries' if len(indices) > 1 else 'entry'} {which} had no effect, but changed the same data at "
         f"another time. That happened on {nodes}, as {roles}, {restarts} of that node.",
@@ -178,24 +179,24 @@ def _skipped(applications: _Applications) -> str:
     )
 
 
-def _shifted(loaded: JsonObject, applications: _Applications) -> str:
+def _shifted(loaded: TraceEvent, applications: _Applications) -> str:
     """Return that the data of a snapshot is that of another index than it claims, if it is."""
-    index = next(iter(loaded.child("st").array("base")), None)
-    if loaded.get("ev") not in RELOADS or not index or not loaded.text("h"):
+    index = loaded.state.base[0] if loaded.state.base else None
+    if loaded.ev not in RELOADS or not index or not loaded.h:
         return ""
-    at_ns = applications.traces.time_ns(loaded) or 0
+    at_ns = loaded.at_ns
     alike = [
         (node, applied.index)
         for node in applications.traces.files
         for applied in applications.of(node)
-        if applied.after == loaded["h"] and applied.changed and applied.at_ns <= at_ns
+        if applied.after == loaded.h and applied.changed and applied.at_ns <= at_ns
     ]
     if not alike or any(other == index for _, other in alike):
         return ""
     text = f"It claims to end at entry {word_text(index, 20)}, but has the data after entry {alike[0][1]}."
-    taken = [e for e in applications.traces.between(0, at_ns, ["snapshot_taken"]) if e.word == "snapshot_taken"]
-    for event in [event for event in taken if event.digest == loaded["h"]][:1]:
-        if event.state.whole("applied") == alike[0][1] and event.extra.array("base")[:1] == [index]:
+    taken = [e for e in applications.traces.between(0, at_ns, ["snapshot_taken"]) if e.ev == "snapshot_taken"]
+    for event in [event for event in taken if event.h == loaded.h][:1]:
+        if event.state.applied == alike[0][1] and event.extra.array("base")[:1] == [index]:
             text += f" {visible(event.node, 40)} had already applied entry {alike[0][1]} when it chose that index."
     return text
 
@@ -205,11 +206,11 @@ def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
 
     Without unusual entries, list all entries for the key, from the write that the answer lacks.
     """
-    placed = [(index, op) for op in anomaly.operations if isinstance(index := op.meta.get("log_index"), int)]
+    logged = [(index, op) for op in anomaly.operations if isinstance(index := op.meta.get("log_index"), int)]
     wrong_ns = JsonObject(anomaly.details).child("wrong").get("call_ns")
-    if len(placed) < 2 or len({op.key for _, op in placed}) != 1:
+    if len(logged) < 2 or len({op.key for _, op in logged}) != 1:
         return ""
-    later = sorted(placed, key=lambda item: (item[0], item[1].call_ns))[1:]  # a lost write counts as wrong itself
+    later = sorted(logged, key=lambda item: (item[0], item[1].call_ns))[1:]  # a lost write counts as wrong itself
     last, wrong = next((item for item in later if item[1].call_ns == wrong_ns), later[-1])
     node, traces = str(wrong.meta.get("served_by")), applications.traces
     applied = applications.of(node)
@@ -226,7 +227,7 @@ def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
         if entry.changed and first_at[entry.request] < entry.index:
             return f", a repeat of entry {first_at[entry.request]} that took effect again"
         skipped = entry.changed is False and (entry.index, entry.request) in effective
-        return ", with no effect, unlike on other nodes or before" * skipped
+        return ", with no effect, unlike on other nodes or before" if skipped else ""
 
     def listed(entries: Sequence[Applied]) -> str:
         texts = [f"{entry.index}, {command_of(entry.entry, entry.at_ns, traces)}{remark(entry)}" for entry in entries]
@@ -235,8 +236,8 @@ def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
     name = visible(node, 40)
     if unusual := [entry for entry in its if remark(entry)]:
         more = f" {count(len(unusual) - 1, 'earlier entry', 'earlier entries')} for this key went wrong, too."
-        return f"Before its answer, {name} applied {listed(unusual[-1:])}.{more * (len(unusual) > 1)}"
-    first = max((index for index, op in placed if op.value is not None and index < last), default=0)
+        return f"Before its answer, {name} applied {listed(unusual[-1:])}.{more if len(unusual) > 1 else ''}"
+    first = max((index for index, op in logged if op.value is not None and index < last), default=0)
     since = [entry for entry in its if entry.index >= first]
     complete = {entry.index for entry in current} >= set(range(first, last + 1))
     if not first or not complete or not 0 < len(since) <= MAX_ENTRIES:

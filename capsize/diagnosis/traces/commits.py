@@ -1,4 +1,4 @@
-"""Which acknowledgements the leaders had at each commit of a run: tells the mistakes in counting a majority apart."""
+"""Which acknowledgements the leaders had at each commit of a run: this tells bugs in counting a majority apart."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from typing import NamedTuple
 
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
-from capsize.trace.marks import Event
+from capsize.trace.events import TraceEvent
 from capsize.trace.recording import Traces
+from capsize.trace.replica import Replica
 
-ENOUGH = 5
-"""So many commits make a pattern."""
+MIN_PATTERN = 5
+"""The fewest commits that make a pattern."""
 
 
 class Commit(NamedTuple):
@@ -40,17 +41,18 @@ def commits_of(traces: Traces) -> list[Commit]:
     return [commit for events in traces.leaderships(["AER", "ISR", "commit"]) for commit in _commits(events)]
 
 
-def _commits(events: Sequence[Event]) -> Iterator[Commit]:
+def _commits(events: Sequence[TraceEvent]) -> Iterator[Commit]:
+    """Yield the commits of one leadership."""
     acknowledged: dict[str, int] = {}
+    leader = Replica(events[0].node, acknowledged=acknowledged)
     for event in events:
-        message, index, term = event.message, event.state.whole("commit") or 0, event.state.whole("term") or 0
-        if event.word == "recv" and message.get("type") in ("AER", "ISR") and message.get("term") == term:
-            its = (message.whole("idx") or 0) if message.get("ok") else 0
-            acknowledged[message.text("from")] = max(its, acknowledged.get(message.text("from"), 0))
-        elif event.word == "commit" and (voters := event.state.texts("cfg")):
-            holders = {event.node, *(node for node, its in acknowledged.items() if its >= index)}
-            exactly = frozenset(node for node, its in acknowledged.items() if its == index)
-            yield Commit(event.node, term, frozenset(voters), frozenset(holders), exactly)
+        if event.ev == "recv":
+            leader.update(event)
+        elif event.ev == "commit" and event.state.cfg:
+            index = event.state.commit or 0
+            holders = {event.node, *(node for node, reached in acknowledged.items() if reached >= index)}
+            exactly = frozenset(node for node, reached in acknowledged.items() if reached == index)
+            yield Commit(event.node, event.state.term, frozenset(event.state.cfg), frozenset(holders), exactly)
 
 
 def how_leaders_counted(commits: Sequence[Commit]) -> str:
@@ -65,10 +67,10 @@ def how_leaders_counted(commits: Sequence[Commit]) -> str:
     if all(2 * len(commit.holders) > len(commit.voters) for commit in early):
         others = sorted({node for commit in early for node in commit.holders - commit.voters})
         return visible(f"{text} Each had a majority if nodes count that had no vote then: {joined(others)}.", 400)
-    for (leader, term), group in groupby(commits, key=lambda commit: commit[:2]):
+    for (leader, term), group in groupby(commits, key=lambda commit: (commit.leader, commit.term)):
         its = list(group)
         followed = frozenset[str].intersection(*(commit.exactly for commit in its))
-        if len(its) >= ENOUGH and len(followed) == 1 and len(its[0].voters) > 2 and any(c.is_early for c in its):
+        if len(its) >= MIN_PATTERN and len(followed) == 1 and len(its[0].voters) > 2 and any(c.is_early for c in its):
             pattern = f"All {len(its):,} commits of {leader} in term {term} went exactly as far as {min(followed)}"
             return visible(f"{text} {pattern} had acknowledged, whatever the others had.", 400)
     return text

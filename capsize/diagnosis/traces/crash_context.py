@@ -8,17 +8,18 @@ from capsize.diagnosis.kinds import line
 from capsize.diagnosis.recorded import landed_faults
 from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.diagnosis.traces.commits import commits_of, how_leaders_counted
+from capsize.diagnosis.traces.event_text import vote_text
 from capsize.diagnosis.traces.leases import lease_use
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
 from capsize.text.joining import joined
-from capsize.trace.events import STARTS
-from capsize.trace.marks import Event
+from capsize.trace.events import STARTS, Entry, TraceEvent
 from capsize.trace.reader import MAX_LINES
 from capsize.trace.recording import Traces
-from capsize.trace.requests import open_requests, request_ids
+from capsize.trace.requests import open_requests, request_ids, session_of
+from capsize.trace.tolerant import read_event
 
 ROUNDED_NS = 500_000
 """Sentences have times to the millisecond."""
@@ -49,10 +50,10 @@ def circumstances(anomaly: Anomaly, traces: Traces) -> Iterator[Diagnosis]:
             yield from _lost_writes(node, _last_start_ns(node, at_ns, traces) + 1, at_ns + ROUNDED_NS, traces)
     elif anomaly.name == "promised-before-durable" and anomaly.events:
         at_ns = traces.time_ns(anomaly.events[-1])
-        promise = Event.of(anomaly.events[-1], at_ns or 0)
-        kind, vote = promise.message.get("type"), promise.state.get("vote")
-        if kind == "RV" and "term" in promise.state and vote != promise.node:
-            held = f"its vote for {word_text(vote, 40)}" if vote else "no vote"
+        promise = read_event(anomaly.events[-1], at_ns or 0)
+        kind, vote = promise.message.get("type"), promise.state.vote
+        if kind == "RV" and promise.shows("term") and vote != promise.node:
+            held = vote_text(vote)
             yield line("no-vote-in-memory", f"{promise.node} was candidate with {held}, not with a vote for itself.")
         elif at_ns is not None and kind in ("RV", "RVR") and vote:
             yield from _sync_of_vote(promise, traces)
@@ -61,8 +62,8 @@ def circumstances(anomaly: Anomaly, traces: Traces) -> Iterator[Diagnosis]:
     elif anomaly.name == "lease-broken" and anomaly.events and anomaly.events[-1].get("ev") == "read_index":
         yield line("lease-duration", lease_use(traces))
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
-        restart = Event.of(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
-        if restart.word in STARTS:
+        restart = read_event(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
+        if restart.ev in STARTS:
             since_ns = traces.time_ns(anomaly.events[0]) or 0
             yield from _damage(restart.node, since_ns, restart.at_ns, traces)
             yield from _lost_writes(restart.node, since_ns, restart.at_ns, traces)
@@ -88,7 +89,7 @@ def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:
 
 def _last_start_ns(node: str, at_ns: int, traces: Traces) -> int:
     starts = traces.between(0, at_ns - 2 * ROUNDED_NS, STARTS)
-    return max((e.at_ns for e in starts if e.node == node and e.word in STARTS), default=0)
+    return max((e.at_ns for e in starts if e.node == node and e.ev in STARTS), default=0)
 
 
 def _damage(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Diagnosis]:
@@ -98,7 +99,7 @@ def _damage(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[D
     texts = [f"{fault.name} at {seconds(fault.start_ns)} ({DAMAGES[fault.name]})" for fault in damages]
     if texts:
         ran = _last_start_ns(node, end_ns, traces) >= damages[-1].start_ns
-        since = " It had started after that, and had gone on with these files." * ran
+        since = " It had started after that, and had gone on with these files." if ran else ""
         yield line("damaged-files", f"{visible(node, 40)} was hit by {joined(texts[-MAX_NAMES:])}.{since}")
 
 
@@ -115,11 +116,12 @@ def _lost_writes(node: str, start_ns: int, end_ns: int, traces: Traces) -> Itera
 
 
 def _some(names: Sequence[str]) -> str:
-    return joined([visible(name, 60) for name in names[:MAX_NAMES]] + ["more"] * (len(names) > MAX_NAMES))
+    shown = [visible(name, 60) for name in names[:MAX_NAMES]]
+    return joined([*shown, "more"] if len(names) > MAX_NAMES else shown)
 
 
-def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[Event]:
-    return [e for e in traces.between(start_ns, end_ns, ["persist"]) if (e.node, e.word) == (node, "persist")]
+def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[TraceEvent]:
+    return [e for e in traces.between(start_ns, end_ns, ["persist"]) if (e.node, e.ev) == (node, "persist")]
 
 
 def _failing_disk(node: str, at_ns: int, traces: Traces) -> Iterator[Diagnosis]:
@@ -145,34 +147,33 @@ def _failing_disk(node: str, at_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     yield line("failing-disk", failing + went_on)
 
 
-def _sync_of_vote(promise: Event, traces: Traces) -> Iterator[Diagnosis]:
+def _sync_of_vote(promise: TraceEvent, traces: Traces) -> Iterator[Diagnosis]:
     """Yield whether the sync of a vote came late, or never."""
-    node, term, vote = promise.node, promise.state.get("term"), promise.state.get("vote")
+    node, term, vote = promise.node, promise.state.term, promise.state.vote
     syncs = _syncs(node, promise.at_ns, traces.history.last_ns, traces)
-    stored = [e for e in syncs if e.extra.get("what") == "meta" and e.place[0] == promise.place[0]]
+    stored = [e for e in syncs if e.extra.get("what") == "meta" and e.inc == promise.inc]
     promised = f"term {word_text(term, 20)} with its vote for {word_text(vote, 40)}"
     if late := [e for e in stored if (e.extra.get("term"), e.extra.get("vote")) == (term, vote)]:
-        if late[0].place > promise.place:
+        if late[0].order > promise.order:
             yield line("vote-synced-late", f"{node} synced {promised} {duration(late[0].at_ns - promise.at_ns)} later.")
     elif len(syncs) < MAX_LINES and not stored:
         yield line("vote-not-synced", f"{node} synced no term or vote after that, as long as this process ran.")
-    elif len(syncs) < MAX_LINES and (stored[0].extra.whole("term") or 0) <= (promise.state.whole("term") or 0):
+    elif len(syncs) < MAX_LINES and (stored[0].extra.whole("term") or 0) <= promise.state.term:
         held = f"term {word_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
         never = f"{node} never stored {promised} while this process ran"
         yield line("vote-not-synced", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}.")
 
 
-def _vote(sync: Event) -> str:
+def _vote(sync: TraceEvent) -> str:
     return f"a vote for {word_text(sync.extra['vote'], 40)}" if sync.extra.get("vote") else "no vote"
 
 
-def command_of(entry: JsonObject, before_ns: int, traces: Traces) -> str:
+def command_of(entry: Entry, before_ns: int, traces: Traces) -> str:
     """Return what a client asked for in a log entry, as "incr 1 on key c (#12)"; "" if the traces do not show it."""
-    session = entry.get("cid"), entry.get("seq")
-    if not isinstance(session[0], str):
+    if entry.cid is None:
         return ""
-    near = traces.between(before_ns - REACH_NS, before_ns, [session[0]])
-    submits = [e for e in near if e.word == "client_submit" and (e.extra.get("cid"), e.extra.get("seq")) == session]
+    near = traces.between(before_ns - REACH_NS, before_ns, [entry.cid])
+    submits = [event for event in near if event.ev == "client_submit" and session_of(event.extra) == entry.session]
     if not submits:
         return ""
     asked = submits[0].extra
@@ -184,10 +185,9 @@ def command_of(entry: JsonObject, before_ns: int, traces: Traces) -> str:
     return " ".join(filter(None, [*words, f"({request.name})" if request else ""]))
 
 
-def is_replayed(applied: JsonObject, start: JsonObject, traces: Traces) -> bool:
+def is_replayed(applied: TraceEvent, start: TraceEvent, traces: Traces) -> bool:
     """Return whether a node applies an entry that it had in its log at the restart `start`."""
-    last, entries = start.child("st").array("last"), applied.children("e")
-    if (start.whole("inc") or 0) < 2 or not entries or not last or not isinstance(last[0], int):
+    if start.inc < 2 or not applied.indices or start.state.last is None:
         return False
-    cuts = traces.between(start["at"], applied["at"], ["truncate", "snapshot_installed"])
-    return (entries[-1].whole("i") or 0) <= last[0] and not any(e.node == applied.text("node") for e in cuts)
+    cuts = traces.between(start.at_ns, applied.at_ns, ["truncate", "snapshot_installed"])
+    return applied.indices[-1] <= start.state.last[0] and not any(event.node == applied.node for event in cuts)

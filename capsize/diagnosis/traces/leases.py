@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from capsize.trace.marks import Event
+from capsize.trace.events import TraceEvent
 from capsize.trace.recording import Traces
+from capsize.trace.replica import majority_value
 
 MS = 1_000_000
 
@@ -35,20 +36,20 @@ def lease_use(traces: Traces) -> str:
     return f"{text} No leader got a later read, so the run does not show when a lease ends."
 
 
-def _reads(events: Sequence[Event]) -> Iterator[Read]:
+def _reads(events: Sequence[TraceEvent]) -> Iterator[Read]:
     """Yield the reads of one leadership."""
     began: dict[int, int] = {}
     answered: dict[str, int] = {}
     confirmed, confirmed_ns = -1, 0
     for event in events:
-        message, voters, number = event.message, event.state.texts("cfg"), event.message.whole("round")
-        if event.word == "send" and number is not None:
+        message, voters, number = event.message, event.state.cfg or (), event.message.whole("round")
+        if event.ev == "send" and number is not None:
             began.setdefault(number, event.at_ns)
-        elif event.word == "recv" and number is not None and message.get("term") == event.state.get("term") and voters:
+        elif event.ev == "recv" and number is not None and message.get("term") == event.state.term and voters:
             answered[message.text("from")] = max(number, answered.get(message.text("from"), -1))
             answered[event.node] = max(began, default=-1)
-            newest = sorted((answered.get(voter, -1) for voter in voters), reverse=True)[len(voters) // 2]
+            newest = majority_value([answered.get(voter, -1) for voter in voters])
             if newest > confirmed:
                 confirmed, confirmed_ns = newest, event.at_ns
-        elif event.word == "read_index" and confirmed in began and len(voters) > 1:
+        elif event.ev == "read_index" and confirmed in began and len(voters) > 1:
             yield Read(bool(event.extra.get("lease")), event.at_ns - began[confirmed], event.at_ns - confirmed_ns)

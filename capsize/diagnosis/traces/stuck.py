@@ -12,16 +12,18 @@ from capsize.diagnosis.traces.commits import commits_of, needed_before
 from capsize.diagnosis.traces.event_text import entry_text
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
-from capsize.trace.marks import Event, sent_entries
+from capsize.trace.events import Position, TraceEvent
+from capsize.trace.marks import sent_entries
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.reader import MAX_LINES
 from capsize.trace.recording import Traces
+from capsize.trace.replica import Replica, majority_value
 
 PERIODS_NS = (5_000_000_000, 200_000_000)
 """The end of the run that is looked at; the shorter one if the longer one has too many events."""
 OFTEN = 3
 MAX_SENTENCES = 3
-Events = Mapping[str, Sequence[Event]]
+Events = Mapping[str, Sequence[TraceEvent]]
 """The events of each node that still runs."""
 
 
@@ -46,23 +48,23 @@ def what_is_stuck(nodes: Sequence[NodeTimeline], traces: Traces) -> str:
     return ""
 
 
-def _messages(events: Sequence[Event], word: str, *kinds: str) -> list[Event]:
-    return [event for event in events if event.word == word and event.message.get("type") in kinds]
+def _messages(events: Sequence[TraceEvent], word: str, *kinds: str) -> list[TraceEvent]:
+    return [event for event in events if event.ev == word and event.message.get("type") in kinds]
 
 
-def _constant(events: Sequence[Event], field: str) -> int | None:
+def _constant(events: Sequence[TraceEvent], field: str) -> int | None:
     """Return a number of the node's state if it never changed."""
-    values = {event.state.whole(field) for event in events}
+    values = {getattr(event.state, field) if event.shows(field) else None for event in events}
     return values.pop() if len(values) == 1 else None
 
 
-def _log(events: Sequence[Event]) -> str:
-    return entry_text(events[-1].state.array("last")) if events else ""
+def _log(events: Sequence[TraceEvent]) -> str:
+    return entry_text(events[-1].state.last) if events else ""
 
 
 def _not_applied(events: Events) -> Iterator[str]:
     for node, its in events.items():
-        applied, commit = _constant(its, "applied"), its[0].state.whole("commit")
+        applied, commit = _constant(its, "applied"), its[0].state.commit
         if applied is not None and commit is not None and commit > applied and its[-1].at_ns > its[0].at_ns:
             yield f"{node} applied nothing after entry {applied}, although it had committed up to {commit}."
             return
@@ -86,32 +88,31 @@ def _of_elections(events: Events) -> Iterator[str]:
             replies.append(refused if granted < len(its) else f"{voter} granted {granted}" if its else "")
             replies[-1] = replies[-1] or f"no answer came from {voter}"
         own = f", whose log ends at {last}," if (last := _log(events[node])) else ""
-        yield f"{node}{own} asked for {'pre-' * (kind == 'PV')}votes: {'; '.join(replies)}."
+        yield f"{node}{own} asked for {'pre-votes' if kind == 'PV' else 'votes'}: {'; '.join(replies)}."
 
 
 def _of_leaders(events: Events, traces: Traces) -> Iterator[str]:
-    elected = [event for its in events.values() for event in its if event.word == "become_leader"]
+    elected = [event for its in events.values() for event in its if event.ev == "become_leader"]
     if len(elected) >= OFTEN:
         names = joined(sorted({event.node for event in elected}))
         yield f"no leader lasted: there were {len(elected)} elections, won by {names}."
     for node, its in events.items():
         term = _constant(its, "term")
-        if term is not None and all(event.state.get("role") == "L" for event in its):
+        if term is not None and all(event.state.role == "L" for event in its):
             yield from _not_committed(node, term, its, traces)
             yield from _not_replicated(node, events)
 
 
-def _not_committed(leader: str, term: int, its: Sequence[Event], traces: Traces) -> Iterator[str]:
-    commit, voters = _constant(its, "commit"), its[-1].state.texts("cfg")
-    if commit is None or not voters or any(event.state.texts("cfg") != voters for event in its):
+def _not_committed(leader: str, term: int, its: Sequence[TraceEvent], traces: Traces) -> Iterator[str]:
+    commit, voters = _constant(its, "commit"), its[-1].state.cfg
+    if commit is None or not voters or any(event.state.cfg != voters for event in its):
         return
-    held = {leader: _index(its[-1], "dur")}
+    held = {leader: _index(its[-1].state.dur)}
+    replica = Replica(leader, acknowledged=held)
     for event in _messages([event for event in its if event.at_ns < its[-1].at_ns], "recv", "AER"):
-        if event.message.get("ok") and event.message.get("term") == term:
-            sender = event.message.text("from")
-            held[sender] = max(held.get(sender, 0), event.message.whole("idx") or 0)
-    index = sorted((held.get(voter, 0) for voter in voters), reverse=True)[len(voters) // 2]
-    own = [_index(event, "last") for event in its if event.state.array("last")[1:] == [term]]
+        replica.update(event)
+    index = majority_value([held.get(voter, 0) for voter in voters])
+    own = [_index(event.state.last) for event in its if event.state.last and event.state.last[1] == term]
     if index > commit:
         holders = joined([voter for voter in voters if held.get(voter, 0) >= index])
         of_term = f" of its own term {term}" if own and own[0] <= index else ""
@@ -120,23 +121,23 @@ def _not_committed(leader: str, term: int, its: Sequence[Event], traces: Traces)
             f"but its commit index stayed at {commit}."
         )
         yield needed_before([voter for voter in voters if held.get(voter, 0) <= commit], commits_of(traces))
-    elif its[0].state.array("last") and not any(event.word == "append" for event in its):
-        requests = [event for event in its if event.word == "client_submit" and event.extra.get("f") != "read"]
+    elif its[0].state.last and not any(event.ev == "append" for event in its):
+        requests = [event for event in its if event.ev == "client_submit" and event.extra.get("f") != "read"]
         if len(requests) >= OFTEN:
             yield f"leader {leader} received {count(len(requests), 'request')} and appended no entry."
-    elif _index(its[0], "last") > (durable := _index(its[-1], "dur")) and its[-1].state.array("dur"):
+    elif _index(its[0].state.last) > (durable := _index(its[-1].state.dur)) and its[-1].state.dur:
         yield f"leader {leader} had its log on its disk only up to entry {durable}; it ends at {_log(its)}."
 
 
 def _not_replicated(leader: str, events: Events) -> Iterator[str]:
     """Yield the followers that lacked entries all the time, and got none."""
     its = events[leader]
-    for node in its[-1].state.texts("cfg"):
+    for node in its[-1].state.cfg or ():
         theirs = events.get(node, ())
         sent = [event for event in _messages(its, "send", "AE", "IS") if event.message.get("to") == node]
         answers = [event for event in _messages(its, "recv", "AER", "ISR") if event.message.get("from") == node]
         refused = [event for event in answers if event.message["type"] == "AER" and not event.message.get("ok")]
-        if not theirs or not _log(theirs) or theirs[0].state.get("last") != theirs[-1].state.get("last"):
+        if not theirs or not _log(theirs) or theirs[0].state.last != theirs[-1].state.last:
             continue
         logs = f"{node}'s log stayed at {_log(theirs)}, the leader's ends at {_log(its)}"
         previous = Counter(entry_text(event.message.array("prev")) for event in sent if "prev" in event.message)
@@ -146,7 +147,7 @@ def _not_replicated(leader: str, events: Events) -> Iterator[str]:
                 f"{node} refused {len(refused):,} AppendEntries of leader {leader}, which tried "
                 f"{count(often, 'time')} to append after {after}; {logs}."
             )
-        elif sent and _index(theirs[-1], "last") < _index(its[0], "last"):
+        elif sent and _index(theirs[-1].state.last) < _index(its[0].state.last):
             snapshots = sum(event.message["type"] == "IS" for event in sent)
             full = sum(bool(sent_entries(event.message)) for event in sent)
             yield (
@@ -155,6 +156,5 @@ def _not_replicated(leader: str, events: Events) -> Iterator[str]:
             )
 
 
-def _index(event: Event, field: str) -> int:
-    index = next(iter(event.state.array(field)), 0)
-    return index if isinstance(index, int) else 0
+def _index(position: Position | None) -> int:
+    return position[0] if position else 0

@@ -10,18 +10,17 @@ from capsize.diagnosis.recorded import row_of
 from capsize.diagnosis.traces.crash_context import REACH_NS
 from capsize.diagnosis.traces.event_text import entry_text
 from capsize.history.columns import FAIL, History
-from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import duration, seconds, visible
-from capsize.trace.marks import Event
+from capsize.trace.events import Entry, TraceEvent
 from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, request_ids, session_of
 
 MAX_OPERATIONS = 40
 MAX_FAILED = 12
 """Failed increments that are looked for in the logs, if a counter is too high."""
-Placed = tuple[Event, JsonObject]
+LoggedEntry = tuple[TraceEvent, Entry]
 """A log entry, and the event that names it."""
 
 
@@ -59,44 +58,44 @@ def _contradiction(request: Request, traces: Traces) -> str:
     during = traces.between(op.call_ns, op.return_ns, ["client_submit", "client_reply", "apply"])
     ids = request_ids([request], during)
     own = [event for event in during if event.request in ids]
-    session = next((session_of(event.extra) for event in own if event.word == "client_submit"), None)
+    session = next((session_of(event.extra) for event in own if event.ev == "client_submit"), None)
     other = _applied_at(op.meta.get("log_index"), node, during)
-    if session is None or (op.outcome == "ok" and (other is None or session_of(other) == session)):
+    if session is None or (op.outcome == "ok" and (other is None or other.session == session)):
         return ""
     its = [
         (event, entry)
         for event in traces.between(op.call_ns, op.return_ns + REACH_NS, [session[0]])
-        for entry in event.entries
-        if session_of(entry) == session
+        for entry in event.entries()
+        if entry.session == session
     ]
-    appended, applied = ([placed for placed in its if placed[0].word == word] for word in ("append", "apply"))
+    appended, applied = ([(event, entry) for event, entry in its if event.ev == kind] for kind in ("append", "apply"))
     if op.outcome == "fail" and appended and applied:
-        traced = next((event.extra.text("outcome") for event in reversed(own) if event.word == "client_reply"), "fail")
-        unlike = f", although its own trace has the outcome {visible(traced, 20)}" * (traced != "fail")
+        traced = next((event.extra.text("outcome") for event in reversed(own) if event.ev == "client_reply"), "fail")
+        unlike = f", although its own trace has the outcome {visible(traced, 20)}" if traced != "fail" else ""
         return (
             f"{node} answered {name} with fail after {duration(op.return_ns - op.call_ns)}{unlike}. "
             f"{_stored(appended[0])}, and {applied[0][0].node} applied it at {seconds(applied[0][0].at_ns)}."
         )
     if op.outcome == "fail" or other is None:
         return ""
-    replaced = [(event, entry) for event, entry in appended if event.node == node and entry.get("i") == other.get("i")]
+    replaced = [(event, entry) for event, entry in appended if event.node == node and entry.index == other.index]
     if not replaced or any(entry == replaced[0][1] for _, entry in applied):
         return ""
     return (
-        f"{node} answered {name} with ok after it had applied {_place(other)}, which is not this request. "
+        f"{node} answered {name} with ok after it had applied {_position(other)}, which is not this request. "
         f"{_stored(replaced[0])}; no node applied that entry."
     )
 
 
-def _stored(appended: Placed) -> str:
+def _stored(appended: LoggedEntry) -> str:
     event, entry = appended
-    return f"{visible(event.node, 40)} appended it as {_place(entry)} at {seconds(event.at_ns)}"
+    return f"{visible(event.node, 40)} appended it as {_position(entry)} at {seconds(event.at_ns)}"
 
 
-def _applied_at(index: object, node: str, events: Sequence[Event]) -> JsonObject | None:
-    entries = (entry for event in events if (event.node, event.word) == (node, "apply") for entry in event.entries)
-    return next((entry for entry in entries if entry.get("i") == index), None)
+def _applied_at(index: object, node: str, events: Sequence[TraceEvent]) -> Entry | None:
+    entries = (entry for event in events if (event.node, event.ev) == (node, "apply") for entry in event.entries())
+    return next((entry for entry in entries if entry.index == index), None)
 
 
-def _place(entry: JsonObject) -> str:
-    return entry_text([entry.get("i"), entry.get("t")])
+def _position(entry: Entry) -> str:
+    return entry_text([entry.index, entry.term])

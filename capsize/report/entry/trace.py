@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.marks import Event, mark_of
+from capsize.trace.marks import mark_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,7 @@ class _Draft:
                 message.get("from", ""),
                 message.get("to", ""),
                 phase,
-                mark_of(Event.of(event.to_json())).text,
+                mark_of(event).text,
             )
         )
 

@@ -25,7 +25,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
-from capsize.report.html.sequence.selection import Traces, around_operations, before_a_breach
+from capsize.report.html.sequence.selection import Traces, around_operations, before_a_violation
 from capsize.report.html.sequence.stepping import as_attribute, logs_key, step_data
 from capsize.report.html.sequence.steps import Diagram
 from capsize.report.html.sequence.svg import as_svg, lanes_key
@@ -212,7 +212,7 @@ def diagram_for(anomaly: Anomaly, bars: Sequence[Bar], traces: Traces) -> Diagra
     """Return the diagram of the nodes' messages around an anomaly; None if their traces show nothing then."""
     details = JsonObject(anomaly.details)
     if anomaly.events:
-        return before_a_breach(traces, anomaly.events, details.whole("index"))
+        return before_a_violation(traces, anomaly.events, details.whole("index"))
     wrong = details.child("wrong").get("process"), details.child("wrong").get("call_ns")
     return around_operations(traces, [Request(b.name, b.op, (b.op.process, b.op.call_ns) == wrong) for b in bars])
 

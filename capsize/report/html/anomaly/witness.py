@@ -18,8 +18,8 @@ from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
 from capsize.trace.events import ROLES
-from capsize.trace.marks import Event
 from capsize.trace.recording import Traces
+from capsize.trace.tolerant import read_event
 
 MAX_DRAWN = 40
 WRITES = frozenset({"write", "put", "append", "enqueue"})
@@ -212,18 +212,18 @@ def add_operations(anomaly: ShownAnomaly, operations: Mapping[int, Operation]) -
 
 def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     """Return an event of a trace in words: what happened, and the node's state after it."""
-    event = Event.of(recorded)
-    state = [ROLES.get(event.state.text("role"), "")]
+    event = read_event(recorded)
+    state = [ROLES.get(event.state.role or "", "")]
     for name in ("term", "vote", "commit", "applied"):
-        if event.state.get(name) is not None:
-            state.append(f"{name} {value_text(event.state[name], 40)}")
-    for name, text in (("last", "last entry"), ("dur", "durable up to")):
-        if len(entry := event.state.array(name)) == 2:
-            state.append(f"{text} {value_text(entry[0], 40)} of term {value_text(entry[1], 40)}")
+        if event.shows(name) and (value := getattr(event.state, name)) is not None:
+            state.append(f"{name} {value_text(value, 40)}")
+    for position, text in ((event.state.last, "last entry"), (event.state.dur, "durable up to")):
+        if position is not None:
+            state.append(f"{text} {position[0]}" + (f" of term {position[1]}" if position[1] else ""))
     # An event that is not from a trace has its time in words: "was polled at 9.161 s".
-    times = [b.target for a, b in pairwise(parts_of(event.word)) if a.text.endswith(" at ") and b.kind == "time"]
+    times = [b.target for a, b in pairwise(parts_of(event.ev)) if a.text.endswith(" at ") and b.kind == "time"]
     at_s = round(at_ns / 1e9, 3) if at_ns is not None else float(times[0]) if times else None
-    what = event_text(JsonObject(recorded))
+    what = event_text(event)
     return NodeEvent(at_s, visible(event.node or "?", 40), what, ", ".join(filter(None, state)))
 
 

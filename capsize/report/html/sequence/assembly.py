@@ -8,10 +8,10 @@ from itertools import count, pairwise
 from math import ceil
 
 from capsize.report.html.sequence.steps import ARRIVAL, LATE_NS, OUTAGE, Diagram, Step, connect, in_order, steps_of
-from capsize.trace.knowledge import LATEST, Known
 from capsize.trace.marks import Mark
 from capsize.trace.outages import Outage, cut_text, listed, outage_at
 from capsize.trace.recording import Traces
+from capsize.trace.replay import LATEST, Known
 
 CAUSE, WAY, SCENE, FILLER = 1, 2, 3, 4
 """Ranks: what led to the anomaly; how its entries travelled; what else changed; other traffic."""
@@ -142,10 +142,10 @@ def _add_knowledge(diagram: Diagram, traces: Traces) -> None:
         for node in diagram.nodes:
             whole_instant = step.marks[0].kind == OUTAGE and node in step.outage.down | step.outage.paused
             moment = (step.at_ns - (not whole_instant), LATEST, LATEST)
-            step.known[node] = traces.knowledge[node].at(max(moment, reached.get(node, moment)))
+            step.known[node] = traces.replays[node].at(max(moment, reached.get(node, moment)))
         if not step.outage.exact:  # the nemesis writes `heal` only after the node runs again
             since = (step.outage.since_ns, LATEST, LATEST)
-            boots = {node: traces.knowledge[node].at(since).boot for node in step.outage.down & set(diagram.nodes)}
+            boots = {node: traces.replays[node].at(since).boot for node in step.outage.down & set(diagram.nodes)}
             running = {node for node in diagram.nodes if reached.get(node, since) > since and node == step.node}
             running |= {node for node, boot in boots.items() if step.known[node].boot != boot}
             step.outage = replace(step.outage, down=step.outage.down - running, paused=step.outage.paused - running)
@@ -155,7 +155,7 @@ def _add_knowledge(diagram: Diagram, traces: Traces) -> None:
         for step in steps:
             step.columns = columns
             for node, known in step.known.items():
-                step.entries[node] = [traces.knowledge[node].entry(known, index) for index in columns]
+                step.entries[node] = [traces.replays[node].entry(known, index) for index in columns]
 
 
 def _add_terms(steps: Sequence[Step]) -> None:
@@ -171,7 +171,7 @@ def _add_terms(steps: Sequence[Step]) -> None:
 
 
 def _end(known: Known) -> int:
-    return (known.applied if known.last is None else known.last) or 0
+    return (known.state.applied if known.last is None else known.last) or 0
 
 
 def _columns(diagram: Diagram) -> Iterator[tuple[list[Step], tuple[int, ...]]]:
@@ -184,7 +184,7 @@ def _columns(diagram: Diagram) -> Iterator[tuple[list[Step], tuple[int, ...]]]:
         runs[-1][0].append(step)
         runs[-1][1].update(ends)
     for steps, ends in runs:
-        commits = [known.commit or 0 for step in reversed(steps) for known in step.known.values()]
+        commits = [known.state.commit or 0 for step in reversed(steps) for known in step.known.values()]
         earlier = [index - back for back in range(1, COLUMNS) for index in sorted(ends, reverse=True)]
         wanted = [*ends, *earlier[: len(ends)], *commits, *earlier]
         yield steps, tuple(sorted([index for index in dict.fromkeys(wanted) if index > 0][: max(COLUMNS, len(ends))]))

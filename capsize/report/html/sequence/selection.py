@@ -13,13 +13,13 @@ from typing import Any
 from capsize.history.json_object import JsonObject
 from capsize.report.html.sequence.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
 from capsize.report.html.sequence.steps import Diagram
-from capsize.trace.events import STARTS
-from capsize.trace.marks import ELECTIONS, TURNS, Event, Mark, mark_of, sent_entries
+from capsize.trace.events import STARTS, TraceEvent
+from capsize.trace.marks import ELECTIONS, TURNS, Mark, mark_of, sent_entries
 from capsize.trace.outages import listed
 from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, appended, client_marks, named, open_requests, request_ids, sessions_of
 
-__all__ = ["Traces", "around_operations", "before_a_breach"]
+__all__ = ["Traces", "around_operations", "before_a_violation"]
 
 AROUND_NS = 3_000_000
 NEAR_NS = 60_000_000
@@ -47,9 +47,9 @@ class Topic:
     _seen: set[Hashable] = field(default_factory=set[Hashable])
     _holders: set[str] = field(default_factory=set[str])
 
-    def rank(self, event: Event) -> int | None:
+    def rank(self, event: TraceEvent) -> int | None:
         """Return how little an event matters; None if not at all. Events must come in order: repetitions do not."""
-        word, node, mine = event.word, event.node, event.node in self.nodes
+        word, node, mine = event.ev, event.node, event.node in self.nodes
         if event.request in self.requests:
             return CAUSE
         if word in ("send", "recv"):
@@ -61,16 +61,16 @@ class Topic:
             return CAUSE
         if word == "apply" and mine and not self.indices.isdisjoint(event.indices):
             return WAY
-        if word == "commit" and self._reaches((word, node, event.place[0]), event.state.whole("commit")):
+        if word == "commit" and self._reaches((word, node, event.inc), event.state.commit):
             return WAY
         if word == "persist" and mine and event.extra.get("what") == "meta":
             return WAY if self.election else None
-        if word == "persist" and mine and self._reaches((word, node), next(iter(event.state.array("dur")), None)):
+        if word == "persist" and mine and self._reaches((word, node), (event.state.dur or (0, 0))[0]):
             return SCENE
         return FILLER if mine and word not in ("persist", "client_submit", "client_reply") else None
 
-    def _rank_turn(self, event: Event) -> int | None:
-        word, mine, during = event.word, event.node in self.nodes, event.at_ns >= self.since_ns
+    def _rank_turn(self, event: TraceEvent) -> int | None:
+        word, mine, during = event.ev, event.node in self.nodes, event.at_ns >= self.since_ns
         end = event.extra.whole("to") if word == "truncate" else next(iter(event.extra.array("last")), None)
         shortens = word in ("truncate", *STARTS) and isinstance(end, int) and end < max(self.indices, default=0)
         if shortens and event.node in self._holders:
@@ -78,15 +78,15 @@ class Topic:
             return CAUSE
         if word == "become_leader":
             return (CAUSE if self._first(word) else WAY) if during else WAY if self.election else SCENE
-        if word in STARTS and event.place[0] <= 1:
+        if word in STARTS and event.inc <= 1:
             return None
         if word in LANDMARKS:
             return WAY if mine and during and self._first((word, event.node)) else SCENE if mine else FILLER
         return WAY if self.election and (mine or word == "vote_granted") else SCENE if mine and during else FILLER
 
-    def _rank_message(self, event: Event) -> int | None:
+    def _rank_message(self, event: TraceEvent) -> int | None:
         message = event.message
-        kind, link = message.text("type"), (event.word, message.text("from"), message.text("to"), message.text("term"))
+        kind, link = message.text("type"), (event.ev, message.text("from"), message.text("to"), message.text("term"))
         mine = not self.nodes.isdisjoint(link[1:3])
         if "matters" in message:  # the simulator of other Raft libraries does not know entries; it says what matters
             if "vote" in kind.lower():
@@ -132,33 +132,35 @@ def around_operations(traces: Traces, requests: Sequence[Request]) -> Diagram | 
     topic = Topic({str(op.node) for _, op, _ in requests}, min(times), requests=set(ids))
     topic.indices = {index for meta in changes if (index := meta.whole("log_index")) and "term" in meta}
     topic.indices |= {index for event in events for index in appended(event, sessions)}  # also of unanswered writes
-    times += [event.at_ns for event in events if event.word == "append" and not topic.indices.isdisjoint(event.indices)]
+    times += [event.at_ns for event in events if event.ev == "append" and not topic.indices.isdisjoint(event.indices)]
     events += traces.between(start_ns, end_ns, ids) if ids else []
     for first_ns, last_ns in _periods(times):
         events += traces.between(max(start_ns, first_ns), min(end_ns, last_ns))
     events = _each_once(events)
     for event in _without_echoes(events):
-        if event.word not in ("client_submit", "client_reply") and (rank := topic.rank(event)) is not None:
+        if event.ev not in ("client_submit", "client_reply") and (rank := topic.rank(event)) is not None:
             marks.append(named(mark_of(event, rank), event, ids))
             if names := appended(event, sessions):
-                marks[-1].text += f" ({'with ' * (len(event.entries) > 1)}{listed(set(names.values()))})"
+                marks[-1].text += f" ({'with ' if len(event.e) > 1 else ''}{listed(set(names.values()))})"
     if not marks:
         return None
     return diagram_of(traces, [*marks, *client_marks(requests, events, ids)], topic.indices)
 
 
-def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]], index: int | None = None) -> Diagram | None:
+def before_a_violation(
+    traces: Traces, accused: Sequence[Mapping[str, Any]], index: int | None = None
+) -> Diagram | None:
     """Return the diagram that leads to the accused events; None if their time is unknown.
 
     `index` is the log entry that the broken rule names.
     """
-    known = [Event.of(event, at_ns) for event in accused if (at_ns := traces.time_ns(event)) is not None]
+    known = traces.on_run_clock(accused)
     known = sorted(known, key=lambda event: event.at_ns)[-MAX_ACCUSED:]
     if not known:
         return None
     topic, until_ns = _topic(known, index), known[-1].at_ns
     scene = traces.between(known[0].at_ns - SCENE_NS, until_ns, [*TURNS, *topic.requests])
-    events = [event for event in scene if event.word in TURNS or event.request in topic.requests]
+    events = [event for event in scene if event.ev in TURNS or event.request in topic.requests]
     for first_ns, last_ns in _periods([event.at_ns - NEAR_NS for event in known]):
         events += traces.between(first_ns, last_ns)
     red = set(map(_name, known))
@@ -169,7 +171,7 @@ def before_a_breach(traces: Traces, accused: Sequence[Mapping[str, Any]], index:
     for event in _without_echoes(events, red):
         rank = topic.rank(event)
         rank = 0 if _name(event) in red else CAUSE if _name(event) in causes else rank
-        if event.at_ns == until_ns and event.node == known[-1].node and event.place > known[-1].place:
+        if event.at_ns == until_ns and event.node == known[-1].node and event.order > known[-1].order:
             rank = rank if rank == 0 else None
         if rank is not None:
             marks.append(replace(named(mark_of(event, rank), event, ids), accused=rank == 0))
@@ -185,48 +187,48 @@ def _periods(times: Iterable[int]) -> list[tuple[int, int]]:
     return periods
 
 
-def _each_once(events: Iterable[Event]) -> list[Event]:
-    return sorted({_name(event): event for event in events}.values(), key=lambda event: (event.at_ns, event.place))
+def _each_once(events: Iterable[TraceEvent]) -> list[TraceEvent]:
+    return sorted({_name(event): event for event in events}.values(), key=lambda event: (event.at_ns, event.order))
 
 
-def _name(event: Event) -> Hashable:
-    return event.node, event.at_ns, event.place, event.word, event.message.text("id")
+def _name(event: TraceEvent) -> Hashable:
+    return event.node, event.at_ns, event.order, event.ev, event.message.text("id")
 
 
-def _without_echoes(events: Sequence[Event], kept: Container[Hashable] = ()) -> list[Event]:
+def _without_echoes(events: Sequence[TraceEvent], kept: Container[Hashable] = ()) -> list[TraceEvent]:
     """Return the events without the new term and the vote for itself that belong to a node's change of role."""
-    changes = {(e.node, e.at_ns) for e in events if e.word in ("become_candidate", "become_follower")}
+    changes = {(e.node, e.at_ns) for e in events if e.ev in ("become_candidate", "become_follower")}
 
-    def echoes(event: Event) -> bool:
-        if event.word == "term_changed":
+    def echoes(event: TraceEvent) -> bool:
+        if event.ev == "term_changed":
             return (event.node, event.at_ns) in changes
-        return event.word == "vote_granted" and event.extra.get("to") == event.node
+        return event.ev == "vote_granted" and event.extra.get("to") == event.node
 
     return [event for event in events if not echoes(event) or _name(event) in kept]
 
 
-def _turn_before(accused: Event, events: Iterable[Event]) -> list[Event]:
+def _turn_before(accused: TraceEvent, events: Iterable[TraceEvent]) -> list[TraceEvent]:
     """Return the message or request that the accused event answers, and what the node did in between."""
-    turn = [e for e in events if (e.node, e.at_ns) == (accused.node, accused.at_ns) and e.place < accused.place]
-    starts = [place for place, event in enumerate(turn) if event.word in ("recv", "client_submit", "persist")]
-    if accused.word in ("recv", "client_submit"):
+    turn = [e for e in events if (e.node, e.at_ns) == (accused.node, accused.at_ns) and e.order < accused.order]
+    starts = [place for place, event in enumerate(turn) if event.ev in ("recv", "client_submit", "persist")]
+    if accused.ev in ("recv", "client_submit"):
         return []
-    return [event for event in turn[max(starts, default=0) :] if event.word != "send"]
+    return [event for event in turn[max(starts, default=0) :] if event.ev != "send"]
 
 
-def _topic(accused: Sequence[Event], index: int | None) -> Topic:
+def _topic(accused: Sequence[TraceEvent], index: int | None) -> Topic:
     topic = Topic({event.node for event in accused}, accused[0].at_ns)
     for event in accused:
         message, extra = event.message, event.extra
-        topic.election |= event.word in VOTING or message.text("type") in VOTES
+        topic.election |= event.ev in VOTING or message.text("type") in VOTES
         topic.requests |= {event.request} - {""}
-        topic.round = extra.whole("round") if event.word == "read_index" else topic.round
+        topic.round = extra.whole("round") if event.ev == "read_index" else topic.round
         entries = [*event.indices[:1], *(sent_entries(message) or ())[-1:], message.whole("idx"), extra.whole("index")]
-        if event.word == "read_index" or message.text("type") == "RIR":  # the read is the topic, not its index
+        if event.ev == "read_index" or message.text("type") == "RIR":  # the read is the topic, not its index
             entries = []
-        elif event.word == "commit":
-            entries.append(event.state.whole("commit"))
-        elif event.word == "truncate" and (kept := extra.whole("to")) is not None:
+        elif event.ev == "commit":
+            entries.append(event.state.commit)
+        elif event.ev == "truncate" and (kept := extra.whole("to")) is not None:
             entries.append(kept + 1)
         topic.indices |= {entry for entry in entries if entry}
     topic.indices = {index} if index else topic.indices

@@ -8,9 +8,9 @@ from typing import Any
 
 from capsize.report.html.sequence.steps import Diagram, Step, sentence
 from capsize.text.formatting import visible
-from capsize.trace.events import ROLES
-from capsize.trace.knowledge import Entry, Known
+from capsize.trace.events import ROLES, Entry
 from capsize.trace.outages import cut_text
+from capsize.trace.replay import Known
 
 ABSENT, UNKNOWN, IN_SNAPSHOT = "", "?", "S"
 
@@ -22,8 +22,12 @@ def step_data(diagram: Diagram) -> dict[str, Any]:
     for step in diagram.steps:
         for entries in step.entries.values():
             for index, entry in zip(step.columns, entries, strict=True):
-                if entry is not None and entry[1] and entry[1] not in hashes.setdefault((index, entry[0]), []):
-                    hashes[index, entry[0]].append(entry[1])
+                if (
+                    entry is not None
+                    and entry.digest
+                    and entry.digest not in hashes.setdefault((index, entry.term), [])
+                ):
+                    hashes[index, entry.term].append(entry.digest)
     steps: list[list[Any]] = []
     for number, step in enumerate(diagram.steps):
         own = [cut_text(step.outage.cut), step.columns, *(_state(step, node, hashes) for node in diagram.nodes)]
@@ -62,11 +66,11 @@ def _state(step: Step, node: str, hashes: Mapping[tuple[int, int], list[str]]) -
     cells = (_cell(known, *column, hashes) for column in zip(step.columns, step.entries[node], strict=True))
     return (
         role if role in ("down", "paused") else "",
-        ROLES.get(known.role) or visible(known.role, 12),
+        ROLES.get(known.state.role or "") or visible(known.state.role or "", 12),
         known.term,
-        visible(known.vote, 16),
-        known.commit,
-        known.applied,
+        visible(known.state.vote or "", 16),
+        known.state.commit,
+        known.state.applied,
         known.last,
         known.durable,
         ",".join(cells),
@@ -75,11 +79,14 @@ def _state(step: Step, node: str, hashes: Mapping[tuple[int, int], list[str]]) -
 
 def _cell(known: Known, index: int, entry: Entry | None, hashes: Mapping[tuple[int, int], list[str]]) -> str:
     """Return the term of an entry; different entries with the same index and term get a letter each."""
-    if index > ((known.applied or 0) if known.last is None else known.last):
+    if index > ((known.state.applied or 0) if known.last is None else known.last):
         return ABSENT
-    if index <= (known.base or 0):
-        return IN_SNAPSHOT + (str(known.base_term) if index == known.base and known.base_term is not None else "")
+    base_index, base_term = known.state.base or (0, 0)
+    if index <= base_index:
+        return IN_SNAPSHOT + (str(base_term) if index == base_index and base_term else "")
     if entry is None:
         return UNKNOWN
-    others = hashes.get((index, entry[0]), [])
-    return str(entry[0]) + (chr(ord("a") + others.index(entry[1]) % 26) if entry[1] and len(others) > 1 else "")
+    others = hashes.get((index, entry.term), [])
+    return str(entry.term) + (
+        chr(ord("a") + others.index(entry.digest) % 26) if entry.digest and len(others) > 1 else ""
+    )

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from itertools import groupby
 
 from capsize.text.formatting import duration, visible
-from capsize.trace.knowledge import Entry, Known
+from capsize.trace.events import Entry
 from capsize.trace.marks import Mark
 from capsize.trace.outages import Outage, listed
+from capsize.trace.replay import Known
 
 LONGEST = 50
 """Characters of a row; what is longer continues in the next row."""
@@ -69,7 +70,7 @@ class Step:
         """Return "down", "paused", the letter of a role, or "" if nothing is known."""
         if node in self.outage.down | self.outage.paused:
             return "down" if node in self.outage.down else "paused"
-        return self.known.get(node, Known()).role
+        return self.known.get(node, Known()).state.role or ""
 
 
 @dataclass(slots=True)
@@ -103,7 +104,7 @@ def in_order(marks: Sequence[Mark]) -> list[Mark]:
         for mark in same:
             waiting.setdefault(mark.node, []).append(mark)
         for queue in waiting.values():
-            queue.sort(key=lambda mark: mark.place)
+            queue.sort(key=lambda mark: mark.order)
         while waiting:
             leaving = {mark.message for queue in waiting.values() for mark in queue if mark.kind == "send"}
             ready = (n for n, queue in waiting.items() if not _arrives(queue[0]) or queue[0].message not in leaving)
@@ -159,7 +160,7 @@ def connect(steps: Sequence[Step], arrivals: Iterable[Mark]) -> None:
 
 def _lands(steps: Sequence[Step], sent: int, arrival: Mark) -> float:
     for number, step in enumerate(steps[sent + 1 :], sent + 1):
-        if step.node == arrival.node and step.at_ns == arrival.at_ns and step.marks[-1].place >= arrival.place:
+        if step.node == arrival.node and step.at_ns == arrival.at_ns and step.marks[-1].order >= arrival.order:
             return number
         if step.at_ns > arrival.at_ns:
             return number - BEFORE_THE_ROW

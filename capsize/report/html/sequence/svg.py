@@ -12,8 +12,8 @@ from itertools import accumulate, groupby, pairwise
 from capsize.report.html.sequence.steps import OUTAGE, Diagram, Flight, Step, label
 from capsize.text.formatting import visible
 from capsize.trace.events import ROLES
-from capsize.trace.knowledge import Known
 from capsize.trace.outages import Link
+from capsize.trace.replay import Known
 
 ROW, NUMBERED_ROW, TOP, LEFT = 23, 34, 58, 50
 """Pixels: height of a row and of a numbered row, the middle of the first row, the margin for times."""

@@ -86,7 +86,7 @@ def small_timeline(
 ) -> tuple[list[Lane], str]:
     """Return the lanes of these anomalies together, and what happened to messages meanwhile."""
     steps = [step for anomaly, shown in opened for step in steps_of(anomaly, shown, nodes, traces)]
-    times = [step.at_ns // 1000 for step in steps if step.kind == "breach"]
+    times = [step.at_ns // 1000 for step in steps if step.kind == "violation"]
     network = (
         str(band["text"])
         for band in bands(faults, last_us)

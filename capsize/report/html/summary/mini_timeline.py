@@ -11,7 +11,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from capsize.report.html.summary.mini_timeline_bands import Band, faults_of, outages_of_node, roles_of
-from capsize.report.html.summary.mini_timeline_steps import Step
+from capsize.report.html.summary.mini_timeline_steps import ShownStep
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import Outage
@@ -21,11 +21,11 @@ FIRST, LAST = 10.0, 64.0
 WIDEST = 6.0
 """Percent for a short gap, at most: a few steps stand at the left, and leave room for their words."""
 MAX_STEPS, MAX_LANES, MAX_FAULT_ROWS = 14, 7, 2
-KINDS = ("breach", "proof", "context")
+KINDS = ("violation", "proof", "context")
 
 
 class Placed(NamedTuple):
-    step: Step
+    step: ShownStep
     x: float
     width: float
 
@@ -41,7 +41,7 @@ class Lane:
 
 
 def scene(
-    steps: Iterable[Step],
+    steps: Iterable[ShownStep],
     nodes: Sequence[NodeTimeline],
     faults: Sequence[FaultRow],
     outages: Sequence[Outage],
@@ -82,13 +82,13 @@ def _with_rivals(lane: Lane, lanes: Sequence[Lane]) -> Lane:
     return replace(lane, roles=[b._replace(kind="leader rival") if b.text in led else b for b in lane.roles])
 
 
-def _most_telling(steps: Iterable[Step]) -> list[Step]:
+def _most_telling(steps: Iterable[ShownStep]) -> list[ShownStep]:
     """Return each step once, in order of time; of too many, context is left out first."""
-    once: dict[object, Step] = {}
+    once: dict[object, ShownStep] = {}
     for step in sorted(steps, key=lambda step: KINDS.index(step.kind)):
-        once.setdefault((step.node, step.at_ns, step.place, step.text), step)
+        once.setdefault((step.node, step.at_ns, step.order, step.text), step)
     kept = list(once.values())[:MAX_STEPS]
-    return sorted(kept, key=lambda step: (step.at_ns, step.place == (0, 0), step.place))
+    return sorted(kept, key=lambda step: (step.at_ns, step.order == (0, 0), step.order))
 
 
 def _in_rows(bands: Iterable[Band]) -> list[list[Band]]:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
-from capsize.report.html.summary.mini_timeline_steps import Step
+from capsize.diagnosis.traces.step import Step
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import PAUSES, Link, Outage, listed

@@ -1,4 +1,4 @@
-// Draws across the lanes of the small timeline: an arrow for each message, and a line at the instant of each breach.
+// Draws across the lanes of the small timeline: an arrow for each message, and a line at the instant of each violation.
 document.querySelectorAll('.scene').forEach((scene) => {
   const make = (name, attributes) => {
     const node = document.createElementNS('http://www.w3.org/2000/svg', name);
@@ -15,7 +15,7 @@ document.querySelectorAll('.scene').forEach((scene) => {
     const bottom = scene.querySelector('figcaption').getBoundingClientRect().top - frame.top;
     const steps = [...scene.querySelectorAll('[data-message]')];
     overlay.replaceChildren(tip);
-    for (const dot of scene.querySelectorAll('.breach > .dot')) {
+    for (const dot of scene.querySelectorAll('.violation > .dot')) {
       const [x] = at(dot.parentElement);
       overlay.append(make('line', { class: 'instant', x1: x, x2: x, y1: 0, y2: bottom }));
     }

@@ -1,0 +1,85 @@
+"""The steps that show a crash, a stall, a lost write, or the state of a cluster that did not recover."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from capsize.diagnosis.traces.crash_context import ROUNDED_NS, at_its_start, crash_ns
+from capsize.diagnosis.traces.event_text import state_text
+from capsize.diagnosis.traces.step import Step, step_of
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Anomaly
+from capsize.text.formatting import visible
+from capsize.trace.events import TraceEvent
+from capsize.trace.node_timeline import NodeTimeline
+from capsize.trace.outages import outage_at
+from capsize.trace.replay import LATEST
+from capsize.trace.trail import SAME_INSTANT, SECOND_NS, Trail
+
+
+def crash_steps(anomaly: Anomaly, trail: Trail) -> Iterator[Step]:
+    """Yield the end of a server, and its last sync and last event before that."""
+    node, at_ns = visible(JsonObject(anomaly.details).text("node")), crash_ns(anomaly)
+    if at_ns is None:
+        return
+    if at_its_start(node, at_ns, trail.traces):
+        yield Step(node, at_ns, "violation", "cannot start again: it stops at once")
+        if node not in outage_at(trail.traces.outages, at_ns - 1_000_000).down:  # the time may be rounded
+            yield Step(node, at_ns, "context", "is ended and started again", order=(LATEST, 0))
+    else:
+        yield Step(node, at_ns, "violation", "has stopped by itself")
+    end_ns = at_ns + ROUNDED_NS
+    if sync := trail.until(node, end_ns, lambda event: event.ev == "persist"):
+        yield replace(step_of(sync, "context"), facts="its last sync before that")
+    if last := trail.until(node, end_ns, bool):
+        has_snapshot = last.state.base is not None and last.state.base[0] > 0
+        state = state_text(last, "last", "base") if has_snapshot else state_text(last, "last")
+        yield replace(step_of(last, "context"), facts="; ".join(filter(None, ["its last event before that", state])))
+    if arrival := trail.until(node, end_ns, _acknowledges_too_much, SECOND_NS):
+        yield replace(step_of(arrival, "proof"), facts=f"more than it has sent: {state_text(arrival, 'last')}")
+        if sent := trail.sending(arrival):
+            request = trail.before(sent, lambda event: event.ev == "recv", SAME_INSTANT)
+            yield from (step_of(event, "context") for event in (request, sent) if event)
+
+
+def _acknowledges_too_much(arrival: TraceEvent) -> bool:
+    """Return whether a leader receives an acknowledgement of its own term for entries that it does not have."""
+    message, state = arrival.message, arrival.state
+    if (arrival.ev, message.get("type"), message.get("term"), state.role) != ("recv", "AER", state.term, "L"):
+        return False
+    return bool(message.get("ok")) and state.last is not None and (message.whole("idx") or 0) > state.last[0]
+
+
+def stall_steps(stall: JsonObject) -> Iterator[Step]:
+    """Yield the last write of each stalled node, and where each node stood when the stall was last seen."""
+    end_ns, standing, stalled = stall.whole("end_ns") or 0, stall.child("standing"), stall.texts("nodes")
+    for node in dict.fromkeys([*stalled, *standing]):
+        if (written_ns := stall.child("last_write_ns").whole(node)) is not None:
+            yield Step(node, written_ns, "context", "acknowledges its last write")
+        indexes = ((name, standing.child(node).whole(f"{name}_index")) for name in ("commit", "applied"))
+        facts = ", ".join(f"{name} {index}" for name, index in indexes if index is not None)
+        if node in stalled:
+            text = "still takes no write" if stall.whole("goal") is None else "is still behind"
+            yield Step(node, end_ns, "violation", text, facts)
+        else:
+            yield Step(node, end_ns, "proof", "runs", facts)
+
+
+def final_steps(nodes: Sequence[NodeTimeline], trail: Trail) -> Iterator[Step]:
+    """Yield the last message of each node that still runs, with its log and commit index."""
+    for node in nodes:
+        if node.spans and node.spans[-1].role != "down":
+            end_ns = node.spans[-1].end_us * 1000 + 999
+            if sent := trail.until(node.name, end_ns, lambda event: event.ev == "send"):
+                yield replace(step_of(sent, "proof"), facts=state_text(sent, "last", "commit", "applied"))
+
+
+def truncation_steps(anomaly: Anomaly, nodes: Sequence[NodeTimeline]) -> Iterator[Step]:
+    """Yield the truncations that the checker names: there a write was lost."""
+    truncations = JsonObject(anomaly.details).children("truncations")
+    named = {(each.text("node"), f"{each.number('at_s') or 0:.3f}") for each in truncations}
+    for node in nodes:
+        for at_us, kind, text in node.marks:
+            if kind == "truncate" and (node.name, f"{at_us / 1e6:.3f}") in named:
+                yield Step(node.name, at_us * 1000, "context", text)

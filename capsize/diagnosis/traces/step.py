@@ -1,0 +1,36 @@
+"""One step in the short account of an anomaly."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+from capsize.diagnosis.traces.event_text import event_text, state_text
+from capsize.text.formatting import visible
+from capsize.trace.events import TraceEvent
+
+Kind = Literal["violation", "proof", "context"]
+
+
+@dataclass(frozen=True)
+class Step:
+    """One thing that happened on a node, at a time of the run. A wrong response is a "violation", too."""
+
+    node: str
+    at_ns: int
+    kind: Kind
+    text: str
+    facts: str = ""
+    """The node's state, or where the response came from."""
+    order: tuple[int, int] = (0, 0)
+    """`TraceEvent.order`; (0, 0) if the step is not an event of a trace."""
+    message: str = ""
+    """The id of the message that it sends or receives."""
+    sends: bool = False
+
+
+def step_of(event: TraceEvent, kind: Kind) -> Step:
+    text, message = event_text(event), event.message.text("id")
+    return Step(
+        visible(event.node), event.at_ns, kind, text, state_text(event), event.order, message, event.ev == "send"
+    )
