@@ -94,8 +94,8 @@ def by_model(word: str, progress: Progress | None = None, promise: str = "") -> 
     from capsize.checker.linearizability import Linearizability
 
     model = _load_model(word)
-    judge = Linearizability(model, progress=progress)
-    return ConsistencyModel(model.name or word, [judge], model, ("--model", word), promise)
+    checker = Linearizability(model, progress=progress)
+    return ConsistencyModel(model.name or word, [checker], model, ("--model", word), promise)
 
 
 def by_level(word: str, model: str = "") -> ConsistencyModel:
@@ -130,12 +130,12 @@ def by_checker(word: str, promise: str = "") -> ConsistencyModel:
     from capsize.workloads import WORKLOADS, Workload
     from capsize.workloads.framework import loading
 
-    options, judge = ("--checker", word), loading.check_named(word, flag="--checker")
-    if not isinstance(judge, Workload):
-        return ConsistencyModel(word, [judge], options=options)
-    model = None if judge.model is None else judge.model()
-    built_in = judge if type(judge) in WORKLOADS.values() else None
-    return ConsistencyModel(word, judge.judges(), model, options, promise, built_in)
+    options, checker = ("--checker", word), loading.check_named(word, flag="--checker")
+    if not isinstance(checker, Workload):
+        return ConsistencyModel(word, [checker], options=options)
+    model = None if checker.model is None else checker.model()
+    built_in = checker if type(checker) in WORKLOADS.values() else None
+    return ConsistencyModel(word, checker.judges(), model, options, promise, built_in)
 
 
 def fitting(history: History, *, own_format: bool, progress: Progress | None = None) -> list[ConsistencyModel]:
@@ -166,8 +166,8 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
         word = weaker.name if isinstance(weaker, AtLeastOnceQueue) else f"{weaker.name}=2"
         from capsize.checker.linearizability import Linearizability
 
-        judge = Linearizability(weaker)
-        return [strongest, ConsistencyModel(weaker.name, [judge], weaker, ("--model", word), PROMISES[weaker.name])]
+        checker = Linearizability(weaker)
+        return [strongest, ConsistencyModel(weaker.name, [checker], weaker, ("--model", word), PROMISES[weaker.name])]
     if name in (Set.name, Counter.name) and frozenset(history.words) == ADD_AND_READ:
         workload = "g-set" if name == Set.name else _eventual_counter(history)
         return [strongest, by_checker(workload, PROMISES[workload])]
@@ -207,7 +207,7 @@ def also_possible(history: History, criterion: ConsistencyModel, others: Sequenc
 
 
 def _command(history: History, criterion: ConsistencyModel) -> str:
-    """Return the command that judges the history by `criterion`, and what that promises."""
+    """Return the command that checks the history against `criterion`, and what that promises."""
     command = shlex.join(["capsize", "check", _path(history), *history.options, *criterion.options])
     return f"{command} ({criterion.promise})"
 

@@ -104,7 +104,7 @@ class ExaminedCluster(Cluster):
         return BoundedClient(own or self.system.client(node, process), timeout_s or self.timeout_s)
 
     def ask(self, node: Node, op: Invocation) -> Reply:
-        """Carry out one operation with a new client."""
+        """Run one operation with a new client."""
         with self.client(node) as client:
             return client.invoke(op)
 

@@ -171,7 +171,7 @@ def _why_isolated_writes(
     return note(
         "links",
         f"{problem}, while the others continued without them: probably a bug of the server; a run with "
-        "--faults partition judges it",
+        "--faults partition checks it",
     )
 
 

@@ -74,7 +74,7 @@ def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that acknowledged writes survive a kill and restart of all nodes, and that the processes are new."""
     key, value = cluster.key(), cluster.number()
     cluster.write(key, value)
-    if cluster.workload:  # a server may lose a queue that is killed while it is created; runs judge that
+    if cluster.workload:  # a server may lose a queue that is killed while it is created; runs check that
         time.sleep(SETTLED_S)
     before = {node.name: node.process().pid for node in cluster.nodes}
     cluster.kill_all()
@@ -96,7 +96,7 @@ def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             else note(
                 "restart",
                 f"{words}the adapter did not touch the data directory, so this may be the server's own bug; a "
-                "run with --faults kill judges it",
+                "run with --faults kill checks it",
             )
         )
     else:
@@ -107,14 +107,14 @@ def _why_lost(cluster: ExaminedCluster) -> str:
     """Return what the adapter does wrong with the data on a restart; "" if nothing."""
     cluster.write(cluster.key(), cluster.number())
     cluster.kill_all()
-    places = {node: f"{node.data_dir}/capsize-doctor" for node in cluster.nodes}
+    paths = {node: f"{node.data_dir}/capsize-doctor" for node in cluster.nodes}
     held = [node.name for node in cluster.nodes if node.run(["ls", "-A", node.data_dir]).out.strip()]
-    for node, place in places.items():
-        node.upload(b"", place)
+    for node, path in paths.items():
+        node.upload(b"", path)
     cluster.restart_all()
-    kept = [node.name for node, place in places.items() if not node.run(["ls", place]).code]
-    for node, place in places.items():
-        node.run(["rm", "-f", place])
+    kept = [node.name for node, path in paths.items() if not node.run(["ls", path]).code]
+    for node, path in paths.items():
+        node.run(["rm", "-f", path])
     if not held:
         return "node.data_dir is empty, but all data must be there"
     return "" if kept else "command() must not empty node.data_dir"
@@ -136,11 +136,11 @@ def wipe(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     kept = [name for name, held in cluster.holds(key, value).items() if held]
     if kept:
         contained = isinstance(cluster.system, DescribedSystem) and cluster.system.description.get("containers")
-        place = "a volume of the container" if contained else "node.data_dir"
+        location = "a volume of the container" if contained else "node.data_dir"
         yield bad(
             "wipe",
             f"{', '.join(kept)} still has the write after every data directory was emptied: all data must be in "
-            f"{place}, or disk faults and wipes miss it",
+            f"{location}, or disk faults and wipes miss it",
         )
     else:
         yield good("wipe", "a wiped cluster is empty")

@@ -32,7 +32,7 @@ class TimedOutcome:
 
 
 def outcome_of(client: Client, op: Invocation) -> TimedOutcome:
-    """Carry out an operation; return its outcome as a run would record it."""
+    """Run an operation; return its outcome as a run would record it."""
     began = time.monotonic()
     try:
         client.invoke(op)

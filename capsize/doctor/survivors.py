@@ -27,7 +27,7 @@ for name in sorted(filter(str.isdigit, os.listdir("/proc")) if os.path.isdir("/p
             words = file.read().decode(errors="replace").split("\\0")
     except OSError:
         continue
-    if int(name) not in mine and any(place in word for word in words for place in sys.argv[1:]):
+    if int(name) not in mine and any(path in word for word in words for path in sys.argv[1:]):
         print("data" if holds(name, sys.argv[2]) else "-", name, " ".join(words)[:80].replace("\\n", " "))
 """
 ENDS_S = 5.0

@@ -1,1 +1,1 @@
-"""One run. Its steps, in order: plan, session, load, observe, ending, judge."""
+"""One run: `runner.py` has its steps in order. It plans, runs the cluster, records, and has the result checked."""

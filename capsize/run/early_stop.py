@@ -1,7 +1,7 @@
 """Look for the first anomaly in `history.jsonl` while the run still writes it.
 
-A thread reads the file, so the run never waits for it. After each key, it sleeps four times as long as it judged, and
-so uses at most a fifth of one core. An anomaly ends the load early; the verdict is judged from the files as always.
+A thread reads the file, so the run never waits for it. After each key, it sleeps four times as long as it checked, and
+so uses at most a fifth of one core. An anomaly ends the load early; the verdict comes from the files as always.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Handle Ctrl-C, SIGTERM and SIGHUP: the run heals, judges what it recorded, and cleans up."""
+"""Handle Ctrl-C, SIGTERM and SIGHUP: the run heals, checks what it recorded, and cleans up."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ innermost: dict[int, Interruption] = {}
 
 
 class Interrupted(BaseException):
-    """Raised in the main thread if a signal comes before there is anything to judge. `by` is the signal's name."""
+    """Raised in the main thread if a signal comes before there is anything to check. `by` is the signal's name."""
 
     def __init__(self, by: str) -> None:
         super().__init__(by)
@@ -29,7 +29,7 @@ class Interrupted(BaseException):
 
 
 class EndedEarly(CapsizeError):
-    """A signal ended the command before there was anything to judge."""
+    """A signal ended the command before there was anything to check."""
 
 
 class Interruption(threading.Event):

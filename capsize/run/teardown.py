@@ -25,7 +25,7 @@ from capsize.run.observe import StatusPoller
 
 log = logging.getLogger(__name__)
 
-LOOK_S = 0.1
+POLL_S = 0.1
 REPLICAS_S = 10.0
 REPLICAS_AGAIN_S = 0.3
 STARVED_CPUS = 0.1
@@ -69,7 +69,7 @@ def recover(
         look()
         if cluster.leader()[0] is not None:
             return
-        interrupted.wait(LOOK_S)
+        interrupted.wait(POLL_S)
     if not interrupted.is_set():
         recorder.phase("not-recovered", within_s=within_s)
 
@@ -89,7 +89,7 @@ def look_for_starvation(cluster: Cluster, recorder: Recorder) -> None:
 
 
 def record_refused_members(active: ActiveFaults, recorder: Recorder) -> None:
-    """Record the removed nodes that the system refused to take back; `checker/cluster/readmission.py` judges them."""
+    """Record the removed nodes that the system refused to take back; `checker/cluster/readmission.py` checks them."""
     refused = active.notes(MembershipNotes).refused
     if not refused:
         return
@@ -118,7 +118,7 @@ def compare_replicas(
     """Wait until all replicas have the same index and digest, at most `within_s`, and record them as `replicas`.
 
     Replicas catch up and compact at different times, so only a difference that lasts counts. A replica that is behind
-    and stands still has `recovery_s` to catch up, if that is longer. `checker/cluster/digests.py` judges the line.
+    and stands still has `recovery_s` to catch up, if that is longer. `checker/cluster/digests.py` checks the line.
     Does nothing if the system has no replica().
     """
     if "replica" not in cluster.system.capabilities():
@@ -188,10 +188,10 @@ def _behind(
     return behind
 
 
-def take_away(place: Cluster | Backend) -> list[str]:
+def take_away(cluster: Cluster | Backend) -> list[str]:
     """Remove the cluster or the hosts; return a sentence for each thing that is left. Raises nothing."""
     try:
-        return list(place.destroy())
+        return list(cluster.destroy())
     except Exception as error:
         log.exception("the clean-up failed")
         return [f"clean-up: {in_words(error)}; run `capsize cleanup` to remove what is left"]
@@ -209,7 +209,7 @@ def kept_logs(cluster: Cluster, folder: Path) -> str:
 def dump_logs(cluster: Cluster, folder: Path) -> list[str]:
     """Write `folder`/<node>/raft-log.jsonl for every stopped node; return a sentence for each log that failed.
 
-    Evidence level L2: `checker/cluster/dumped.py` judges it.
+    Evidence level L2: `checker/cluster/dumped.py` checks it.
     """
     if "dump_log" not in cluster.system.capabilities():
         return []

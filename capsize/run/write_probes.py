@@ -1,4 +1,4 @@
-"""Find out whether the cluster takes writes, and record the evidence that `checker/liveness/progress.py` judges.
+"""Find out whether the cluster takes writes, and record the evidence that `checker/liveness/progress.py` checks.
 
 While the workload's writes succeed, this costs nothing. If a working majority, or one of its nodes, has acknowledged
 none for an election time, capsize sends writes of its own (`write-probe` lines) and measures the machine (`vitals`

@@ -14,9 +14,16 @@ if TYPE_CHECKING:
     from capsize.testing.recorded_client import Answer, NotDone, NotKnown, RecordedClient
 
 __all__ = [
-    "Answer", "ClusterUnderTest", "InjectedFault", "LiveHistory", "ManualNemesis", "NotDone", "NotKnown", "NotLanded",
+    "Answer",
+    "ClusterUnderTest",
+    "InjectedFault",
+    "LiveHistory",
+    "ManualNemesis",
+    "NotDone",
+    "NotKnown",
+    "NotLanded",
     "RecordedClient",
-]  # fmt: skip
+]
 
 
 def __getattr__(name: str) -> Any:

@@ -1,4 +1,4 @@
-"""The nemesis of a test: injects single faults or a drawn schedule, and confirms that each landed and was healed."""
+"""The nemesis of a test: injects single faults or a random schedule, and confirms that each landed and was healed."""
 
 from __future__ import annotations
 
@@ -124,18 +124,18 @@ class ManualNemesis:
             self._confirm_healed(injected)
 
     def follow(self, seconds: float, faults: str | Sequence[str] = ()) -> None:
-        """Draw faults from the test's seed, inject them during the next `seconds`, and heal all of them.
+        """Generate faults from the test's seed, inject them during the next `seconds`, and heal all of them.
 
         `faults` are names of `capsize list faults`; by default those of the test's marker.
         """
         __tracebackhide__ = True
         words = faults.split(",") if isinstance(faults, str) else list(faults) or list(self._session.plan.fault_names)
-        drawn = draw(self._seed, choose(words or ["none"]), seconds)
-        for step in drawn.steps:
+        schedule = draw(self._seed, choose(words or ["none"]), seconds)
+        for step in schedule.steps:
             self._refuse(step)
         began = time.monotonic()
         running: list[InjectedFault] = []
-        for step in drawn.steps:
+        for step in schedule.steps:
             time.sleep(max(0.0, began + step.at_s - time.monotonic()))
             running.append(self._begin(step))
         time.sleep(max(0.0, began + seconds - time.monotonic()))
@@ -216,4 +216,4 @@ class ManualNemesis:
             raise Refused(f"{step.kind} needs {step.fault.least_nodes} nodes or more; this test has {nodes}")
         schedule = Schedule((step,), self._seed)
         requirements.check_hooks(plan.config, plan.system, schedule)
-        requirements.check_place(plan.config, plan.system, schedule, self._session.cluster.backend)
+        requirements.check_backend(plan.config, plan.system, schedule, self._session.cluster.backend)

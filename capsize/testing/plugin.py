@@ -1,4 +1,4 @@
-"""The pytest plugin: the fixture `capsize` is a real cluster, whose history is judged when the test ends.
+"""The pytest plugin: the fixture `capsize` is a real cluster, whose history is checked when the test ends.
 
 pytest loads this module wherever capsize is installed. So it imports nothing else of capsize until a test uses the
 fixture, and defines no other fixture. The manual is docs/pytest.md.
@@ -51,7 +51,7 @@ RUNS: pytest.StashKey[list[tuple[str, str]]] = pytest.StashKey()
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("capsize", "capsize: real clusters under faults")
     group.addoption("--capsize-system", metavar="SYSTEM", help="system under test, if the test's marker names none")
-    group.addoption("--capsize-backend", metavar="PLACE", help="auto, docker, local or ssh, for all tests")
+    group.addoption("--capsize-backend", metavar="BACKEND", help="auto, docker, local or ssh, for all tests")
     group.addoption("--capsize-store", metavar="DIR", help="folder for the runs of all tests (store)")
     group.addoption("--capsize-seed", metavar="N", type=int, help="seed of all tests (random)")
     group.addoption("--capsize-nodes-file", metavar="FILE", help="ssh: file of hosts, one [user@]host[:port] per line")
@@ -77,7 +77,7 @@ def pytest_configure(config: pytest.Config) -> None:
 def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest, None, None]:
     """A running cluster of the system under test: `.client()`, `.nemesis("kill-leader")`, `.history` (docs/pytest.md).
 
-    All operations of its clients are recorded, and judged when the test ends.
+    All operations of its clients are recorded, and checked when the test ends.
     """
     from capsize.errors import CapsizeError
     from capsize.testing import ClusterUnderTest
@@ -121,7 +121,7 @@ or use `capsize` (docs/pytest.md)"""
 # -- verdict -----------------------------------------------------------------------------------------------------
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
-    """Judge the history after the test function has returned or raised, while its cluster still runs."""
+    """Check the history after the test function has returned or raised, while its cluster still runs."""
     try:
         result = yield
     except BaseException as error:
@@ -129,7 +129,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
         if cluster is None:
             raise
         if isinstance(error, KeyboardInterrupt | pytest.exit.Exception):
-            _list_run(item, cluster, "not judged")  # `capsize check` can judge its history later
+            _list_run(item, cluster, "not judged")  # `capsize check` can check its history later
             raise
         _, text = _finish(item, cluster)
         item.add_report_section("call", "capsize verdict", text)
@@ -149,7 +149,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
 
 
 def _finish(item: pytest.Item, cluster: ClusterUnderTest) -> tuple[Verdict | None, str]:
-    """End the run; return its verdict (None if it could not be judged) and the text for the test's report."""
+    """End the run; return its verdict (None if it could not be checked) and the text for the test's report."""
     from capsize.errors import CapsizeError
     from capsize.report.text import render
 

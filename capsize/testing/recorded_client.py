@@ -35,7 +35,7 @@ class Answer:
 class RecordedClient:
     """One logical process, pinned to a node. It runs one operation at a time; other threads wait.
 
-    It accepts only operations that the workload's model can judge, or any operation if there is no model.
+    It accepts only operations that the workload's model can check, or any operation if there is no model.
     """
 
     def __init__(self, worker: Worker, workload: Workload) -> None:

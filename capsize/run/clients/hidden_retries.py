@@ -1,6 +1,6 @@
 """Finds out whether a user's client sends a write again when it gets no answer.
 
-The history has one write then, but the system may carry out two. So a correct system can look broken.
+The history has one write then, but the system may apply two. So a correct system can look broken.
 """
 
 from __future__ import annotations

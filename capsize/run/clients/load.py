@@ -165,7 +165,7 @@ class Load:
         shares: dict[Worker, deque[Invocation]] = {}
         for node in self.nodes:
             of_node = [worker for worker in self._workers if worker.node == node]
-            shares |= {worker: deque(requests[place :: len(of_node)]) for place, worker in enumerate(of_node)}
+            shares |= {worker: deque(requests[index :: len(of_node)]) for index, worker in enumerate(of_node)}
         reading = {worker: launched(worker, left) for worker, left in shares.items()}
         while any(thread.is_alive() for thread in reading.values()):
             if self._clock.now_ns() >= deadline_ns + int(self._join_s * 1e9):

@@ -1,6 +1,6 @@
 """When each client of a load sends its next request.
 
-All clients stay in step: the n-th request of each is due at about the same time. A workload draws from the seed what
+All clients stay in step: the n-th request of each is due at about the same time. A workload derives from the seed what
 other clients are due to have written, and this is then mostly true when it compares with it. A client that was slow
 catches up with the others, but not in a burst. If all were delayed, they do not make up for it: a slow system gets
 fewer requests.
@@ -39,7 +39,7 @@ class Pace:
         self._due_ns = [float(now_ns)] * threads
         self._failing: set[int] = set()
         self._counted_ns = now_ns
-        self._most = 0
+        self._max_count = 0
         """The number of requests of the client that has sent most."""
         self._lock = threading.Lock()
 
@@ -53,8 +53,8 @@ class Pace:
             in_step_ns = self._begin_ns + (count + rng.random()) * self._mean_ns
             soonest_ns = self._due_ns[thread] + rng.uniform(0, 2 * self._mean_ns) / CATCH_UP if count else 0.0
             due_ns = max(in_step_ns, soonest_ns)
-            if count > self._most:
-                self._most = count
+            if count > self._max_count:
+                self._max_count = count
                 self._begin_ns += max(0.0, now_ns - due_ns)
             self._counts[thread] = count + 1
             self._due_ns[thread] = max(due_ns, now_ns)
@@ -76,7 +76,7 @@ class Pace:
     def skip(self, thread: int) -> int:
         """Put `thread` in step with the others, and return how many of its requests it has to leave out for that."""
         with self._lock:
-            missed = max(0, self._most - self._counts[thread])
+            missed = max(0, self._max_count - self._counts[thread])
             self._counts[thread] += missed
             return missed
 

@@ -75,7 +75,7 @@ class Worker:
         return self._epoch
 
     def perform(self, op: Invocation, *, final: bool = False) -> Outcome | None:
-        """Carry out `op` and record its outcome; return it, or None if this thread was abandoned meanwhile."""
+        """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile."""
         with self._lock:
             epoch, process = self._epoch, self.process
             self._recorder.invoke(process, op, self.node, final=final)

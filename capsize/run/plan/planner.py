@@ -102,7 +102,7 @@ def check_backend(plan: RunPlan, backend: Backend) -> None:
         names, _ = _choose_default_faults(plan, backend)
         requirements.check_pattern(plan.config, choose(names))
     else:
-        requirements.check_place(plan.config, plan.system, plan.schedule, backend)
+        requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
 
 
 def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
@@ -192,7 +192,7 @@ def explain_impossible(name: str, plan: RunPlan, backend: Backend) -> str:
     schedule = aim_schedule(Schedule(steps, 0), kinds, plan.system)
     try:
         _validate(replace(plan, schedule=schedule))
-        requirements.check_place(plan.config, plan.system, schedule, backend)
+        requirements.check_backend(plan.config, plan.system, schedule, backend)
     except (Refused, UsageError) as error:  # UsageError: this system does not have the failpoint
         return str(error).removeprefix("--faults: ")
     return ""

@@ -1,4 +1,4 @@
-"""What a run needs of its system and its place. If something is missing, the run is refused before it starts."""
+"""What a run needs of its system and its backend. If something is missing, the run is refused before it starts."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def check_clocks(schedule: Schedule) -> None:
         )
 
 
-def check_place(config: RunConfig, system: System, schedule: Schedule, backend: Backend) -> None:
+def check_backend(config: RunConfig, system: System, schedule: Schedule, backend: Backend) -> None:
     """Raise Refused for the first fault that is impossible on this backend, or for this system on it."""
     able, refused = backend.capabilities(), system.refuses(backend.name)
     for step in schedule.steps:

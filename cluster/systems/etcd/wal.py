@@ -73,7 +73,7 @@ class RaftLog:
             digest = hashlib.blake2b(bytes([kind]) + data, digest_size=8).hexdigest()
             self.entries.append(Entry(index, _number(fields, 2), KINDS.get(kind, str(kind)), digest))
         elif record.kind == STATE:
-            self.term, self.vote, self.commit = (_number(fields, place) for place in (1, 2, 3))
+            self.term, self.vote, self.commit = (_number(fields, tag) for tag in (1, 2, 3))
         else:
             self.snapshot(_number(fields, 1), _number(fields, 2))
 
@@ -128,23 +128,23 @@ class Frames:
         self.torn = False
 
     def __iter__(self) -> Iterator[Record]:
-        data, place = self.data, 0
-        while place + LENGTH.size <= len(data):
-            (word,) = LENGTH.unpack_from(data, place)
+        data, offset = self.data, 0
+        while offset + LENGTH.size <= len(data):
+            (word,) = LENGTH.unpack_from(data, offset)
             if word == 0:
-                if data.count(0, place) < len(data) - place:  # `count` is fast: there are megabytes of zeros
-                    raise Damaged(f"{self.name}: zeros at byte {place}, and more data after them")
+                if data.count(0, offset) < len(data) - offset:  # `count` is fast: there are megabytes of zeros
+                    raise Damaged(f"{self.name}: zeros at byte {offset}, and more data after them")
                 return
             length, padding = word & ((1 << 56) - 1), (word >> 56) & 0x7 if word >> 63 else 0
-            start, end = place + LENGTH.size, place + LENGTH.size + length
+            start, end = offset + LENGTH.size, offset + LENGTH.size + length
             record = self._checked(data[start:end]) if end <= len(data) else None
             if record is None:
                 if not self.last or data.count(0, end + padding) < len(data) - end - padding:
-                    raise Damaged(f"{self.name}: the record at byte {place} is damaged")
+                    raise Damaged(f"{self.name}: the record at byte {offset} is damaged")
                 self.torn = True
                 return
             yield record
-            place = end + padding
+            offset = end + padding
 
     def _checked(self, raw: bytes) -> Record | None:
         """Return the record, or None if its checksum is wrong."""
@@ -169,46 +169,46 @@ class Frames:
 def parse(data: bytes) -> Fields:
     """Return the fields of a message by number, as integers or bytes; raises Damaged."""
     fields: Fields = {}
-    place = 0
-    while place < len(data):
-        key, place = _varint(data, place)
+    offset = 0
+    while offset < len(data):
+        key, offset = _varint(data, offset)
         wire = key & 7
         if wire == 0:
-            fields[key >> 3], place = _varint(data, place)
+            fields[key >> 3], offset = _varint(data, offset)
         elif wire == 2:
-            length, place = _varint(data, place)
-            if place + length > len(data):
+            length, offset = _varint(data, offset)
+            if offset + length > len(data):
                 raise Damaged("a field is longer than its message")
-            fields[key >> 3] = data[place : place + length]
-            place += length
+            fields[key >> 3] = data[offset : offset + length]
+            offset += length
         else:
             raise Damaged(f"a field of wire type {wire}")
     return fields
 
 
-def _varint(data: bytes, place: int) -> tuple[int, int]:
+def _varint(data: bytes, offset: int) -> tuple[int, int]:
     value = shift = 0
-    while place < len(data) and shift < 70:
-        byte = data[place]
-        place += 1
+    while offset < len(data) and shift < 70:
+        byte = data[offset]
+        offset += 1
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return value, place
+            return value, offset
         shift += 7
     raise Damaged("a number does not end")
 
 
-def _number(fields: Fields, place: int) -> int:
-    value = fields.get(place, 0)
+def _number(fields: Fields, tag: int) -> int:
+    value = fields.get(tag, 0)
     if not isinstance(value, int):
-        raise TypeError(f"field {place} is not a number")
+        raise TypeError(f"field {tag} is not a number")
     return value
 
 
-def _bytes(fields: Fields, place: int) -> bytes:
-    value = fields.get(place, b"")
+def _bytes(fields: Fields, tag: int) -> bytes:
+    value = fields.get(tag, b"")
     if not isinstance(value, bytes):
-        raise TypeError(f"field {place} is not bytes")
+        raise TypeError(f"field {tag} is not bytes")
     return value
 
 
