@@ -24,6 +24,8 @@ from capsize.history.operation import Invocation, Reply
 
 from . import wrong
 
+LONG = pytest.mark.long
+
 
 def examined(adapter: type[ReferenceRaft], *only: str) -> Examination:
     return examine(lambda: guard(adapter()), lambda label: LocalBackend(label, disk="plain"), only=only)
@@ -44,6 +46,7 @@ def nothing_stays() -> Iterator[None]:
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_a_right_adapter_is_healthy() -> None:
     examination = examined(ReferenceRaft)
     assert bad(examination) == {}
@@ -52,6 +55,7 @@ def test_a_right_adapter_is_healthy() -> None:
     assert any(re.match(r"refused   (.*, )?pause-disk[,:]", line) for line in examination.coverage)
 
 
+@pytest.mark.realtime
 def test_the_start_alone_can_be_examined() -> None:
     results = examined(ReferenceRaft, "start").results
     assert [(result.check, result.verdict) for result in results] == [("start", "good")]
@@ -68,11 +72,15 @@ class LeaderOnly(wrong.Wrong):
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
 def test_a_system_in_which_only_the_leader_answers_is_healthy() -> None:
     assert bad(examined(LeaderOnly, "answers", "refused", "leader", "cache")) == {}
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
 def test_a_system_that_has_only_a_queue_is_healthy() -> None:
     examination = examined(wrong.HasOnlyAQueue, *(CHECKS.keys() - {"lost-answers", "members"}))  # it asks twice
     assert bad(examination) == {}
@@ -81,13 +89,16 @@ def test_a_system_that_has_only_a_queue_is_healthy() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 @pytest.mark.parametrize(
     ("adapter", "check", "words"),
     [
         (wrong.AcknowledgesAlone, "links", "continued without them: probably a bug of the server"),
-        (wrong.LosesWhatItAcknowledged, "restart", "may be the server's own bug"),
-        (wrong.LeavesAHelper, "kill", "is it a helper, or the server?"),
-        (wrong.HoldsOnlyNumbers, "answers", "texts cannot be stored, and runs do not need them"),
+        pytest.param(wrong.LosesWhatItAcknowledged, "restart", "may be the server's own bug", marks=LONG),
+        pytest.param(wrong.LeavesAHelper, "kill", "is it a helper, or the server?", marks=LONG),
+        pytest.param(
+            wrong.HoldsOnlyNumbers, "answers", "texts cannot be stored, and runs do not need them", marks=LONG
+        ),
     ],
 )
 def test_what_may_be_the_servers_bug_is_a_note_and_no_fault_of_the_adapter(
@@ -99,6 +110,7 @@ def test_what_may_be_the_servers_bug_is_a_note_and_no_fault_of_the_adapter(
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_the_logs_of_a_cluster_that_does_not_start_are_kept(tmp_path: Path) -> None:
     found = examine(lambda: guard(wrong.CannotStart()), lambda label: LocalBackend(label, disk="plain"), logs=tmp_path)
     assert f"the nodes' logs are in {tmp_path}" in bad(found)["start"]
@@ -106,33 +118,36 @@ def test_the_logs_of_a_cluster_that_does_not_start_are_kept(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 @pytest.mark.usefixtures("nothing_stays")
 @pytest.mark.parametrize(
     ("adapter", "check", "named", "word"),
     [
         (wrong.RefusedIsInfo, "refused", "refused", "reported as info"),
-        (wrong.AsksAnotherNode, "refused", "refused", "not pinned"),
-        (wrong.TimeoutIsFail, "lost-answers", "timeout", "reported fail"),
-        (wrong.LostAnswerIsFail, "lost-answers", "lost-answer", "reported fail"),
+        pytest.param(wrong.AsksAnotherNode, "refused", "refused", "not pinned", marks=LONG),
+        pytest.param(wrong.TimeoutIsFail, "lost-answers", "timeout", "reported fail", marks=LONG),
+        pytest.param(wrong.LostAnswerIsFail, "lost-answers", "lost-answer", "reported fail", marks=LONG),
         (wrong.RetriesInSecret, "lost-answers", "retries", "hidden retries"),
-        (wrong.NeverGivesUp, "lost-answers", "timeout", "blocked the client for 3"),
-        (wrong.Remembers, "cache", "cache", "cache"),
-        (wrong.ReadsText, "answers", "answers", "must come back unchanged"),
-        (wrong.HasNoCas, "answers", "answers", "lacks = {'cas'}"),
-        (wrong.SaysItHasNoCas, "answers", "answers", "lacks names cas"),
-        (wrong.LetsGo, "kill", "kill", "still serves"),
-        (wrong.ComesBack, "kill", "kill", "still serves"),
-        (wrong.OnlySleeps, "kill", "kill", "command() must start the server itself"),  # "survives", or "still serves"
-        (wrong.LinksItElsewhere, "wipe", "wipe", "still has the write"),
+        pytest.param(wrong.NeverGivesUp, "lost-answers", "timeout", "blocked the client for 3", marks=LONG),
+        pytest.param(wrong.Remembers, "cache", "cache", "cache", marks=LONG),
+        pytest.param(wrong.ReadsText, "answers", "answers", "must come back unchanged", marks=LONG),
+        pytest.param(wrong.HasNoCas, "answers", "answers", "lacks = {'cas'}", marks=LONG),
+        pytest.param(wrong.SaysItHasNoCas, "answers", "answers", "lacks names cas", marks=LONG),
+        pytest.param(wrong.LetsGo, "kill", "kill", "still serves", marks=LONG),
+        pytest.param(wrong.ComesBack, "kill", "kill", "still serves", marks=LONG),
+        pytest.param(
+            wrong.OnlySleeps, "kill", "kill", "command() must start the server itself", marks=LONG
+        ),  # "survives", or "still serves"
+        pytest.param(wrong.LinksItElsewhere, "wipe", "wipe", "still has the write", marks=LONG),
         (wrong.ForgetsOnRestart, "restart", "restart", "is gone on"),
-        (wrong.KeepsItElsewhere, "wipe", "wipe", "still has the write"),
-        (wrong.NeverNew, "fresh", "left-over", "the data of an earlier one"),
-        (wrong.NamesTheNext, "leader", "leader", "not the node that takes writes"),
-        (wrong.GoesAround, "links", "links", "peer.reach(port, frm=node)"),
-        (wrong.TermsStandStill, "leader", "leader", "terms must grow"),
-        (wrong.LogsNothing, "logs", "logs", "nothing was collected"),
-        (wrong.NamesNoTrace, "logs", "logs", "traces()"),
-        (wrong.CannotStart, "answers", "start", "no such option: --peers"),
+        pytest.param(wrong.KeepsItElsewhere, "wipe", "wipe", "still has the write", marks=LONG),
+        pytest.param(wrong.NeverNew, "fresh", "left-over", "the data of an earlier one", marks=LONG),
+        pytest.param(wrong.NamesTheNext, "leader", "leader", "not the node that takes writes", marks=LONG),
+        pytest.param(wrong.GoesAround, "links", "links", "peer.reach(port, frm=node)", marks=LONG),
+        pytest.param(wrong.TermsStandStill, "leader", "leader", "terms must grow", marks=LONG),
+        pytest.param(wrong.LogsNothing, "logs", "logs", "nothing was collected", marks=LONG),
+        pytest.param(wrong.NamesNoTrace, "logs", "logs", "traces()", marks=LONG),
+        pytest.param(wrong.CannotStart, "answers", "start", "no such option: --peers", marks=LONG),
     ],
     ids=lambda value: getattr(value, "__name__", None),
 )
@@ -143,6 +158,8 @@ def test_the_doctor_names_what_is_wrong(adapter: type[ReferenceRaft], check: str
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
 def test_the_doctor_names_every_hook_of_an_operator_that_does_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(operating, "DONE_S", 2.0)
     checks = {
@@ -159,6 +176,7 @@ def test_the_doctor_names_every_hook_of_an_operator_that_does_nothing(monkeypatc
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_a_clients_mistake_is_one_problem_and_never_blamed_on_the_server() -> None:
     results = examined(wrong.WrapsValues, "left-over", "answers", "restart", "refused").results
     (problem,) = [result for result in results if result.verdict == "bad"]

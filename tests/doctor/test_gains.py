@@ -60,12 +60,14 @@ def plain(label: str) -> LocalBackend:
     return LocalBackend(label, disk="plain")
 
 
+@pytest.mark.realtime
 def test_after_a_check_that_loses_the_cluster_the_others_are_skipped() -> None:
     results = examine(lambda: guard(StartsOnce()), plain, nodes=1, only=("wipe", "logs")).results
     assert [(result.check, result.verdict) for result in results[1:]] == [("wipe", "bad"), ("logs", "skipped")]
     assert "`setup`" in results[1].says
 
 
+@pytest.mark.realtime
 def test_the_logs_are_kept_if_a_signal_ends_a_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(cluster: object) -> Iterator[CheckResult]:
         os.kill(os.getpid(), signal.SIGTERM)
@@ -79,6 +81,8 @@ def test_the_logs_are_kept_if_a_signal_ends_a_check(tmp_path: Path, monkeypatch:
 
 @pytest.mark.slow
 @pytest.mark.program("go")
+@pytest.mark.long
+@pytest.mark.realtime
 def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Path) -> None:
     (tmp_path / "sleeps.go").write_text('package main\nimport "time"\nfunc main() { time.Sleep(time.Minute) }\n')
     subprocess.run(["go", "build", "-o", "sleeps", "sleeps.go"], cwd=tmp_path, check=True, timeout=120)
@@ -92,6 +96,7 @@ def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Pat
     assert any(line.startswith("refused") and "clock-jump" in line for line in coverage)
 
 
+@pytest.mark.realtime
 def test_an_election_log_without_elections_is_a_note() -> None:
     class NotEtcd(ReferenceRaft):
         election_log = "node.log"

@@ -11,7 +11,8 @@ from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity, run_manifests
 from capsize.cluster.loading import guard
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
+LONG = pytest.mark.long
 PEBBLE = Path(__file__).resolve().parents[2] / "examples" / "pebble"
 WRONG = """
 import threading
@@ -77,7 +78,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def ended(words: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, str]:
-    """Carry out a short run; return its exit code and the one line that it ended with."""
+    """Start a short run; return its exit code and the one line that it ended with."""
     run = [
         "run",
         "--backend",
@@ -106,13 +107,29 @@ def ended(words: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, st
     [
         ("Forgets", "has 1 problem: it is not a subclass of capsize.adapter.System"),
         ("RaisesInInstall", "n1, n2, n3: RaisesInInstall.install(n1) raised KeyError: 'version' (wrong_adapters.py:"),
-        ("RaisesInCommand", "n1, n2, n3: RaisesInCommand.command(n1) raised IndexError: tuple index out of range"),
-        ("ReturnsNoCommand", "n1, n2, n3: ReturnsNoCommand.command(n1) returned ['pebble']; expected a Command"),
-        ("HangsInCommand", "n1, n2, n3: HangsInCommand.command(n1) did not return within 0.5 s"),
-        ("ReturnsNoStatus", "ReturnsNoStatus.status(n1) returned {'role': 'leader'}; expected a NodeStatus"),
-        ("RaisesInClient", "RaisesInClient.client(n1, 1000000000) raised OSError: no licence"),
-        ("AnswersNonsense", "AnswersNonsense's client returned 7 from invoke('write'); expected a Reply"),
-        ("EndsAtOnce", "every node's process has ended; n1 has ended (code 3): no such flag"),
+        pytest.param(
+            "RaisesInCommand",
+            "n1, n2, n3: RaisesInCommand.command(n1) raised IndexError: tuple index out of range",
+            marks=LONG,
+        ),
+        pytest.param(
+            "ReturnsNoCommand",
+            "n1, n2, n3: ReturnsNoCommand.command(n1) returned ['pebble']; expected a Command",
+            marks=LONG,
+        ),
+        pytest.param(
+            "HangsInCommand", "n1, n2, n3: HangsInCommand.command(n1) did not return within 0.5 s", marks=LONG
+        ),
+        pytest.param(
+            "ReturnsNoStatus",
+            "ReturnsNoStatus.status(n1) returned {'role': 'leader'}; expected a NodeStatus",
+            marks=LONG,
+        ),
+        pytest.param("RaisesInClient", "RaisesInClient.client(n1, 1000000000) raised OSError: no licence", marks=LONG),
+        pytest.param(
+            "AnswersNonsense", "AnswersNonsense's client returned 7 from invoke('write'); expected a Reply", marks=LONG
+        ),
+        pytest.param("EndsAtOnce", "every node's process has ended; n1 has ended (code 3): no such flag", marks=LONG),
     ],
 )
 def test_it_is_named_in_one_line_with_its_hook_and_node(
@@ -138,11 +155,12 @@ def test_a_status_that_hangs_is_reported_when_there_is_no_leader(
     ("program", "said"),
     [
         ("import sys; sys.exit('no module named raft')", "has ended (code 1: no module named raft)"),
-        ("print('hello', flush=True); input()", "is not a valid answer; expected"),
-        ("import time; time.sleep(60)", "did not"),
-        (
+        pytest.param("print('hello', flush=True); input()", "is not a valid answer; expected", marks=LONG),
+        pytest.param("import time; time.sleep(60)", "did not", marks=LONG),
+        pytest.param(
             "import json, sys\nfor line in sys.stdin: print(json.dumps({'id': 999, 'type': 'ok'}), flush=True)",
             "an answer to request 999, which does not exist",
+            marks=LONG,
         ),
     ],
     ids=["ends", "nonsense", "hangs", "wrong-id"],

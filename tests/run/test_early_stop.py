@@ -25,6 +25,7 @@ from capsize.run.early_stop import EarlyStop
 from .test_runner import execute
 
 
+@pytest.mark.realtime
 def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
@@ -55,6 +56,7 @@ def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_pa
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_a_valid_run_is_not_stopped(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), faults=("partition",), time_limit_s=3.0, stop_at_anomaly=True)
     assert finished.verdict.valid is True, finished.verdict.axes
@@ -63,6 +65,8 @@ def test_a_valid_run_is_not_stopped(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
 def test_without_the_option_the_load_goes_on_after_an_anomaly(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
@@ -73,6 +77,7 @@ def test_without_the_option_the_load_goes_on_after_an_anomaly(tmp_path: Path) ->
     assert max(op.call_ns for op in history) > 2.5e9
 
 
+@pytest.mark.realtime
 def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -106,7 +111,7 @@ def test_a_line_is_read_once_it_is_whole_and_a_broken_search_says_so(tmp_path: P
         file.flush()
         time.sleep(0.6)
         file.write("\nrubbish\n")
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + 240  # only against a hang
     while not early_stop.warning() and time.monotonic() < deadline:
         threading.Event().wait(0.05)
     early_stop.stop()
@@ -127,7 +132,7 @@ def test_keys_that_were_too_expensive_to_check_are_reported(tmp_path: Path, monk
     recorder.complete(50, Invocation("read", 1), "n1", "ok", result=17)
     early_stop = EarlyStop(path, [Linearizability(Counter())])
     early_stop.start()
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + 240  # only against a hang
     while not early_stop.warning() and time.monotonic() < deadline:
         threading.Event().wait(0.05)
     early_stop.stop()

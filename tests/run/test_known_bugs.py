@@ -146,6 +146,7 @@ class Published(FakeSystem):
         return {"that leases last": "no node granted one"}
 
 
+@pytest.mark.realtime
 def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_run(tmp_path: Path) -> None:
     world = World()
     world.bugs.add("lossy")

@@ -70,7 +70,7 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
     world = World()
 
     def judge_afterwards(folder: Path, **given: Any) -> Verdict:
-        deadline = time.monotonic() + 10.0
+        deadline = time.monotonic() + 240  # only against a hang
         while not world.destroyed and time.monotonic() < deadline:
             time.sleep(0.01)
         assert world.destroyed, "judging waits for the removal, and the removal for the judgement"
@@ -84,7 +84,7 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
     known, events = threading.Event(), list[str]()
 
     def take_away(cluster: object) -> list[str]:
-        events.append("removal waited" if known.wait(20.0) else "verdict waited")
+        events.append("removal waited" if known.wait(240) else "verdict waited")
         return []
 
     class Watching:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from capsize.campaign.matrix import matrix
-from capsize.config import DEFAULT, RunConfig
+from capsize.config import DEFAULT, INFREQUENT_FAULTS, SLOW_FAULTS, RunConfig, SchedulePattern
 from capsize.run.plan.planner import plan_run, supports_workload
 from capsize.run.plan.settings import generate_settings
 
@@ -40,3 +40,13 @@ def test_the_runs_of_a_default_campaign_differ_in_workload_and_load() -> None:
     assert load == {("kv", ETCD.concurrency, ETCD.rate)}
     own_faults = matrix(ETCD, systems=["etcd"], workloads=["register"], faults=[("kill",)], runs=3, free=VARIED)
     assert {config.workload for config in own_faults} == {"register"}
+
+
+def test_default_faults_bring_their_own_pattern() -> None:
+    def pattern(system: str, **options: str) -> SchedulePattern:
+        return plan_run(RunConfig(seed=1, system=system, options=options)).config.pattern
+
+    assert pattern("etcd").mix == "brisk"
+    assert pattern("dqlite") == INFREQUENT_FAULTS.pattern
+    assert pattern("nats") == SLOW_FAULTS.pattern
+    assert pattern("maelstrom", bin="cat") == SchedulePattern(), "plain groups of faults have no pattern"

@@ -19,6 +19,8 @@ from capsize.nemesis.schedule import parse
 from capsize.run.plan.planner import Place, RunPlan
 from capsize.testing import ClusterUnderTest
 
+pytestmark = pytest.mark.realtime
+
 
 @pytest.fixture
 def world() -> World:
@@ -59,8 +61,10 @@ def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> Non
         raise KeyError("nothing comes to mind")
 
     cluster.session.clients._requests[0] = broken()
-    with pytest.raises(CapsizeError, match=r"the workload register broke: KeyError"), cluster.load():
-        time.sleep(0.5)
+    with pytest.raises(CapsizeError, match=r"the workload register broke: KeyError"), cluster.load() as load:
+        deadline = time.monotonic() + 240  # only against a hang
+        while load.failure is None and time.monotonic() < deadline:
+            time.sleep(0.01)
     with pytest.raises(CapsizeError, match=r"the workload register broke.*capsize check .* judges what was recorded"):
         cluster.finish()
 

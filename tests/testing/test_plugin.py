@@ -56,6 +56,7 @@ def running(label_part: str) -> list[int]:
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_tests_of_ones_own_are_judged_and_failures_are_explained(repository: pytest.Pytester) -> None:
     repository.makepyfile(
         test_own=OURS
@@ -133,7 +134,9 @@ def test_a_load_under_a_schedule(capsize):
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 @pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.long
 def test_where_each_run_is_kept_is_printed_once_whichever_process_ran_it(
     repository: pytest.Pytester, workers: int
 ) -> None:
@@ -158,6 +161,7 @@ def test_without_a_cluster():
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_a_client_that_hangs_and_one_that_lies_hold_up_no_test(repository: pytest.Pytester) -> None:
     repository.makepyfile(
         hanging="""
@@ -261,6 +265,8 @@ def test_hosts_and_ini_settings_are_read_and_mistakes_in_them_are_told(repositor
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
 def test_other_tests_and_other_plugins_are_left_alone(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         theirs="""
@@ -293,6 +299,7 @@ def test_nothing_of_capsize_was_loaded_but_the_plugin():
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_ctrl_c_takes_the_cluster_away_and_keeps_the_history(repository: pytest.Pytester) -> None:
     repository.makepyfile(
         test_long=OURS
@@ -310,7 +317,7 @@ def test_that_takes_long(capsize):
     words = [sys.executable, "-c", heeded + "import pytest; sys.exit(pytest.main(['-q']))"]
     process = subprocess.Popen(words, cwd=repository.path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
-        deadline = time.monotonic() + 40.0
+        deadline = time.monotonic() + 240  # only against a hang
         while not (repository.path / "label").exists() and time.monotonic() < deadline:
             time.sleep(0.05)
         label = (repository.path / "label").read_text()
@@ -343,6 +350,8 @@ def test_long_names(capsize_cluster, capsize_client, capsize_nemesis, capsize_hi
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.long
 def test_the_parts_of_a_cluster_are_fixtures_where_their_plugin_is_named(repository: pytest.Pytester) -> None:
     repository.makepyfile(test_steps=OURS + STEPS)
     result = repository.runpytest_subprocess("-p", "capsize.testing.step_fixtures", "--capsize-seed=4")

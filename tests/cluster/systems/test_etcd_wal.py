@@ -149,7 +149,8 @@ def test_as_a_program_it_prints_the_log_or_one_line(tmp_path: Path, capsys: pyte
 
 @pytest.mark.slow
 @pytest.mark.download
-@pytest.mark.parametrize("version", [Etcd().version, "3.4"])
+@pytest.mark.parametrize("version", [Etcd().version, pytest.param("3.4", marks=pytest.mark.long)])
+@pytest.mark.realtime
 def test_the_logs_of_real_members_are_read_and_match(version: str) -> None:
     system = Etcd(version=version, snapshot_count="20")
     try:
