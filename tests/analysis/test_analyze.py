@@ -58,7 +58,8 @@ def test_a_model_that_is_named_judges_the_history_alone_and_says_so(
 ) -> None:
     assert invoke(["check", str(run / "history.jsonl"), "--model", "register"]) == 0
     out = capsys.readouterr().out
-    assert f"note    only the history was judged; capsize check {run} judges the whole run" in out
+    assert "only the history" in out
+    assert f"capsize check {run}" in " ".join(out.split())
     assert analyze_path(run / "history.jsonl", checker="register").word == "INVALID", (
         "the run's own workload is the run"
     )

@@ -11,6 +11,7 @@ import pytest
 from fake_cluster import World, cluster_of
 
 from capsize.analysis.analyze import judge
+from capsize.cluster.agent.polling import attempts
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
@@ -62,9 +63,7 @@ def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> Non
 
     cluster.session.clients._requests[0] = broken()
     with pytest.raises(CapsizeError, match=r"the workload register broke: KeyError"), cluster.load() as load:
-        deadline = time.monotonic() + 240  # only against a hang
-        while load.failure is None and time.monotonic() < deadline:
-            time.sleep(0.01)
+        assert any(load.failure is not None for _ in attempts(240))
     with pytest.raises(CapsizeError, match=r"the workload register broke.*capsize check .* judges what was recorded"):
         cluster.finish()
 

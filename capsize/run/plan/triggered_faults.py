@@ -1,4 +1,4 @@
-"""Adds faults that are injected exactly when a node reaches a rare state, such as a snapshot that it has just installed.
+"""Adds faults that are triggered when a node reaches a rare state, such as a snapshot that it has just installed.
 
 Such states last for milliseconds, so faults at random times miss them. A system's adapter names them by lines of the
 nodes' logs (`states` and `moments`).
