@@ -1,7 +1,7 @@
-"""Lets workers carry out several trials as one task, where a testbed can simulate them side by side.
+"""Lets workers run several trials as one task, where a testbed can simulate them side by side.
 
-crew = Groups(workers)
-crew.submit(testbed, trial)         waits a moment for others, then all go to a worker together
+groups = Groups(workers)
+groups.submit(testbed, trial)         waits a moment for others, then all go to a worker together
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ from capsize.campaign.workers import Task, Workers
 from capsize.run import interrupts
 
 RESULT = TypeVar("RESULT", covariant=True)
-MOST = 16
+MAX_GROUP_SIZE = 16
 GATHER_S = 0.02
 """How long a group waits for one more trial."""
 
 
-class ManyAtOnce(Protocol):
-    """A testbed that carries out several trials faster together."""
+class RunsGroups(Protocol):
+    """A testbed that runs several trials faster together."""
 
     def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]: ...
 
 
 @dataclass(frozen=True, slots=True)
-class Together:
+class GroupTask:
     """The task of a whole group."""
 
-    testbed: ManyAtOnce
+    testbed: RunsGroups
 
     def execute(self, trials: Sequence[Trial], /) -> list[TrialResult]:
         """Return the results, in the order of the trials."""
@@ -46,8 +46,8 @@ class Together:
 class Groups:
     """Workers that get groups of trials, and single other tasks."""
 
-    def __init__(self, workers: Workers, *, most: int = MOST) -> None:
-        self._workers, self._most = workers, most
+    def __init__(self, workers: Workers, *, max_size: int = MAX_GROUP_SIZE) -> None:
+        self._workers, self._max_size = workers, max_size
         self._waiting: queue.SimpleQueue[tuple[Task[Any, Any], Any, Future[Any]] | None] = queue.SimpleQueue()
         self._interruption = interrupts.Interruption()
         self._thread = threading.Thread(target=self._send, daemon=True)
@@ -56,7 +56,7 @@ class Groups:
     @property
     def size(self) -> int:
         """How many tasks there is room for."""
-        return self._workers.size * self._most
+        return self._workers.size * self._max_size
 
     def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task soon."""
@@ -85,7 +85,7 @@ class Groups:
         while (first := self._waiting.get()) is not None:
             group = [first]
             last = False
-            while len(group) < self._most and not last:
+            while len(group) < self._max_size and not last:
                 try:
                     more = self._waiting.get(timeout=GATHER_S)
                 except queue.Empty:
@@ -99,35 +99,35 @@ class Groups:
 
     def _start(self, group: Sequence[tuple[Task[Any, Any], Any, Future[Any]]]) -> None:
         together = [item for item in group if hasattr(item[0], "execute_all")]
-        for task, given, home in group:
+        for task, given, future in group:
             if not hasattr(task, "execute_all"):
-                self._workers.submit(task, given).add_done_callback(partial(_hand_over, home))
+                self._workers.submit(task, given).add_done_callback(partial(_copy_outcome, future))
         if together:
             testbed: Any = together[0][0]
-            sent = self._workers.submit(Together(testbed), [given for _, given, _ in together])
-            sent.add_done_callback(partial(_hand_out, [home for *_, home in together]))
+            sent = self._workers.submit(GroupTask(testbed), [given for _, given, _ in together])
+            sent.add_done_callback(partial(_distribute_results, [future for *_, future in together]))
 
 
-def _hand_over(home: Future[Any], done: Future[Any]) -> None:
+def _copy_outcome(future: Future[Any], done: Future[Any]) -> None:
     error = done.exception()
     if error is not None:
-        home.set_exception(error)
+        future.set_exception(error)
     else:
-        home.set_result(done.result())
+        future.set_result(done.result())
 
 
-def _hand_out(homes: Sequence[Future[Any]], done: Future[Any]) -> None:
+def _distribute_results(futures: Sequence[Future[Any]], done: Future[Any]) -> None:
     error = done.exception()
-    for place, home in enumerate(homes):
+    for index, future in enumerate(futures):
         if error is not None:
-            home.set_exception(error)
+            future.set_exception(error)
         else:
-            home.set_result(done.result()[place])
+            future.set_result(done.result()[index])
 
 
-def in_groups(testbed: ManyAtOnce, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
-    """Yield the results in order, from groups of runs that share a driver; `jobs`: in so many processes."""
-    groups = [trials[begin : begin + MOST] for begin in range(0, len(trials), MOST)]
+def in_groups(testbed: RunsGroups, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
+    """Yield the results in order, from groups of runs that share a driver; `jobs`: the number of processes."""
+    groups = [trials[begin : begin + MAX_GROUP_SIZE] for begin in range(0, len(trials), MAX_GROUP_SIZE)]
     if jobs == 1 or len(groups) == 1:
         for group in groups:
             yield from testbed.execute_all(group)

@@ -16,42 +16,42 @@ from dataclasses import dataclass, field
 from capsize.campaign.shrink.shrinker import Tally
 from capsize.errors import AdapterError, UsageError
 
-SURE = 0.95
+CONFIDENCE = 0.95
 MAX_TRIES = 30
 
 
 def tries_for(rate: float) -> int:
-    """Return how many tries without the bug show with confidence `SURE` that its rate is lower than `rate`.
+    """Return how many tries without the bug show with confidence `CONFIDENCE` that its rate is lower than `rate`.
 
     >>> tries_for(1.0), tries_for(0.6), tries_for(0.2), tries_for(0.01)
     (1, 4, 14, 30)
     """
-    return 1 if rate >= SURE else min(MAX_TRIES, math.ceil(math.log(1 - SURE) / math.log(1 - rate)))
+    return 1 if rate >= CONFIDENCE else min(MAX_TRIES, math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate)))
 
 
-def at_most(tries: int) -> float:
-    """Return the upper bound, with confidence `SURE`, of the rate of a bug that never came back in `tries` tries.
+def rate_upper_bound(tries: int) -> float:
+    """Return the upper bound, with confidence `CONFIDENCE`, of the rate of a bug that never came back in `tries` tries.
 
-    >>> round(at_most(1), 2), round(at_most(14), 2)
+    >>> round(rate_upper_bound(1), 2), round(rate_upper_bound(14), 2)
     (0.95, 0.19)
     """
-    return 1 - math.pow(1 - SURE, 1 / tries)
+    return 1 - math.pow(1 - CONFIDENCE, 1 / tries)
 
 
 @dataclass(frozen=True, slots=True)
 class Bisected:
     """The versions between which the bug appeared and disappeared; None if all versions on that side have it."""
 
-    brought: tuple[str, str] | None
+    introduced: tuple[str, str] | None
     """The last version without the bug, and the first with it."""
-    mended: tuple[str, str] | None
+    fixed: tuple[str, str] | None
     """The last version with the bug, and the first without it."""
     tallies: Mapping[str, Tally]
 
 
 @dataclass(slots=True)
 class Bisection:
-    """A search over versions. `attempts(version, most)` repeats the finding and yields whether it came back."""
+    """A search over versions. `attempts(version, max_tries)` repeats the finding and yields whether it came back."""
 
     versions: Sequence[str]
     """All versions, the oldest first."""
@@ -63,7 +63,7 @@ class Bisection:
     """Results by version, including those of earlier searches."""
     missing: dict[str, str] = field(default_factory=dict[str, str])
     """Versions that cannot be installed, with the reason."""
-    note: Callable[[], object] = lambda: None
+    on_try: Callable[[], object] = lambda: None
     """Called after each try."""
 
     def search(self) -> Bisected:
@@ -102,7 +102,7 @@ class Bisection:
                 try:
                     for came_back in attempts:
                         self.tallies[version] = tally = Tally(tally.came_back + came_back, tally.tries + 1)
-                        self.note()
+                        self.on_try()
                         if came_back:
                             break
                 except AdapterError as error:

@@ -35,7 +35,7 @@ class RunOutcome:
     finished: Finished | None
     error: CapsizeError | None = None
     ignore: Sequence[str] = ()
-    """The words of --ignore."""
+    """The names in --ignore."""
 
     @property
     def ignored(self) -> Ignored | None:
@@ -64,7 +64,7 @@ def matrix(
     Runs with default faults take turns with the sets of them: power loss belongs to the second set, for example.
     `free` are the fields that the user did not choose: a system that defines its number of nodes gets that number, and
     runs with default faults have different loads.
-    Raises UsageError for an unknown word.
+    Raises UsageError for an unknown name.
     """
     configs: list[RunConfig] = []
     for number in range(runs):
@@ -72,9 +72,9 @@ def matrix(
             seed = base.seed + number
             options = options_of(system, systems, base.options)
             nodes = ("nodes" in free and load(system).node_count) or base.nodes
-            struck = (tuple(DEFAULT_RUNS)[number % len(DEFAULT_RUNS)],) if chosen == (DEFAULT,) else chosen
+            injected = (tuple(DEFAULT_RUNS)[number % len(DEFAULT_RUNS)],) if chosen == (DEFAULT,) else chosen
             config = replace(
-                base, system=system, workload=workload, faults=struck, seed=seed, options=options, nodes=nodes
+                base, system=system, workload=workload, faults=injected, seed=seed, options=options, nodes=nodes
             )
             configs.append(_with_load(config, free) if chosen == (DEFAULT,) else config)
     for config in configs[: len(systems) * len(workloads) * len(faults)]:
@@ -85,9 +85,11 @@ def matrix(
 def _with_load(config: RunConfig, free: Collection[str]) -> RunConfig:
     """Return the config with the load that belongs to its default faults, as far as the user left it open."""
     fields = {name: value for name, value in DEFAULT_RUNS[config.faults[0]].load.items() if name in free}
-    words = fields.pop("workload", ())
-    usual = load(config.system).workloads or words
-    possible = (word for word in words if word in usual and can_ask(replace(config, workload=word)))
+    workloads = fields.pop("workload", ())
+    usual = load(config.system).workloads or workloads
+    possible = (
+        name for name in workloads if name in usual and can_ask(replace(config, workload=name))
+    )
     return replace(config, workload=next(possible, config.workload), **fields)
 
 
@@ -101,13 +103,13 @@ def options_of(system: str, systems: Sequence[str], options: Mapping[str, str]) 
     """
     common, own = dict[str, str](), dict[str, str]()
     for key, value in options.items():
-        of = max((word for word in systems if key.startswith(f"{word}.")), key=len, default="")
+        of = max((name for name in systems if key.startswith(f"{name}.")), key=len, default="")
         if not of:
             common[key] = value
         elif of == system:
             own[key.removeprefix(f"{of}.")] = value
     for key in common:
-        knowing = [word for word in systems if key in load(word).options]
+        knowing = [name for name in systems if key in load(name).options]
         if knowing and system not in knowing:
             raise UsageError(
                 f"--opt: {system} has no option {key!r}; for one system of several: --opt {knowing[0]}.{key}=…"
@@ -132,30 +134,30 @@ def execute(
     open_place: OpenPlace = open_real,
     workers: Workers | None = None,
 ) -> Iterator[RunOutcome]:
-    """Carry out all runs, and yield their outcomes in order. Ends after an interrupted run.
+    """Execute all runs, and yield their outcomes in order. Ends after an interrupted run.
 
     A run that fails to start is an outcome, too: the next one may work.
     """
-    crew = workers or InProcess()
+    workers = workers or InProcess()
     if not configs:
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
-    task = OneRun(root, tuple(argv), file.name, listener if isinstance(crew, InProcess) else None, open_place)
-    with interruptible() as between:
-        between.gentle = True
+    task = OneRun(root, tuple(argv), file.name, listener if isinstance(workers, InProcess) else None, open_place)
+    with interruptible() as interruption:
+        interruption.gentle = True
 
-        def begun() -> Iterator[RunConfig]:
+        def start_configs() -> Iterator[RunConfig]:
             for number, config in enumerate(configs, 1):
-                if between.is_set():
+                if interruption.is_set():
                     return
                 listener.say(f"run {number}/{len(configs)}   {config.command()}")
                 yield config
 
-        for config, future in in_order(crew, task, begun()):
+        for config, future in in_order(workers, task, start_configs()):
             try:
                 finished = future.result()
             except EndedEarly as error:
-                if not isinstance(crew, InProcess):  # the run was still waiting for a worker
+                if not isinstance(workers, InProcess):  # the run was still waiting for a worker
                     continue
                 outcome = RunOutcome(config, None, error)
             except CapsizeError as error:
@@ -176,7 +178,7 @@ def execute(
 
 @dataclass(frozen=True, slots=True)
 class OneRun:
-    """The task of carrying out one run of a campaign, stored below `root`."""
+    """The task that executes one run of a campaign, and stores it below `root`."""
 
     root: Path
     argv: tuple[str, ...]
@@ -185,7 +187,7 @@ class OneRun:
     open_place: OpenPlace
 
     def execute(self, config: RunConfig) -> Finished:
-        """Carry out the run; raises CapsizeError if it cannot start."""
+        """Execute the run; raises CapsizeError if it cannot start."""
         return run(
             config,
             self.root,

@@ -1,4 +1,4 @@
-"""Workers that carry out the runs of campaigns and hunts: this process, several processes, or other machines with Dask.
+"""Workers that execute the runs of campaigns and hunts: this process, several processes, or other machines with Dask.
 
     with open_workers("4") as workers:
         workers.submit(task, given).result()  # what task.execute(given) returns
@@ -40,7 +40,7 @@ from capsize.run import interrupts
 GIVEN = TypeVar("GIVEN", contravariant=True)
 RESULT = TypeVar("RESULT", covariant=True)
 CONNECT_S = 20
-TEXTS = ("run.json", "report.html")
+FILES_WITH_PATHS = ("run.json", "report.html")
 """Files of a run that contain the path of its store."""
 
 
@@ -53,7 +53,7 @@ class Task(Protocol[GIVEN, RESULT]):
 
 
 class Workers(Protocol):
-    """Carries out up to `size` tasks at a time."""
+    """Runs up to `size` tasks at a time."""
 
     @property
     def size(self) -> int: ...
@@ -68,12 +68,12 @@ class Workers(Protocol):
 
 
 class InProcess:
-    """Carries out one task after the other in this process."""
+    """Runs one task after the other in this process."""
 
     size = 1
 
     def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
-        """Carry out the task now."""
+        """Run the task now."""
         future: Future[RESULT] = Future()
         try:
             future.set_result(task.execute(given))
@@ -86,43 +86,43 @@ class InProcess:
 
 
 def in_order(
-    crew: Workers, task: Task[GIVEN, RESULT], given: Iterable[GIVEN]
+    workers: Workers, task: Task[GIVEN, RESULT], given: Iterable[GIVEN]
 ) -> Generator[tuple[GIVEN, Future[RESULT]], None, None]:
-    """Yield each of `given` with its finished future, in order, with as many tasks running as `crew` has room for.
+    """Yield each of `given` with its finished future, in order, with as many tasks running as `workers` has room for.
 
     Inputs are taken from `given` only when there is room. Closing the generator waits for running tasks.
     """
     left = iter(given)
-    under_way: deque[tuple[GIVEN, Future[RESULT]]] = deque()
+    running: deque[tuple[GIVEN, Future[RESULT]]] = deque()
     try:
         while True:
-            for each in itertools.islice(left, max(0, crew.size - len(under_way))):
-                under_way.append((each, crew.submit(task, each)))
-            if not under_way:
+            for each in itertools.islice(left, max(0, workers.size - len(running))):
+                running.append((each, workers.submit(task, each)))
+            if not running:
                 return
-            wait([under_way[0][1]])
-            yield under_way.popleft()
+            wait([running[0][1]])
+            yield running.popleft()
     except KeyboardInterrupt:
-        crew.end("SIGINT")
+        workers.end("SIGINT")
         raise
     finally:
-        wait([future for _, future in under_way])
+        wait([future for _, future in running])
 
 
 @contextlib.contextmanager
-def open_workers(words: str, say: Callable[[str], object] = lambda line: None) -> Generator[Workers, None, None]:
+def open_workers(spec: str, say: Callable[[str], object] = lambda line: None) -> Generator[Workers, None, None]:
     """Yield the workers of --workers: a number of local processes, or the address of a Dask scheduler."""
-    if words in ("", "1"):
+    if spec in ("", "1"):
         yield InProcess()
         return
-    if not (words.isdecimal() and int(words) > 0) and "://" not in words:
-        raise UsageError(f"--workers: {words!r} is neither a number nor a scheduler's address such as tcp://host:8786")
+    if not (spec.isdecimal() and int(spec) > 0) and "://" not in spec:
+        raise UsageError(f"--workers: {spec!r} is neither a number nor a scheduler's address such as tcp://host:8786")
     if importlib.util.find_spec("distributed") is None:
         raise UsageError("--workers: more than one needs Dask: pip install 'capsize[workers]'")
     dask: Any = importlib.import_module("distributed")
     with contextlib.ExitStack() as stack:
-        target: Any = words
-        if words.isdecimal():
+        target: Any = spec
+        if spec.isdecimal():
             before = signal.getsignal(signal.SIGINT)
             here = threading.current_thread() is threading.main_thread()
             if here:  # only this process handles Ctrl-C, and tells the others
@@ -142,7 +142,7 @@ def open_workers(words: str, say: Callable[[str], object] = lambda line: None) -
                 )
                 target = stack.enter_context(
                     dask.LocalCluster(
-                        n_workers=int(words),
+                        n_workers=int(spec),
                         threads_per_worker=1,
                         dashboard_address="127.0.0.1:0",
                         silence_logs="CRITICAL",
@@ -156,11 +156,11 @@ def open_workers(words: str, say: Callable[[str], object] = lambda line: None) -
             client.wait_for_workers(1, timeout=CONNECT_S)
         except (OSError, ValueError) as error:
             why = "no worker has connected to it" if "worker" in str(error) else "it cannot be reached"
-            raise BackendError(f"--workers: {words}: {why}; is `dask scheduler` running, and `dask worker`?") from error
-        crew = DaskWorkers(client, say)
-        interrupts.forward.append(crew.end)
-        stack.callback(interrupts.forward.remove, crew.end)
-        yield crew
+            raise BackendError(f"--workers: {spec}: {why}; is `dask scheduler` running, and `dask worker`?") from error
+        workers = DaskWorkers(client, say)
+        interrupts.forward.append(workers.end)
+        stack.callback(interrupts.forward.remove, workers.end)
+        yield workers
 
 
 def dask_setup(worker: Any) -> None:
@@ -190,8 +190,8 @@ class DaskWorkers:
 
     def end(self, by: str) -> None:
         """Tell the workers to end; returns at once, as a signal handler must."""
-        tell = partial(self._client.run, end_on_this_worker, self._name, by, on_error="ignore")
-        threading.Thread(target=tell, daemon=True).start()
+        notify = partial(self._client.run, end_on_this_worker, self._name, by, on_error="ignore")
+        threading.Thread(target=notify, daemon=True).start()
 
     @property
     def size(self) -> int:
@@ -203,22 +203,22 @@ class DaskWorkers:
 
     def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task on any usable worker."""
-        home: Future[RESULT] = Future()
-        self._send(home, task, given)
-        return home
+        future: Future[RESULT] = Future()
+        self._send(future, task, given)
+        return future
 
-    def _send(self, home: Future[Any], task: Task[Any, Any], given: Any) -> None:
+    def _send(self, future: Future[Any], task: Task[Any, Any], given: Any) -> None:
         until_s = time.monotonic() + CONNECT_S
-        while not (able := self._usable()) and time.monotonic() < until_s:  # a lost worker may come back
+        while not (usable := self._usable()) and time.monotonic() < until_s:  # a lost worker may come back
             time.sleep(0.2)
-        if not able:
+        if not usable:
             reason = next(reversed(self._refused.values()), "lost")
-            home.set_exception(BackendError(f"--workers: no usable worker is left; the last one: {reason}"))
+            future.set_exception(BackendError(f"--workers: no usable worker is left; the last one: {reason}"))
             return
-        sent = self._client.submit(execute_on_worker, digest(), self._name, task, given, pure=False, workers=able)
-        sent.add_done_callback(partial(self._receive, home, task, given))
+        sent = self._client.submit(execute_on_worker, digest(), self._name, task, given, pure=False, workers=usable)
+        sent.add_done_callback(partial(self._receive, future, task, given))
 
-    def _receive(self, home: Future[Any], task: Task[Any, Any], given: Any, done: Any) -> None:
+    def _receive(self, future: Future[Any], task: Task[Any, Any], given: Any, done: Any) -> None:
         """Take what a worker sent back. If the worker itself cannot do the task, send the task to another one."""
         try:
             sent_back: WorkerResult = done.result()
@@ -226,45 +226,45 @@ class DaskWorkers:
                 if sent_back.worker not in self._refused:
                     self._refused[sent_back.worker] = str(sent_back.error)
                     self._say(f"warning   worker {sent_back.worker} is no longer used: {sent_back.error}")
-                self._send(home, task, given)
+                self._send(future, task, given)
                 return
             if sent_back.files:
                 unpack(sent_back, Path(getattr(task, "root", "")))
             if sent_back.error is not None:
-                home.set_exception(sent_back.error)
+                future.set_exception(sent_back.error)
             else:
-                home.set_result(sent_back.result)
+                future.set_result(sent_back.result)
         except CapsizeError as error:
-            home.set_exception(error)
+            future.set_exception(error)
         except Exception as error:  # Dask raises its own errors if workers died with the task
-            home.set_exception(BackendError(f"--workers: a run was lost: {in_words(error)}"))
+            future.set_exception(BackendError(f"--workers: a run was lost: {in_words(error)}"))
 
 
-under_way: dict[int, str] = {}
+running: dict[int, str] = {}
 """On a worker: by thread, the name of the `DaskWorkers` it last worked for."""
 ended: dict[str, str] = {}
 """On a worker: the names of ended `DaskWorkers`, each with the signal that ended it."""
 
 
-def end_on_this_worker(crew: str, by: str) -> None:
-    """End the tasks that this worker carries out for `crew`."""
-    ended[crew] = by
+def end_on_this_worker(owner: str, by: str) -> None:
+    """End the tasks that this worker runs for the `DaskWorkers` named `owner`."""
+    ended[owner] = by
     for thread, interruption in list(interrupts.innermost.items()):
-        if under_way.get(thread) == crew:
+        if running.get(thread) == owner:
             interruption.end(by)
 
 
-def execute_on_worker(expected: str, crew: str, task: Any, given: Any) -> WorkerResult:
-    """Carry out a task on a worker, with a temporary store."""
+def execute_on_worker(expected: str, owner: str, task: Any, given: Any) -> WorkerResult:
+    """Run a task on a worker, with a temporary store."""
     from distributed import get_worker
 
     name = str(get_worker().address)
     if digest() != expected:
         why = f"it has another capsize ({version.__version__}, {digest()}; here {expected}); install this one there"
         return WorkerResult(name, error=BackendError(why))
-    under_way[threading.get_ident()] = crew
-    if crew in ended:
-        return WorkerResult(name, error=interrupts.EndedEarly(f"interrupted by {ended[crew]}"))
+    running[threading.get_ident()] = owner
+    if owner in ended:
+        return WorkerResult(name, error=interrupts.EndedEarly(f"interrupted by {ended[owner]}"))
     if not hasattr(task, "root"):
         try:
             with interrupts.interruptible():
@@ -273,9 +273,9 @@ def execute_on_worker(expected: str, crew: str, task: Any, given: Any) -> Worker
             return WorkerResult(name, error=error)
     with temporary_folder("worker") as folder:
         try:
-            return WorkerResult(name, replace(task, root=folder).execute(given), None, packed(folder), str(folder))
+            return WorkerResult(name, replace(task, root=folder).execute(given), None, pack(folder), str(folder))
         except CapsizeError as error:
-            return WorkerResult(name, None, error, packed(folder), str(folder))
+            return WorkerResult(name, None, error, pack(folder), str(folder))
 
 
 @cache
@@ -289,7 +289,7 @@ def digest() -> str:
     return code.hexdigest()[:12]
 
 
-def packed(root: Path) -> bytes:
+def pack(root: Path) -> bytes:
     """Return all files below `root` as a tar archive, without links such as `latest`: each store has its own."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w:gz", compresslevel=1) as archive:
@@ -308,7 +308,7 @@ def unpack(sent_back: WorkerResult, root: Path) -> None:
         raise StoreError(f"{root}: cannot write the files of a worker: {error.strerror or error}") from error
     for member in members:
         path = root / member.name
-        if path.name in TEXTS and member.isfile():
+        if path.name in FILES_WITH_PATHS and member.isfile():
             path.write_bytes(path.read_bytes().replace(sent_back.root.encode(), str(root).encode()))
     if sent_back.error is not None:
         sent_back.error.args = tuple(str(text).replace(sent_back.root, str(root)) for text in sent_back.error.args)

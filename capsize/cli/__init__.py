@@ -1,7 +1,7 @@
-"""The command line; `commands.py` lists the commands, each in a file of its own.
+"""The command line; `commands/` has one file for each command.
 
-stdout gets the answer, stderr the progress. A user's mistake is one line on stderr, without a traceback. Exit codes: 0
-valid, 1 invalid, 2 unknown, 254 usage, 255 could not run. Several runs exit with the gravest code; 1 is the gravest.
+stdout gets the result, stderr the progress. A usage error is one line on stderr, without a traceback. Exit codes: 0
+valid, 1 invalid, 2 unknown, 254 usage, 255 could not run. Several runs exit with the most severe code, 1 first.
 
 This module imports almost nothing, so that Ctrl-C is handled properly even during the imports, which take a second.
 """
@@ -24,12 +24,12 @@ def main(argv: Sequence[str] | None = None) -> None:
     """Run one command line and exit with its code. Without `argv`, run that of this process and end the process."""
     gc.set_threshold(100_000, 20, 20)  # imports make many objects that stay: the usual 700 costs a tenth of the start
     code = COULD_NOT_RUN
-    words = list(sys.argv[1:] if argv is None else argv) or ["--help"]
+    arguments = list(sys.argv[1:] if argv is None else argv) or ["--help"]
     try:
         from capsize.cli.streams import guarded
 
         with guarded():
-            code = invoke(words)
+            code = invoke(arguments)
     except KeyboardInterrupt:
         print("capsize: interrupted", file=sys.stderr)
     if argv is None:
@@ -45,8 +45,8 @@ def main(argv: Sequence[str] | None = None) -> None:
     sys.exit(code)
 
 
-def invoke(words: list[str]) -> int:
+def invoke(arguments: list[str]) -> int:
     """Run one command line and return its exit code. Errors are printed to stderr, one line each."""
     from capsize.cli.invocation import invoke as execute
 
-    return execute(words)
+    return execute(arguments)

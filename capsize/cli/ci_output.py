@@ -56,14 +56,14 @@ def of_run(
     """Return the result of a run; without `finished`, the `error` that kept it from running."""
     from capsize.analysis.ignoring import Ignored
     from capsize.report.result import Result
-    from capsize.report.text import faults_landed, operations_of
+    from capsize.report.text import landed_counts, operations_of
 
     name = f"{config.workload} under {', '.join(config.faults) or 'no faults'}, seed {config.seed}"
     facts = [("system", config.system)]
     result = Result(f"{config.system}.{config.workload}", name, seconds=seconds, repeat=config.command(), facts=facts)
     if finished is None:
         return replace(result, error=f"could not run: {error}")
-    landed = faults_landed(finished.verdict).removeprefix("faults landed ")
+    landed = landed_counts(finished.verdict) or "no faults"
     return replace(
         result,
         verdict=finished.verdict,

@@ -13,14 +13,14 @@ if TYPE_CHECKING:
 COULD_NOT_RUN = 255
 
 
-def invoke(words: list[str]) -> int:
+def invoke(arguments: list[str]) -> int:
     """Run one command line; return its exit code. Errors are printed to stderr, one line each.
 
     Exit code 1 means "invalid", so every exception ends here with another code: bugs of capsize, a broken pipe, and
     `sys.exit()` in an adapter.
     """
     try:
-        return _run(words)
+        return _run(arguments)
     except CapsizeError as error:
         return _report(error)
     except KeyboardInterrupt:
@@ -38,16 +38,16 @@ SIMPLE = {"-q": "quiet", "--quiet": "quiet", "--json": "as_json"}
 """Options of `capsize check` that need no parser."""
 
 
-def _run(words: list[str]) -> int:
-    paths = [word for word in words[1:] if word not in SIMPLE]
-    if words[0] == "check" and paths and not any(word.startswith("-") for word in paths):
-        return _check(paths, {SIMPLE[word] for word in words if word in SIMPLE})
+def _run(arguments: list[str]) -> int:
+    paths = [argument for argument in arguments[1:] if argument not in SIMPLE]
+    if arguments[0] == "check" and paths and not any(argument.startswith("-") for argument in paths):
+        return _check(paths, {SIMPLE[argument] for argument in arguments if argument in SIMPLE})
     import click
 
     from capsize.cli.commands import command_line
 
     try:  # click's own main() would exit 1 for a broken pipe, and 130 for Ctrl-C
-        with command_line.make_context("capsize", words) as context:
+        with command_line.make_context("capsize", arguments) as context:
             result = command_line.invoke(context)
     except click.exceptions.Exit as end:  # after --help and --version
         result = end.exit_code

@@ -18,15 +18,17 @@ T = TypeVar("T")
 Command = Callable[..., Any]
 Decorator = Callable[[Command], Command]
 
-SEED_BELOW = 1_000_000
+MAX_SEED = 999_999
 """Random seeds are short, so that people can read them out."""
 
 
 class Number(click.ParamType):  # type: ignore[type-arg]  # generic since click 8.5 only
-    """A number between `least` and `most`; None means no limit."""
+    """A number between `minimum` and `maximum`; None means no limit."""
 
-    def __init__(self, kind: type[int] | type[float], least: float | None = None, most: float | None = None) -> None:
-        self.kind, self.least, self.most = kind, least, most
+    def __init__(
+        self, kind: type[int] | type[float], minimum: float | None = None, maximum: float | None = None
+    ) -> None:
+        self.kind, self.minimum, self.maximum = kind, minimum, maximum
         self.name = "number"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int | float:
@@ -37,10 +39,10 @@ class Number(click.ParamType):  # type: ignore[type-arg]  # generic since click 
         except ValueError:
             what = "whole number" if self.kind is int else "number"
             raise UsageError(f"{flag}: {value!r} is not a {what}") from None
-        if self.least is not None:
+        if self.minimum is not None:
             from capsize.config import check_between
 
-            check_between(flag, number, self.least, self.most)
+            check_between(flag, number, self.minimum, self.maximum)
         return number
 
 
@@ -106,18 +108,20 @@ def of(
     *,
     only: Collection[str] = (),
     without: Collection[str] = (),
-    drawn: Collection[str] = (),
+    generated: Collection[str] = (),
     **defaults: Any,
 ) -> Decorator:
     """Add an option to a command for each field of `config` and of the configs in it; `defaults` replace some.
 
-    The help says "drawn" as the default of `drawn` fields. They are None if the user does not give them.
+    The help says "generated" as the default of `generated` fields. They are None if the user does not give them.
     """
 
     def decorate(command: Command) -> Command:
         for item in reversed(list(_fields(config))):  # Python applies decorators from the last to the first
             if item.name not in without and (not only or item.name in only):
-                command = _option(item, defaults.get(item.name, item.default), drawn=item.name in drawn)(command)
+                command = _option(item, defaults.get(item.name, item.default), generated=item.name in generated)(
+                    command
+                )
         return command
 
     return decorate
@@ -131,13 +135,13 @@ def _fields(config: Any) -> Iterator[Field[Any]]:
             yield item
 
 
-def _option(item: Field[Any], default: Any, *, drawn: bool = False) -> Decorator:
+def _option(item: Field[Any], default: Any, *, generated: bool = False) -> Decorator:
     from capsize.config import flag_of
 
     about: Option = item.metadata["option"]
     names = [flag_of(item.name, about), *([about.short] if about.short else []), item.name]
-    shown: Any = "drawn" if drawn else about.left_out or default not in ("", MISSING)
-    if (about.left_out and default == item.default) or drawn:
+    shown: Any = "generated" if generated else about.left_out or default not in ("", MISSING)
+    if (about.left_out and default == item.default) or generated:
         default = None  # tells that the user did not give it
     return click.option(
         *names,
@@ -173,8 +177,8 @@ def run_config(**given: Any) -> RunConfig:
         RunConfig,
         given
         | {
-            "seed": drawn_seed(given["seed"]),
-            "faults": None if text is None else fault_words(text),
+            "seed": seed_or_random(given["seed"]),
+            "faults": None if text is None else parse_faults(text),
             "options": parse_options(given["options"]),
             "nodes": nodes,
         },
@@ -199,7 +203,7 @@ def node_count(system: str) -> int | None:
     return None if "," in system else load(system).node_count or None
 
 
-def fault_words(text: str) -> tuple[str, ...]:
+def parse_faults(text: str) -> tuple[str, ...]:
     """Return the names in a comma-separated list of faults; () for "none". `plan_run` refuses unknown names."""
     from capsize.config import DEFAULT_RUNS
     from capsize.nemesis.faults import fault_names
@@ -212,13 +216,13 @@ def fault_words(text: str) -> tuple[str, ...]:
     return fault_names(words)
 
 
-def drawn_seed(seed: int | None) -> int:
+def seed_or_random(seed: int | None) -> int:
     """Return the given seed, or a random one."""
     if seed is not None:
         return seed
     import secrets
 
-    return secrets.randbelow(SEED_BELOW)
+    return secrets.randbelow(MAX_SEED + 1)
 
 
 def hosts_in(ssh: Ssh) -> int | None:

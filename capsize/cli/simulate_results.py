@@ -51,7 +51,7 @@ class Results:
 
     @property
     def shown(self) -> Trial:
-        """The trial to repeat and to draw: the first invalid one, else the first suspect, else the first."""
+        """The trial to repeat and to report: the first invalid one, else the first suspect, else the first."""
         return next((result.trial for result in (*self.invalid, *self.weak)), self.trials[0])
 
     @property

@@ -16,8 +16,8 @@ def search(guilty: range, known: str, *, missing: tuple[str, ...] = (), every: i
     """A bug in the versions of `guilty`, where it comes back in one of `every` tries."""
     asked: dict[str, int] = {}
 
-    def attempts(version: str, most: int) -> Generator[bool, None, None]:
-        for _ in range(most):
+    def attempts(version: str, max_tries: int) -> Generator[bool, None, None]:
+        for _ in range(max_tries):
             if version in missing:
                 raise AdapterError(f"{version} cannot be had")
             asked[version] = asked.get(version, 0) + 1
@@ -36,15 +36,15 @@ def search(guilty: range, known: str, *, missing: tuple[str, ...] = (), every: i
         (range(1, 16), ("3.0", "3.1"), None),
     ],
 )
-def test_both_edges_are_found(guilty: range, brought: tuple[str, str] | None, mended: tuple[str, str] | None) -> None:
+def test_both_edges_are_found(guilty: range, introduced: tuple[str, str] | None, fixed: tuple[str, str] | None) -> None:
     found = search(guilty, "3.7").search()
-    assert (found.brought, found.mended) == (brought, mended)
+    assert (found.introduced, found.fixed) == (introduced, fixed)
     assert len(found.tallies) <= 9
 
 
 def test_what_comes_back_now_and_then_is_tried_more_often() -> None:
     found = search(range(4, 9), "3.7", every=3, tries=5).search()
-    assert found.brought == ("3.3", "3.4")
+    assert found.introduced == ("3.3", "3.4")
     assert found.tallies["3.3"].tries == 5
     assert found.tallies["3.4"].tries == 3
 
@@ -52,7 +52,7 @@ def test_what_comes_back_now_and_then_is_tried_more_often() -> None:
 def test_versions_that_cannot_be_had_are_left_out() -> None:
     bisection = search(range(4, 9), "3.7", missing=("3.3", "3.9", "3.15"))
     found = bisection.search()
-    assert (found.brought, found.mended) == (("3.2", "3.4"), ("3.8", "3.10"))
+    assert (found.introduced, found.fixed) == (("3.2", "3.4"), ("3.8", "3.10"))
     assert set(bisection.missing) == {"3.3", "3.9", "3.15"}
 
 

@@ -8,7 +8,9 @@ from typing import Any, NoReturn
 
 import pytest
 
-from capsize.campaign.shrink.shrinker import Candidate, Memory, Shrinker, Tally, resolved, seen_at_s
+from capsize.campaign.shrink.recorded_schedule import pin_targets
+from capsize.campaign.shrink.shrinker import Candidate, Shrinker, Tally, TryLog
+from capsize.campaign.shrink.stored_run import seen_at_s
 from capsize.cli import invoke
 from capsize.config import RunConfig
 from capsize.errors import UsageError
@@ -85,9 +87,9 @@ def test_an_interrupted_shrinking_goes_on_without_repeating_a_try(tmp_path: Path
         return first(candidate)
 
     with pytest.raises(Stopped):
-        Shrinker(interrupted, memory=Memory(tmp_path / "shrink.json")).smallest(schedule_of(10))
+        Shrinker(interrupted, memory=TryLog(tmp_path / "shrink.json")).smallest(schedule_of(10))
     second = FailsWith(2, 7)
-    small, _ = Shrinker(second, memory=Memory(tmp_path / "shrink.json")).smallest(schedule_of(10))
+    small, _ = Shrinker(second, memory=TryLog(tmp_path / "shrink.json")).smallest(schedule_of(10))
 
     assert small == expected
     assert first.runs + second.runs == whole.runs
@@ -106,7 +108,7 @@ def test_symbols_are_replaced_by_the_nodes_that_were_hit_and_skipped_faults_left
         '{"index":1,"process":"nemesis","f":"kill","value":{"id":2,"phase":"skip","targets":[]}}\n'
     )
 
-    assert [step.fault for step in resolved(schedule_of(2).schedule, history).steps] == [Kill(("n3",))]
+    assert [step.fault for step in pin_targets(schedule_of(2).schedule, history).steps] == [Kill(("n3",))]
 
 
 def test_what_came_after_the_anomaly_goes_first_and_the_whole_is_not_tried_then() -> None:
@@ -166,8 +168,8 @@ def test_a_fault_that_another_one_ends_lasts_its_time_without_it() -> None:
 
 def test_tries_of_other_code_or_options_do_not_count(tmp_path: Path) -> None:
     path = tmp_path / "shrink.json"
-    Shrinker(FailsWith(1), memory=Memory(path, about={"commit": "a"})).smallest(schedule_of(4))
-    same, other = Memory(path, about={"commit": "a"}), Memory(path, about={"commit": "b"})
+    Shrinker(FailsWith(1), memory=TryLog(path, about={"commit": "a"})).smallest(schedule_of(4))
+    same, other = TryLog(path, about={"commit": "a"}), TryLog(path, about={"commit": "b"})
 
     assert same.count > 0
     assert not same.outdated
@@ -195,7 +197,7 @@ def test_a_failpoint_is_aimed_at_the_node_that_reached_it_and_one_nobody_reached
     ))  # fmt: skip
     line = '{"duration_s": 1, "when": {"failpoint": "after_append", "node": "leader"}, "fault": {"fault": "kill"}}'
     schedule = parse(f'{{"steps": [{line}, {line}]}}', where="test")
-    (step,) = resolved(schedule, history).steps
+    (step,) = pin_targets(schedule, history).steps
 
     assert step.to_json()["when"] == {"failpoint": "after_append", "node": "n4"}
     assert step.fault.target == ("n4",)
@@ -228,7 +230,7 @@ def test_a_kept_run_is_shrunk_by_one_command(
         anomalies = (Anomaly("stale-read", ("because",)),) if wrong else ()
         return Finished(config, folder, Verdict("run", {Axis.SAFETY: Finding(not wrong)}, anomalies), None)
 
-    monkeypatch.setattr("capsize.campaign.shrink.shrinker.run", run)
+    monkeypatch.setattr("capsize.campaign.shrink.stored_run.run", run)
     assert invoke(["replay", str(folder), "--shrink", "--accept", "1/1", "--json"]) == 0
     answer = json.loads(capsys.readouterr().out)
     assert (answer["from_faults"], answer["faults"], answer["came_back"], answer["tries"]) == (4, 1, 1, 1)
@@ -242,7 +244,7 @@ def test_a_kept_run_is_shrunk_by_one_command(
     def ended(*_: object, **given: object) -> NoReturn:
         raise EndedEarly("interrupted by SIGTERM before the load began")
 
-    monkeypatch.setattr("capsize.campaign.shrink.shrinker.run", ended)
+    monkeypatch.setattr("capsize.campaign.shrink.stored_run.run", ended)
     (folder / "shrink.json").unlink()
     assert invoke(["replay", str(folder), "--shrink"]) == 255
     assert "before the load began; run the same command to continue" in capsys.readouterr().err

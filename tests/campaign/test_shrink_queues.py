@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from capsize.campaign.shrink.shrinker import as_struck, resolved
+from capsize.campaign.shrink.recorded_schedule import pin_targets, pin_times
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
 
@@ -28,9 +28,9 @@ def history(tmp_path):
 
 
 def test_queued_steps_get_their_real_times_and_the_others_go(history):
-    assert [(step.nth, step.at_s) for step in as_struck(SCHEDULE, history).steps] == [(0, 1.25), (4, 5.0), (2, 7.5)]
+    assert [(step.nth, step.at_s) for step in pin_times(SCHEDULE, history).steps] == [(0, 1.25), (4, 5.0), (2, 7.5)]
 
 
 def test_resolved_steps_also_get_their_nodes(history):
-    steps = resolved(SCHEDULE, history).steps
+    steps = pin_targets(SCHEDULE, history).steps
     assert [(step.at_s, step.fault.target) for step in steps] == [(1.25, ("n1",)), (5.0, ("n3",)), (7.5, ("n2",))]

@@ -19,7 +19,7 @@ from capsize.campaign.workers import (
     digest,
     in_order,
     open_workers,
-    packed,
+    pack,
     unpack,
 )
 from capsize.cluster.backends.cleanup import cleanup
@@ -106,12 +106,12 @@ def test_files_of_a_worker_cannot_lead_out_of_the_store(tmp_path: Path) -> None:
     (away / "register" / "latest").symlink_to("/etc")
     (away / "register" / "history.jsonl").write_text("x")
     error = BackendError(f"not ready; the logs are in {away}/register")
-    unpack(WorkerResult("w", error=error, files=packed(away), root=str(away)), home)
+    unpack(WorkerResult("w", error=error, files=pack(away), root=str(away)), home)
     assert str(error) == f"not ready; the logs are in {home}/register"
     assert [path.name for path in (home / "register").iterdir()] == ["history.jsonl"]
     (tmp_path / "file").write_text("")
     with pytest.raises(StoreError, match="cannot write the files of a worker"):
-        unpack(WorkerResult("w", files=packed(away), root=str(away)), tmp_path / "file")
+        unpack(WorkerResult("w", files=pack(away), root=str(away)), tmp_path / "file")
 
 
 def test_who_is_meant(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -199,7 +199,7 @@ def test_a_model_that_a_run_would_not_be_judged_by_is_refused(
     (tmp_path / "run.json").write_text('{"model": "cas-register", "config": {"workload": "register"}}')
     assert check(tmp_path, "-m", "kv") == 254
     told = capsys.readouterr().err
-    assert told.startswith(f"capsize: --model: {tmp_path} is a run in the store, which its own workload judges")
+    assert told.startswith(f"capsize: --model: {tmp_path} is a run in the store, which its own workload checks")
     assert check(tmp_path, "--format", "edn") == 254
     assert capsys.readouterr().err.startswith("capsize: --format: ")
 

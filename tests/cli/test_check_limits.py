@@ -13,7 +13,7 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.cli import invoke
-from capsize.cli.checking.time_limit import FIRST_STEPS, judged_in_time
+from capsize.cli.checking.time_limit import FIRST_STEPS, check_with_time_limit
 from capsize.errors import CapsizeError, HistoryError
 from capsize.history.verdict import Axis, Finding, Verdict
 
@@ -60,7 +60,7 @@ def test_the_limit_gives_what_the_last_round_knew() -> None:
         take(verdict := Verdict("x", {Axis.SAFETY: Finding("unknown")}, (), {"keys": 3, "unknown": [hard]}))
         return verdict
 
-    verdict = judged_in_time(judge, None, 600)
+    verdict = check_with_time_limit(judge, None, 600)
     assert verdict.valid == "unknown"
     assert verdict.axes[Axis.SAFETY].because == (
         "--time-limit ended the search after 600 s; no anomaly was found; 2 of 3 keys are valid",
@@ -73,7 +73,7 @@ def test_an_anomaly_stands_if_only_its_explanation_is_late() -> None:
         take(Verdict("x", {Axis.SAFETY: Finding(False)}))
         return stop_now()
 
-    assert judged_in_time(judge, None, 600).valid is False
+    assert check_with_time_limit(judge, None, 600).valid is False
 
 
 def test_the_clock_ends_a_search_that_never_returns() -> None:
@@ -81,7 +81,7 @@ def test_the_clock_ends_a_search_that_never_returns() -> None:
         threading.Event().wait(60)
         return Verdict("x", {Axis.SAFETY: Finding(True)})
 
-    assert judged_in_time(judge, None, 0.05).valid == "unknown"
+    assert check_with_time_limit(judge, None, 0.05).valid == "unknown"
 
 
 def test_errors_of_the_search_reach_the_command() -> None:
@@ -89,6 +89,6 @@ def test_errors_of_the_search_reach_the_command() -> None:
         raise HistoryError("odd", where="log:3")
 
     with pytest.raises(HistoryError, match=r"^log:3: odd$"):
-        judged_in_time(refuses, None, 600)
+        check_with_time_limit(refuses, None, 600)
     with pytest.raises(CapsizeError, match="without a verdict"):
-        judged_in_time(lambda *_: os._exit(9), None, 600)
+        check_with_time_limit(lambda *_: os._exit(9), None, 600)

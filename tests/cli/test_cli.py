@@ -16,7 +16,7 @@ from capsize.campaign import RunOutcome, matrix
 from capsize.cli import invoke
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.commands.campaign import not_tested, table
-from capsize.cli.commands.run import as_text, executed
+from capsize.cli.commands.run import as_text, run_and_print
 from capsize.cli.progress import Progress, line
 from capsize.cluster.fetch.announce import announced
 from capsize.config import RunConfig
@@ -284,7 +284,7 @@ def test_the_last_line_of_a_run_follows_the_removal_of_its_cluster(
 
     monkeypatch.setattr("capsize.run.runner.run", execute)
     with Progress() as progress:
-        assert executed(finished.config, tmp_path, progress, as_json=False) == 0
+        assert run_and_print(finished.config, tmp_path, progress, as_json=False) == 0
     assert capfd.readouterr().out.startswith("  repeat  capsize run")
 
 

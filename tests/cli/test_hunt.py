@@ -73,7 +73,7 @@ def test_a_planted_bug_is_found_made_small_written_up_and_repeated(
     [
         (["--for", "night"], "--for: 'night' is not a duration; use 8h"),
         (["--keep", "10"], "--keep: '10' is not a size"),
-        (["--workload", "queue"], "--workload: the simulator draws this itself"),
+        (["--workload", "queue"], "--workload: the simulator generates this itself"),
         (["--system", "etcd"], "tests only --system raft"),
         (["--opt", "mutant=vote.twic"], "did you mean 'vote.twice'"),
     ],

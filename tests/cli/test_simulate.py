@@ -12,7 +12,7 @@ from typing import cast
 
 import pytest
 
-from capsize.campaign.batches import MOST, in_groups
+from capsize.campaign.batches import MAX_GROUP_SIZE, in_groups
 from capsize.campaign.testbeds.simulated import SimulatedCore
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
@@ -114,7 +114,7 @@ class Endless:
 
 
 def test_runs_under_way_in_other_processes_end_with_the_command() -> None:
-    trials = [result(seed).trial for seed in range(2 * MOST)]
+    trials = [result(seed).trial for seed in range(2 * MAX_GROUP_SIZE)]
     results = in_groups(cast("SimulatedCore", Endless()), trials, 2)
     next(results)
     assert multiprocessing.active_children()
@@ -131,14 +131,14 @@ def test_runs_under_way_in_other_processes_end_with_the_command() -> None:
         (["--faults", "kil"], "--faults: unknown fault of the simulator 'kil'; did you mean 'kill'"),
     ],
 )
-def test_a_mistake_is_explained_in_one_line(
+def test_a_usage_error_is_explained_in_one_line(
     words: list[str], problem: str, capsys: pytest.CaptureFixture[str]
 ) -> None:  # fmt: skip
     assert invoke(["simulate", *words]) == 254
     assert problem in capsys.readouterr().err
 
 
-def test_a_trial_of_the_earlier_simulator_is_carried_out_without_the_faults_that_are_gone(
+def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_are_gone(
     capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     steps = [
@@ -153,7 +153,7 @@ def test_a_trial_of_the_earlier_simulator_is_carried_out_without_the_faults_that
     path.write_text(json.dumps(Trial(7, options, parse(json.dumps({"steps": steps}), where="test")).to_json()))
     assert invoke(["simulate", "--trial", str(path), "--mutant", "read.leader_local"]) == 1
     told = capsys.readouterr()
-    assert "written by an earlier simulator; carried out as well as possible, without crash-loop" in told.err
+    assert "written by an earlier simulator; repeated as closely as possible, without crash-loop" in told.err
     assert "I19" in told.out
 
 

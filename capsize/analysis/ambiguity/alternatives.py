@@ -41,7 +41,7 @@ def _questions_if_valid(log: CheckedLog) -> Iterator[str | None]:
 def _questions_if_invalid(log: CheckedLog) -> Iterator[str | None]:
     """Yield the questions one by one; those that read the file again come last."""
     yield question_on_errors(log)
-    if log.criterion.model is None:
+    if log.consistency.model is None:
         return
     yield question_on_encoding(log)
     yield question_on_words(log)

@@ -34,7 +34,7 @@ def question_on_words(log: CheckedLog) -> str | None:
     words = explaining_words(log, log.history)
     if not words:
         return None
-    if log.format == "edn" and first_value(log.history, log.criterion.model) and not any(map(_means_no, words)):
+    if log.format == "edn" and first_value(log.history, log.consistency.model) and not any(map(_means_no, words)):
         return None  # Jepsen writes nil for nothing, so this is an initial value: a note names its option
     listed = " and ".join(map(shown, words))
     problem = f"no client wrote the answer {listed}, and the verdict depends on what it means"
@@ -85,7 +85,7 @@ def question_on_zeros(log: CheckedLog) -> str | None:
 
 def question_on_counts(log: CheckedLog) -> str | None:
     """Ask whether incr and decr answer with the old value, as fetch-and-add does, if the log may be valid then."""
-    history, model = log.history, log.criterion.model
+    history, model = log.history, log.consistency.model
     if model is None or type(model) not in (Counter, KeyValue) or log.model_is_named or log.chosen.function is not None:
         return None
     result = history.columns.result.copy()
@@ -106,7 +106,7 @@ def question_on_counts(log: CheckedLog) -> str | None:
 
 def explaining_words(log: CheckedLog, history: History) -> list[Any]:
     """Return the answers that no client wrote, if `history` may be valid when they are no values."""
-    model = log.criterion.model
+    model = log.consistency.model
     if model is None or type(model) not in MODELS.values():
         return []
     written = written_values(history)

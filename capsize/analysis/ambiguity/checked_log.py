@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class CheckedLog:
-    """A log in `format`, whose `history` was read with the options `chosen` and checked by `criterion`."""
+    """A log in `format`, whose `history` was read with the options `chosen` and checked by `consistency`."""
 
     path: Path
     format: str
     chosen: Chosen
     history: History
-    criterion: ConsistencyModel
+    consistency: ConsistencyModel
     budget: Budget
     format_is_named: bool
     model_is_named: bool
@@ -33,14 +33,14 @@ class CheckedLog:
     def may_be_valid(self, history: History) -> bool:
         """Return whether no checker finds an anomaly in another reading of the log."""
         try:
-            return all(checker.check(history, self.budget).valid is not False for checker in self.criterion.checkers)
+            return all(checker.check(history, self.budget).valid is not False for checker in self.consistency.checkers)
         except CapsizeError:  # the model does not accept this reading
             return False
 
     def is_invalid(self, history: History) -> bool:
         """Return whether a checker finds an anomaly in another reading of the log."""
         try:
-            return any(checker.check(history, self.budget).valid is False for checker in self.criterion.checkers)
+            return any(checker.check(history, self.budget).valid is False for checker in self.consistency.checkers)
         except CapsizeError:  # the model does not accept this reading
             return False
 

@@ -16,7 +16,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.shrink.shrinker import Candidate, Memory, Shrinker, Tally, seen_at_s
+from capsize.campaign.shrink.shrinker import Candidate, Shrinker, Tally, TryLog
+from capsize.campaign.shrink.stored_run import seen_at_s
 from capsize.campaign.trial import TRIAL, Trial, TrialResult
 from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
 from capsize.history import store
@@ -117,7 +118,7 @@ class HuntFinding:
         """Return the next try; None if the finding is as small as possible or does not come back."""
         if not self.open:
             return None
-        memory = Memory(self.folder / "shrink.json")
+        memory = TryLog(self.folder / "shrink.json")
         whole = Candidate.of(self.first.trial)
         repeated = _shrinker(memory, 1 if self.exact else CONFIRMING_TRIES)
         try:
@@ -150,7 +151,7 @@ class HuntFinding:
         if came_back and _size(candidate) <= _size(Candidate.of(self.best.trial)):
             self.smallest = result
             self.write()
-        memory = Memory(self.folder / "shrink.json")
+        memory = TryLog(self.folder / "shrink.json")
         memory.add(candidate, came_back)
         self.confirmed = memory.tally(Candidate.of(self.first.trial))
         self.tally = memory.tally(Candidate.of(self.best.trial))
@@ -202,7 +203,7 @@ class HuntFinding:
         )
 
 
-def _shrinker(memory: Memory, tries: int) -> Shrinker:
+def _shrinker(memory: TryLog, tries: int) -> Shrinker:
     def attempt(candidate: Candidate) -> bool:
         raise _NeedsTryError(candidate)
 

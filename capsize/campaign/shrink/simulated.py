@@ -16,7 +16,7 @@ from capsize.simulator.run import Run
 MAX_TRIES = 150
 TAIL_S = 0.3
 """Load after the anomaly."""
-WEATHER = ("messages", "shape")
+NETWORK_FAULTS = ("messages", "shape")
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class Failing:
 
 
 class SimulatedShrinker:
-    """Makes a failing run smaller. `attempt` carries out a run, and returns None if it does not show the anomaly."""
+    """Makes a failing run smaller. `attempt` simulates a candidate, and returns None if the anomaly is gone."""
 
     def __init__(self, attempt: Callable[[Candidate], Failing | None], whole: Candidate, failing: Failing) -> None:
         self._attempt = attempt
@@ -46,10 +46,10 @@ class SimulatedShrinker:
         self._shrinker.drop_settings(self._shrinker.drop_faults(self.best))
         for name in ("spare", "echoes", "voters"):
             if self.best.others.get(name):
-                self._fails(self.best.having(**{name: 0}))
+                self._fails(self.best.with_options(**{name: 0}))
         for name in ("minority", "claim"):
             if self.best.others.get(name):
-                self._fails(self.best.having(**{name: ""}))
+                self._fails(self.best.with_options(**{name: ""}))
         self._drop_requests()
         self._drop_messages()
         self._shrinker.drop_faults(self.best)
@@ -71,7 +71,7 @@ class SimulatedShrinker:
         """Send only the requests that are needed, first those to the keys of the anomaly."""
 
         def fails(ids: list[str]) -> bool:
-            return self._fails(self.best.having(load={**self.best.others.get("load", {}), "only": ids}))
+            return self._fails(self.best.with_options(load={**self.best.others.get("load", {}), "only": ids}))
 
         sent = self.failing.run.clients.sent
         ids = [id for id, key in sent.items() if key in self.failing.keys]
@@ -79,7 +79,11 @@ class SimulatedShrinker:
 
     def _drop_messages(self) -> None:
         """Replace random disturbances of messages by a list of them, and shrink the list."""
-        calm = self.best.only([step for step in self.best.schedule.steps if step.fault.word not in WEATHER])
+        undisturbed = self.best.only(
+            [step for step in self.best.schedule.steps if step.fault.word not in NETWORK_FAULTS]
+        )
         recorded = [list(item) for item in self.failing.run.network.recorded or []]
-        if (calm != self.best or calm.others.get("echoes")) and self._fails(calm.having(disturbed=recorded)):
-            fewest(recorded, lambda disturbed: self._fails(calm.having(disturbed=disturbed)))
+        if (undisturbed != self.best or undisturbed.others.get("echoes")) and self._fails(
+            undisturbed.with_options(disturbed=recorded)
+        ):
+            fewest(recorded, lambda disturbed: self._fails(undisturbed.with_options(disturbed=disturbed)))

@@ -35,12 +35,12 @@ def _sentences(history: Path) -> Iterator[str]:
     for event in events[1:]:
         if event["process"] != "nemesis":
             if event["type"] == "ok":
-                for struck_ns, kind in waiting:
-                    yield f"after {kind} clients waited {_bucket((event['time_ns'] - struck_ns) / 1e9)}"
+                for injected_ns, kind in waiting:
+                    yield f"after {kind} clients waited {_bucket((event['time_ns'] - injected_ns) / 1e9)}"
                 waiting.clear()
             elif event.get("error") and len(errors) < MAX_ERRORS:
-                errors.add(words := _masked(str(event["error"])))
-                yield f"a client was told: {words}"
+                errors.add(text := _mask_numbers(str(event["error"])))
+                yield f"a client was told: {text}"
         elif (line := timeline.add(event)) and line.fault_id is not None:
             fault = timeline.faults[line.fault_id]
             alone = all(other is fault or other.over_ns is not None for other in timeline.faults.values())
@@ -66,16 +66,16 @@ def _target(fault: RecordedFault, leader: Leader) -> str:
 
 
 def _bucket(seconds: float) -> str:
-    for most, words in ((0.5, "less than 0.5 s"), (2.0, "0.5 to 2 s"), (8.0, "2 to 8 s")):
-        if seconds < most:
-            return words
+    for limit_s, text in ((0.5, "less than 0.5 s"), (2.0, "0.5 to 2 s"), (8.0, "2 to 8 s")):
+        if seconds < limit_s:
+            return text
     return "more than 8 s"
 
 
-def _masked(text: str) -> str:
+def _mask_numbers(text: str) -> str:
     """Return an error without what differs from run to run.
 
-    >>> _masked("dial 127.0.0.1:4712: connection refused after 12 ms")
+    >>> _mask_numbers("dial 127.0.0.1:4712: connection refused after 12 ms")
     'dial …: connection refused after … ms'
     """
     return re.sub(r"\S*\d\S*?(?=[:,;)]?(\s|$))", "…", text)[:80]

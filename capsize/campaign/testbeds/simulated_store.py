@@ -29,7 +29,7 @@ TRACE = "trace.jsonl"
 
 
 def keep(
-    judged: Verdict,
+    checked: Verdict,
     history: History,
     recorded: Sequence[TraceEvent],
     nodes: Sequence[str],
@@ -41,7 +41,7 @@ def keep(
     system: str = "raft",
 ) -> dict[str, Any]:
     """Write the folder; return its verdict, explained, as JSON."""
-    named = explained(judged, history, MODELS["kv"](), traces=[recorded], origin=0)
+    named = explained(checked, history, MODELS["kv"](), traces=[recorded], origin=0)
     verdict = in_order(named).to_json()
     with store.explained(folder, "write the run"):
         folder.mkdir(parents=True, exist_ok=True)
@@ -51,9 +51,9 @@ def keep(
             path.parent.mkdir(parents=True, exist_ok=True)
             mine = _as_written([event for event in recorded if event.node == node])
             path.write_text("".join(json.dumps(event.to_json()) + "\n" for event in mine))
-    drawn = schedule or Schedule((), seed)
+    schedule = schedule or Schedule((), seed)
     repeat = repeat or f"capsize simulate --seed {seed}"
-    store.write_text(folder / store.SCHEDULE, drawn.to_text())
+    store.write_text(folder / store.SCHEDULE, schedule.to_text())
     store.write_json(folder / store.VERDICT, verdict)
     store.write_json(
         folder / store.RUN,
@@ -64,12 +64,12 @@ def keep(
                 "workload": "kv",
                 "seed": seed,
                 "options": {},
-                "faults": sorted({step.kind for step in drawn.steps}),
+                "faults": sorted({step.kind for step in schedule.steps}),
                 "time_limit_s": round(max((op.call_ns for op in history), default=0) / 1e9, 3),
             },
             "seed": seed,
             "repeat": repeat,
-            "kinds": list(dict.fromkeys(step.kind for step in drawn.steps)),
+            "kinds": list(dict.fromkeys(step.kind for step in schedule.steps)),
             "argv": shlex.split(repeat),
             "label": folder.name.lower(),
             "owner": str(ProcessIdentity.this()),

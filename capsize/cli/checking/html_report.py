@@ -1,4 +1,4 @@
-"""Write the HTML report of a history or run that `capsize check` judged."""
+"""Write the HTML report of a history or run that `capsize check` checked."""
 
 from __future__ import annotations
 
@@ -17,45 +17,45 @@ if TYPE_CHECKING:
 UNTIMED = "This history has no times: its events are drawn evenly apart, in their order."
 
 
-def page_path(target: Path, judgement: PathResult, *, alone: bool) -> Path:
+def page_path(target: Path, result: PathResult, *, alone: bool) -> Path:
     """Return the path of the report: `target` itself if it is an HTML file, else a file in that folder."""
     if target.suffix.lower() in (".html", ".htm"):
         return target
     if alone:
-        return target / f"{judgement.path.resolve().name}.html"
+        return target / f"{result.path.resolve().name}.html"
     # Histories in different folders may have the same file name.
-    parts = [part for part in judgement.path.parts if part not in ("/", "..", ".")]
+    parts = [part for part in result.path.parts if part not in ("/", "..", ".")]
     return target / ("-".join(parts[-3:]) + ".html")
 
 
-def write_page(judgement: PathResult, path: Path) -> None:
+def write_page(result: PathResult, path: Path) -> None:
     """Write the report to `path`. Raises StoreError if that fails."""
-    assert judgement.verdict is not None
-    folder = (judgement.run or judgement.path).resolve()
-    made: dict[str, object] = {VERDICT: judgement.verdict.to_json()}
-    if judgement.history is not None:  # a single history stands in for a run
+    assert result.verdict is not None
+    folder = (result.run or result.path).resolve()
+    made: dict[str, object] = {VERDICT: result.verdict.to_json()}
+    if result.history is not None:  # a single history stands in for a run
         made[SCHEDULE] = []
         made[RUN] = {
-            "config": {"workload": judgement.model, "history": str(judgement.path)},
-            "argv": ["capsize", "check", str(judgement.path), *judgement.options],
-            "notes": [] if judgement.history.timed else [UNTIMED],
+            "config": {"workload": result.model, "history": str(result.path)},
+            "argv": ["capsize", "check", str(result.path), *result.options],
+            "notes": [] if result.history.timed else [UNTIMED],
         }
 
     def files(name: str) -> bytes:
         return json.dumps(made[name], default=str).encode() if name in made else (folder / name).read_bytes()
 
-    page = html.render(folder, files, judgement.history)
+    page = html.render(folder, files, result.history)
     with explained(path, "write the report"):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(page, encoding="utf-8", errors="backslashreplace")
 
 
-def write_run(judgement: PathResult) -> Path:
+def write_run(result: PathResult) -> Path:
     """Write verdict.json, issue.md and report.html of a run into its folder; return the report's path."""
-    assert judgement.verdict is not None
-    assert judgement.run is not None
-    with explained(judgement.run, "write the verdict"):
-        write_verdict(judgement.run, judgement.verdict)
-        write_issue(judgement.run)
-    with explained(judgement.run / REPORT, "write the report"):
-        return html.write_html(judgement.run)
+    assert result.verdict is not None
+    assert result.run is not None
+    with explained(result.run, "write the verdict"):
+        write_verdict(result.run, result.verdict)
+        write_issue(result.run)
+    with explained(result.run / REPORT, "write the report"):
+        return html.write_html(result.run)

@@ -26,14 +26,16 @@ SILENT = frozenset({"append", "delete", "enqueue"})
 """Operations that a history may have answers for, which the built-in models do not compare."""
 
 
-def notes_on(path: Path, format: str, history: History, criterion: ConsistencyModel, verdict: Verdict) -> Iterator[str]:
+def notes_on(
+    path: Path, format: str, history: History, consistency: ConsistencyModel, verdict: Verdict
+) -> Iterator[str]:
     """Yield what the verdict leaves out, and hints for reading it; some are empty."""
     from capsize.analysis.initial_value import first_value
     from capsize.analysis.nil_reads import hint_for_nil_reads
 
     yield from history.reading
-    if format != "capsize" and type(criterion.model) in MODELS.values():
-        yield _unjudged_answers(history, of_events=format != "operations")
+    if format != "capsize" and type(consistency.model) in MODELS.values():
+        yield _unchecked_results(history, of_events=format != "operations")
     if history.unread or verdict.valid is not True:
         from capsize.history.formats.mapping.unread import unknown_keys, unread_note
 
@@ -45,19 +47,19 @@ def notes_on(path: Path, format: str, history: History, criterion: ConsistencyMo
     if verdict.valid is not False:
         if _has_coarse_times(history):
             yield COARSE + ("; log finer times" if format == "operations" else ONLY_ORDER)
-    elif criterion.model is not None and (first := first_value(history, criterion.model)):
-        option = shlex.quote(f"{criterion.model.name}={first}")
-        usual = "empty" if criterion.model.init() is None else plain(criterion.model.init())
+    elif consistency.model is not None and (first := first_value(history, consistency.model)):
+        option = shlex.quote(f"{consistency.model.name}={first}")
+        usual = "empty" if consistency.model.init() is None else plain(consistency.model.init())
         yield f"if keys start as {first}, not {usual}, use --model {option}"
     unwritten = (op.result for each in verdict.anomalies if each.name == "garbage-read" for op in each.operations)
     if format in ("operations", "json") and (text := next((each for each in unwritten if isinstance(each, str)), "")):
         from capsize.history.formats.mapping.options import open_word
 
         yield f"if {text[:60]!r} is no value but a word of your program, add {open_word(text[:200], 'nothing', 'info')}"
-    yield hint_for_nil_reads(verdict, criterion.model, format)
+    yield hint_for_nil_reads(verdict, consistency.model, format)
 
 
-def _unjudged_answers(history: History, *, of_events: bool) -> str:
+def _unchecked_results(history: History, *, of_events: bool) -> str:
     """Return the note on answers that no built-in model compares, such as the number of keys that were deleted."""
     if history.asked.isdisjoint(SILENT):
         return ""

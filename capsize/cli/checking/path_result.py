@@ -38,7 +38,7 @@ Progress = Callable[[int, int], None]
 class PathResult:
     """The verdict on one path, or an error.
 
-    If a whole run was judged, `run` is its folder. Else `history`, and `options`, the command-line words that select
+    If a whole run was checked, `run` is its folder. Else `history`, and `options`, the arguments that select
     the checker, are kept for the report. `report` is the written report.
     """
 
@@ -77,7 +77,7 @@ class PathResult:
             self.model,
             f"{count(self.operations, 'operation')} on {count(self.keys, 'key')}",
             "+".join(figures.get("engines", {})),
-            f"read {self.read_s:.2f} s, judged {self.check_s:.2f} s",
+            f"read {self.read_s:.2f} s, checked {self.check_s:.2f} s",
         ]
         lines = [first_line(self.word, *facts)]
         lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
@@ -95,7 +95,7 @@ class PathResult:
         return lines
 
     def to_json(self) -> dict[str, Any]:
-        """Return the judgement for --json."""
+        """Return the result for --json."""
         data: dict[str, Any] = {"file": str(self.path), "exit_code": self.exit_code}
         if self.error:
             return data | {"error": self.error} | (self.refusal.to_json() if self.refusal else {})
@@ -127,7 +127,7 @@ class PathResult:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The options of `capsize check` that say how to read and to judge."""
+    """The options of `capsize check` that say how to read and to check."""
 
     model: str
     level: str
@@ -138,13 +138,13 @@ class Request:
     time_limit_s: float | None
     alone: bool
 
-    def judged(
+    def run_check(
         self,
-        judge: Callable[[Budget | None, Callable[[Verdict], None]], Verdict],
+        check: Callable[[Budget | None, Callable[[Verdict], None]], Verdict],
         take: Callable[[Verdict], None],
         confirm: Callable[[Verdict], None] | None = None,
     ) -> Verdict:
-        """Return the verdict of `judge` within the budget and the time limit; `take` gets it as early as possible.
+        """Return the verdict of `check` within the budget and the time limit; `take` gets it as early as possible.
 
         Before that, and within the same time, `confirm` may refuse the verdict with a CapsizeError.
         """
@@ -155,10 +155,10 @@ class Request:
             take(verdict)
 
         if self.time_limit_s is None:
-            return judge(self.budget, confirm_and_take)
-        from capsize.cli.checking.time_limit import judged_in_time
+            return check(self.budget, confirm_and_take)
+        from capsize.cli.checking.time_limit import check_with_time_limit
 
-        take(verdict := judged_in_time(judge, self.budget, self.time_limit_s, confirm))
+        take(verdict := check_with_time_limit(check, self.budget, self.time_limit_s, confirm))
         return verdict
 
 
@@ -180,18 +180,18 @@ def analyze_path(
     on_verdict: OnVerdict | None = None,
     progress: Progress | None = None,
 ) -> PathResult:
-    """Judge one file or run. Errors are returned in the judgement, not raised.
+    """Check one file or run. Errors are returned in the result, not raised.
 
-    The history of a run is judged as the whole run, unless `model`, `level` or `checker` ask for something else.
+    The history of a run is checked as the whole run, unless `model`, `level` or `checker` ask for something else.
     If the file is checked `alone`, each option in `chosen` must match something in it.
     """
     request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone)
     first: list[PathResult] = []  # it has the times when the verdict was first known
 
-    def take(judgement: PathResult) -> None:
-        first.append(judgement)
+    def take(result: PathResult) -> None:
+        first.append(result)
         if on_verdict is not None:
-            on_verdict(judgement)
+            on_verdict(result)
 
     try:
         if not path.exists():
@@ -199,9 +199,9 @@ def analyze_path(
         run = path if path.is_dir() else run_of(path)
         as_usual = chosen is None and not model and not level
         if run is not None and (path.is_dir() or (as_usual and checker in ("", _workload_of(run)))):
-            verdict = _judge_run(path, run, request, take)
+            verdict = _check_run(path, run, request, take)
             return replace(first[0], verdict=verdict)
-        verdict, notes = _judge_file(path, request, take, progress)
+        verdict, notes = _check_file(path, request, take, progress)
         if run is not None:
             whole = shlex.join(["capsize", "check", str(run)])
             notes.append(f"only the history was judged; {whole} judges the whole run")
@@ -210,7 +210,7 @@ def analyze_path(
         line = " ".join(str(error).split())
         return PathResult(path, error=line, exit_code=error.exit_code, refusal=_refusal(path, request, error))
     except MemoryError:
-        return PathResult(path, error=f"{path}: not enough memory to judge this history; try a shorter one")
+        return PathResult(path, error=f"{path}: not enough memory to check this history; try a shorter one")
     except Exception as error:  # a bug of capsize must not stop the other files
         import traceback
 
@@ -242,7 +242,7 @@ def run_of(path: Path) -> Path | None:
         return None
     try:
         read_json(path.with_name(RUN))
-    except StoreError:  # run.json is unreadable: judge the history alone
+    except StoreError:  # run.json is unreadable: check the history alone
         return None
     return path.parent
 
@@ -251,8 +251,8 @@ def _workload_of(run: Path) -> str:
     return str(read_json(run / RUN).get("config", {}).get("workload", ""))
 
 
-def _judge_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -> Verdict:
-    """Judge a run by everything in its folder `run`; `path` is what the user named."""
+def _check_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -> Verdict:
+    """Check a run by everything in its folder `run`; `path` is what the user named."""
     from capsize.analysis.analyze import judge
 
     began = time.perf_counter()
@@ -274,13 +274,13 @@ def _judge_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
             )
         )
 
-    return request.judged(
+    return request.run_check(
         lambda budget, early: judge(run, checker=request.checker, budget=budget, on_verdict=early), take
     )
 
 
 @uncollected()
-def _judge_file(
+def _check_file(
     path: Path, request: Request, on_verdict: OnVerdict, progress: Progress | None
 ) -> tuple[Verdict, list[str]]:
     """Return verdict and notes, by the model, level or checker that the user named, else by what fits the history."""
@@ -297,17 +297,17 @@ def _judge_file(
     read_s = time.perf_counter() - began
     if progress is not None:
         progress(0, len(history.keys()))
-    criteria = _criteria(history, request, format, progress)
-    criterion, kinds = criteria[0], _kinds(history) if chosen else ()
-    refuse_unordered(history, criterion)
+    candidates = _consistency_models(history, request, format, progress)
+    consistency, kinds = candidates[0], _kinds(history) if chosen else ()
+    refuse_unordered(history, consistency)
 
     def confirm(verdict: Verdict) -> None:
         if verdict.valid is not True:
-            refuse_other_shapes(history, criterion)
+            refuse_other_shapes(history, consistency)
         if verdict.valid is False and format in ("operations", "json", "edn"):
-            _refuse_if_in_doubt(path, request, format, history, criterion, valid=False)
+            _refuse_if_in_doubt(path, request, format, history, consistency, valid=False)
         elif verdict.valid is True and format in ("operations", "json"):
-            _refuse_if_in_doubt(path, request, format, history, criterion, valid=True)
+            _refuse_if_in_doubt(path, request, format, history, consistency, valid=True)
 
     def take(verdict: Verdict) -> None:
         keys = int(verdict.figures.get("keys") or len(history.keys()))
@@ -316,30 +316,30 @@ def _judge_file(
                 path,
                 verdict,
                 exit_code=verdict.exit_code,
-                model=criterion.name,
+                model=consistency.name,
                 operations=len(history),
                 keys=keys,
                 read_s=read_s,
                 check_s=time.perf_counter() - began - read_s,
                 history=history,
-                options=(*history.options, *criterion.options),
+                options=(*history.options, *consistency.options),
                 kinds=kinds,
             )
         )
 
     try:
-        verdict = request.judged(
-            lambda budget, early: analyze_history(history, criteria, budget=budget, on_verdict=early), take, confirm
+        verdict = request.run_check(
+            lambda budget, early: analyze_history(history, candidates, budget=budget, on_verdict=early), take, confirm
         )
     except UsageError:
-        if len(criteria) > 1:  # perhaps the user need not choose, because the file has another fault
-            refuse_other_shapes(history, criterion)
+        if len(candidates) > 1:  # perhaps the user need not choose, because the file has another problem
+            refuse_other_shapes(history, consistency)
         raise
-    return verdict, list(filter(None, notes_on(path, format, history, criterion, verdict)))
+    return verdict, list(filter(None, notes_on(path, format, history, consistency, verdict)))
 
 
 def _refuse_if_in_doubt(
-    path: Path, request: Request, format: str, history: History, criterion: ConsistencyModel, *, valid: bool
+    path: Path, request: Request, format: str, history: History, consistency: ConsistencyModel, *, valid: bool
 ) -> None:
     """Raise HistoryError if a reading that the user has not ruled out gives the opposite verdict."""
     from capsize.analysis.ambiguity.alternatives import refuse_if_in_doubt
@@ -348,13 +348,13 @@ def _refuse_if_in_doubt(
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
     if not valid and format == "operations" and not request.model:
-        refuse_initial_text(history, criterion, request.chosen)
+        refuse_initial_text(history, consistency, request.chosen)
     log = CheckedLog(
         path,
         format,
         request.chosen or NOTHING_CHOSEN,
         history,
-        criterion,
+        consistency,
         request.budget or Budget(),
         format_is_named=bool(request.format),
         model_is_named=bool(request.model),
@@ -362,7 +362,9 @@ def _refuse_if_in_doubt(
     refuse_if_in_doubt(log, valid=valid)
 
 
-def _criteria(history: History, request: Request, format: str, progress: Progress | None) -> list[ConsistencyModel]:
+def _consistency_models(
+    history: History, request: Request, format: str, progress: Progress | None
+) -> list[ConsistencyModel]:
     from capsize.analysis.consistency_model import by_checker, by_level, by_model, fitting
 
     if request.checker:

@@ -1,6 +1,6 @@
-"""Judge histories in files, capsize's own or those of other tools, and runs in the store: what `capsize check` does.
+"""Check histories in files, capsize's own or those of other tools, and runs in the store: what `capsize check` does.
 
-This module does not import click, whose import takes longer than it takes to judge a small history.
+This module does not import click, whose import takes longer than it takes to check a small history.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 BIG_BYTES = 64 << 20
 """From this size on, capsize announces that it reads a file: it takes seconds."""
-SAY_EVERY_S = 5.0
+PROGRESS_EVERY_S = 5.0
 
 
 def check_histories(
@@ -53,7 +53,7 @@ def check_histories(
     as_json: bool = False,
     quiet: bool = False,
 ) -> int:
-    """Judge and print; return the exit code. The arguments are the options of `capsize check`."""
+    """Check and print; return the exit code. The arguments are the options of `capsize check`."""
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from capsize.cli.checking.path_result import analyze_path, unmatched_options
@@ -61,9 +61,9 @@ def check_histories(
     from capsize.history.verdict import most_severe_code
 
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
-    _refuse_unknown_words(model, level, checker)
+    _refuse_unknown_names(model, level, checker)
     chosen = _chosen(fields, words, read)
-    judged: list[PathResult] = []
+    results: list[PathResult] = []
     with with_pipes_copied(paths) as readable:
         histories = [path for given in readable for path in histories_in(given)]
         _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
@@ -71,7 +71,7 @@ def check_histories(
             _refuse_incomplete_verdicts(histories, checker, time_limit)
         _refuse_reports(histories, report, write=write)
         alone = len(histories) == 1
-        judge = partial(
+        analyze = partial(
             analyze_path,
             model=model,
             level=level,
@@ -84,9 +84,9 @@ def check_histories(
         )
         for number, path in enumerate(histories, 1):
             progress = FileProgress(path, number, len(histories), quiet=quiet or as_json)
-            judged.append(_check(path, judge, progress, report, alone=alone, write=write, as_json=as_json))
-    codes = [judgement.exit_code for judgement in judged]
-    if not any(judgement.error for judgement in judged) and (unmatched := unmatched_options(chosen, "any file")):
+            results.append(_check(path, analyze, progress, report, alone=alone, write=write, as_json=as_json))
+    codes = [result.exit_code for result in results]
+    if not any(result.error for result in results) and (unmatched := unmatched_options(chosen, "any file")):
         print(f"capsize: {unmatched}", file=sys.stderr)
         codes.append(unmatched.exit_code)
     code = most_severe_code(codes)
@@ -105,21 +105,21 @@ def check_histories(
     given = [text for flag, value in given_options if value for text in (flag, value)]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *(["--write"] if write else [])])
     if ci_output.wanted(junit, summary):
-        results = [judgement.to_test_case() for judgement in judged]
-        ci_output.deliver(results, title="capsize check", repeat=repeat, junit=junit, summary=summary)
+        cases = [result.to_test_case() for result in results]
+        ci_output.deliver(cases, title="capsize check", repeat=repeat, junit=junit, summary=summary)
     if as_json:
-        files = [judgement.to_json() for judgement in judged]
+        files = [result.to_json() for result in results]
         print(json.dumps({"version": 1, "command": "check", "files": files, "exit_code": code}))
     else:
-        if len(judged) > 1:
-            print(_tally(judged))
+        if len(results) > 1:
+            print(_tally(results))
         print(f"  repeat  {repeat}")
     return code
 
 
 def _check(
     path: Path,
-    judge: Callable[..., PathResult],
+    analyze: Callable[..., PathResult],
     progress: FileProgress,
     report: Path | None,
     *,
@@ -127,28 +127,28 @@ def _check(
     write: bool,
     as_json: bool,
 ) -> PathResult:
-    """Judge one history, write its report, and print its verdict or its error."""
+    """Check one history, write its report, and print its verdict or its error."""
     from capsize.text.formatting import terminal_line
 
     headline: list[str] = []  # it is printed before the explanation is known
 
-    def print_headline(judgement: PathResult) -> None:
-        progress.state = "judged; looking for the smallest explanation"
+    def print_headline(result: PathResult) -> None:
+        progress.state = "checked; looking for the smallest explanation"
         if not as_json:
-            headline.extend(judgement.lines()[:1])
+            headline.extend(result.lines()[:1])
             _print(headline)
 
     with progress:
-        judgement = judge(path, on_verdict=print_headline, progress=progress.keys)
-    if judgement.traceback is not None:
-        print(judgement.traceback, end="", file=sys.stderr)
-    judgement = _with_report(judgement, report, write=write, alone=alone)
+        result = analyze(path, on_verdict=print_headline, progress=progress.keys)
+    if result.traceback is not None:
+        print(result.traceback, end="", file=sys.stderr)
+    result = _with_report(result, report, write=write, alone=alone)
     if not as_json:
-        _print(judgement.lines()[len(headline) :])
-        seen = judgement.refusal.lines() if judgement.refusal else []
-        for line in [f"capsize: {judgement.error}", *seen] if judgement.error else []:
+        _print(result.lines()[len(headline) :])
+        seen = result.refusal.lines() if result.refusal else []
+        for line in [f"capsize: {result.error}", *seen] if result.error else []:
             print(terminal_line(line), file=sys.stderr, flush=True)
-    return judgement
+    return result
 
 
 def _chosen(fields: Sequence[str], words: Sequence[str], read: str) -> Chosen | None:
@@ -207,20 +207,20 @@ def _print(lines: Sequence[str]) -> None:
         print(terminal_line(line), flush=True)
 
 
-def _tally(judged: Sequence[PathResult]) -> str:
-    words = [outcome.word for outcome in judged]
+def _tally(results: Sequence[PathResult]) -> str:
+    words = [outcome.word for outcome in results]
     counts = {word: words.count(word) for word in ("VALID", "INVALID", "UNKNOWN", "ERROR")}
-    return f"{len(judged)} histories: " + ", ".join(
+    return f"{len(results)} histories: " + ", ".join(
         f"{count} {word.lower()}" for word, count in counts.items() if count
     )
 
 
 class FileProgress:
-    """Reports on stderr that a big file is being read, and every few seconds how far judging is."""
+    """Reports on stderr that a big file is being read, and every few seconds how far the check is."""
 
     def __init__(self, path: Path, number: int, total: int, *, quiet: bool) -> None:
         self.path, self.quiet = path, quiet
-        self.place = f" · {number} of {total}" if total > 1 else ""
+        self.position = f" · {number} of {total}" if total > 1 else ""
         self.state = "reading"
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -231,25 +231,25 @@ class FileProgress:
             return
         size = self.path.stat().st_size if self.path.is_file() else 0
         if size >= BIG_BYTES:
-            self._say(f"reading {self.path} ({size >> 20} MB){self.place}")
+            self._say(f"reading {self.path} ({size >> 20} MB){self.position}")
         self._thread.start()
 
     def __exit__(self, *_: object) -> None:
         self._over.set()
 
     def keys(self, done: int, total: int) -> None:
-        """Note how many keys are judged."""
-        self.state = f"{done:,} of {total:,} {'key' if total == 1 else 'keys'} judged"
+        """Note how many keys are checked."""
+        self.state = f"{done:,} of {total:,} {'key' if total == 1 else 'keys'} checked"
 
     def _run(self) -> None:
-        while not self._over.wait(SAY_EVERY_S):
-            self._say(f"{self.path}: {self.state}, {time.monotonic() - self._began:.0f} s{self.place}")
+        while not self._over.wait(PROGRESS_EVERY_S):
+            self._say(f"{self.path}: {self.state}, {time.monotonic() - self._began:.0f} s{self.position}")
 
     def _say(self, text: str) -> None:
         print(f"          {text}", file=sys.stderr, flush=True)
 
 
-def _refuse_unknown_words(model: str, level: str, checker: str) -> None:
+def _refuse_unknown_names(model: str, level: str, checker: str) -> None:
     """Raise CapsizeError for an unknown name, before the first history is read."""
     if not (model or level or checker):
         return
@@ -265,7 +265,7 @@ def _refuse_unknown_words(model: str, level: str, checker: str) -> None:
 def _refuse_options_for_runs(
     histories: Sequence[Path], model: str, level: str, format: str, names: Sequence[str], read: str
 ) -> None:
-    """Raise UsageError for options that would be ignored: a run is judged by its own workload, in its own words."""
+    """Raise UsageError for options that would be ignored: a run is checked by its own workload, in its own format."""
     for path in histories:
         if not path.is_dir() or not (model or level or format or names or read):
             continue
@@ -281,8 +281,8 @@ def _refuse_options_for_runs(
         if ignored:
             flag, word = ignored
             raise UsageError(
-                f"{flag}: {path} is a run in the store, which its own workload judges (model {own or 'unknown'}). To "
-                f"judge its history by {word}, name the file {path / HISTORY}"
+                f"{flag}: {path} is a run in the store, which its own workload checks (model {own or 'unknown'}). To "
+                f"check its history by {word}, name the file {path / HISTORY}"
             )
 
 
@@ -309,18 +309,18 @@ def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bo
         raise UsageError(f"--write: {files[0]} is not a run in the store; use --report PATH")
 
 
-def _with_report(judgement: PathResult, target: Path | None, *, write: bool, alone: bool) -> PathResult:
-    """Return `judgement` with its report written, if the user asked for one. If that fails, print a warning."""
+def _with_report(result: PathResult, target: Path | None, *, write: bool, alone: bool) -> PathResult:
+    """Return `result` with its report written, if the user asked for one. If that fails, print a warning."""
     report: Path | None = None
-    if judgement.verdict is not None and (target is not None or write):
+    if result.verdict is not None and (target is not None or write):
         from capsize.cli.checking.html_report import page_path, write_page, write_run
 
         try:
             if write:
-                report = write_run(judgement)
+                report = write_run(result)
             if target is not None:
-                report = page_path(target, judgement, alone=alone)
-                write_page(judgement, report)
+                report = page_path(target, result, alone=alone)
+                write_page(result, report)
         except CapsizeError as error:
             print(f"capsize: {error}", file=sys.stderr)
             report = None
@@ -328,6 +328,6 @@ def _with_report(judgement: PathResult, target: Path | None, *, write: bool, alo
             import traceback
 
             traceback.print_exc()
-            print(f"capsize: {judgement.path}: no report: {in_words(error)}", file=sys.stderr)
+            print(f"capsize: {result.path}: no report: {in_words(error)}", file=sys.stderr)
             report = None
-    return replace(judgement, history=None, report=report)
+    return replace(result, history=None, report=report)

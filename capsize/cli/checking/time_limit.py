@@ -1,6 +1,6 @@
 """`capsize check --time-limit`: end a search by the clock, although checkers have none.
 
-A child process judges with growing budgets and reports each verdict. At the limit it dies by its own alarm, even inside
+A child process checks with growing budgets and reports each verdict. At the limit it dies by its own alarm, even inside
 compiled code, and also if capsize was killed. Its last report is what is known.
 """
 
@@ -22,8 +22,8 @@ from capsize.checker.models.model import plain
 from capsize.errors import CapsizeError
 from capsize.history.verdict import Axis, Finding, Verdict, word_of
 
-Judge = Callable[[Budget, Callable[[Verdict], None]], Verdict]
-"""Judges within a budget; it calls the function with the verdict before that is explained."""
+Check = Callable[[Budget, Callable[[Verdict], None]], Verdict]
+"""Checks within a budget; it calls the function with the verdict before that is explained."""
 
 Confirm = Callable[[Verdict], None]
 """Checks other readings of a log, and raises CapsizeError if the verdict depends on the reading."""
@@ -36,8 +36,10 @@ UNCONFIRMED = "unconfirmed"
 """The figure of an unknown verdict that has the verdict in the first reading."""
 
 
-def judged_in_time(judge: Judge, budget: Budget | None, limit_s: float, confirm: Confirm | None = None) -> Verdict:
-    """Return the verdict of `judge`, or what is known after `limit_s` seconds. Raises CapsizeError.
+def check_with_time_limit(
+    check: Check, budget: Budget | None, limit_s: float, confirm: Confirm | None = None
+) -> Verdict:
+    """Return the verdict of `check`, or what is known after `limit_s` seconds. Raises CapsizeError.
 
     Without a `budget`, only the time and the default for memory limit the search. `confirm` shares the time.
     """
@@ -49,7 +51,7 @@ def judged_in_time(judge: Judge, budget: Budget | None, limit_s: float, confirm:
         child = os.fork()
     if child == 0:
         os.close(reading)
-        _report(judge, confirm, budget or Budget(steps=None), limit_s, os.fdopen(writing, "wb"))
+        _check_in_child(check, confirm, budget or Budget(steps=None), limit_s, os.fdopen(writing, "wb"))
     os.close(writing)
     last: Verdict | None = None
     try:
@@ -76,8 +78,8 @@ def _reports(pipe: BinaryIO) -> Iterator[tuple[bool, Verdict | CapsizeError]]:
             yield pickle.load(pipe)
 
 
-def _report(judge: Judge, confirm: Confirm | None, budget: Budget, limit_s: float, pipe: BinaryIO) -> NoReturn:
-    """Judge in the child process, write each verdict to `pipe`, and exit."""
+def _check_in_child(check: Check, confirm: Confirm | None, budget: Budget, limit_s: float, pipe: BinaryIO) -> NoReturn:
+    """Check in the child process, write each verdict to `pipe`, and exit."""
     from capsize.checker.linearizability.jit.compiled import compile_in_background
 
     def send(report: Verdict | CapsizeError, *, is_final: bool = False) -> None:
@@ -97,10 +99,16 @@ def _report(judge: Judge, confirm: Confirm | None, budget: Budget, limit_s: floa
         steps = FIRST_STEPS
         while True:
             is_last = steps >= budget.steps_or_all
-            verdict = judge(replace(budget, steps=budget.steps if is_last else steps), send_confirmed)
+            verdict = check(replace(budget, steps=budget.steps if is_last else steps), send_confirmed)
             compile_in_background()
             safety = verdict.axes.get(Axis.SAFETY)
-            if is_last or verdict.valid is False or safety is None or safety.valid is True or not _used_up(verdict):
+            if (
+                is_last
+                or verdict.valid is False
+                or safety is None
+                or safety.valid is True
+                or not _ran_out_of_steps(verdict)
+            ):
                 send(verdict, is_final=True)
                 break
             steps *= GROWTH
@@ -122,7 +130,7 @@ def _undecided(verdict: Verdict) -> list[dict[str, Any]]:
     return [item for items in listed if isinstance(items, list) for item in items if isinstance(item, dict)]
 
 
-def _used_up(verdict: Verdict) -> bool:
+def _ran_out_of_steps(verdict: Verdict) -> bool:
     """Return whether more steps may decide an unknown verdict."""
     return any(item.get("what") != "bytes" for item in _undecided(verdict))
 

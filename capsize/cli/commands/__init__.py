@@ -10,12 +10,12 @@ from capsize.errors import no_such
 from capsize.version import __version__
 
 COMMANDS = {
-    "run": "Test a cluster once, and judge its answers.",
+    "run": "Test a cluster once, and check its history.",
     "campaign": "Run many tests, and print one table.",
     "hunt": "Search for bugs for hours, and write them up.",
     "bisect": "Find the versions that introduced and fixed a bug.",
     "list": "List systems, workloads, faults and models.",
-    "check": "Judge histories and stored runs.",
+    "check": "Check histories and stored runs.",
     "replay": "Repeat the faults of a stored run.",
     "cleanup": "Remove leftovers of crashed runs.",
     "init": "Write the files that you need to test the system in this folder.",

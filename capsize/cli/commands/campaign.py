@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""
-WORDS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
+VERDICT_BY_CODE = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
 
 @click.command("campaign")
@@ -52,7 +52,7 @@ WORDS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
     help="Runs of each combination, with seeds that count up from --seed.",
 )
 @options.program
-@options.of(RunConfig, without=("faults", "schedule"), drawn=VARIED)
+@options.of(RunConfig, without=("faults", "schedule"), generated=VARIED)
 @options.ignore
 @options.workers
 @options.store
@@ -75,7 +75,7 @@ def campaign(
     """Run many tests, and print one table.
 
     Tests every combination of systems, workloads, sets of faults and seeds. Separate systems and workloads with commas.
-    The exit code is that of the gravest verdict.
+    The exit code is that of the most severe verdict.
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them.
     """
@@ -85,19 +85,19 @@ def campaign(
         systems=base.system.split(","),
         workloads=base.workload.split(","),
         runs=runs,
-        faults=[options.fault_words(text) for text in fault_sets],
+        faults=[options.parse_faults(text) for text in fault_sets],
         free=[name for name in ("nodes", *VARIED) if settings[name] is None],
     )
     argv = sys.argv if settings["seed"] is not None else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as crew:
+    with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as pool:
         progress.say(f"backend   {where(configs)}")
         outcomes: list[RunOutcome] = []
         results: list[Result] = []
         began = time.monotonic()
         with interruptible() as interruption:
             interruption.gentle = True
-            for ended in execute(configs, store, argv=argv, listener=progress, workers=crew):
+            for ended in execute(configs, store, argv=argv, listener=progress, workers=pool):
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began
@@ -162,7 +162,7 @@ def table(
     seen = Counter(name for verdict in verdicts for name in {anomaly.name for anomaly in verdict.anomalies})
     totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
     passed = code == 0 and any(verdict.valid is False for verdict in verdicts)
-    lines = [first_line("IGNORED" if passed else WORDS.get(code, "ERROR"), "campaign", *totals)]
+    lines = [first_line("IGNORED" if passed else VERDICT_BY_CODE.get(code, "ERROR"), "campaign", *totals)]
     lines += [f"  seen    {name} in {count(runs, 'run')}" for name, runs in seen.most_common()]
     lines += [f"  known   {match}" for match in matches(a for verdict in verdicts for a in verdict.anomalies)]
     explained = set[str]()

@@ -1,4 +1,4 @@
-"""`capsize check`: its options; `checking.py` judges."""
+"""`capsize check`: its options; `checking/paths.py` does the work."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ __all__ = ["check", "parse_budget"]
     "-m",
     default="",
     show_default=False,
-    help="Model to judge by: a name from `capsize list models`, or module:Class.",
+    help="Model to check against: a name from `capsize list models`, or module:Class.",
 )
 @click.option(
     "--level",
@@ -33,8 +33,8 @@ __all__ = ["check", "parse_budget"]
     "--checker",
     default="",
     show_default=False,
-    help="Judge files by a workload (`capsize list workloads`), or your own workload or checker (module:name), instead "
-    "of a model. For runs, it judges in addition.",
+    help="Check files by a workload (`capsize list workloads`), or your own workload or checker (module:name), instead "
+    "of a model. For runs, it runs in addition.",
 )
 @click.option(
     "--format",
@@ -109,13 +109,13 @@ def check(
     as_json: bool,
     quiet: bool,
 ) -> int:
-    """Judge histories and stored runs.
+    """Check histories and stored runs.
 
-    Is there an order of the operations that explains every answer? FILE may also be a folder of histories, a run,
+    Is there an order of the operations that explains every result? FILE may also be a folder of histories, a run,
     a pipe, or - for stdin.
 
     Without --model, capsize infers the model from the operations. An unreadable file gives one error line, and the
-    other files are judged all the same. The exit code is that of the gravest verdict; invalid is the gravest.
+    other files are still checked. The exit code is that of the most severe verdict; invalid is the most severe.
     """
     return check_histories(
         paths,

@@ -57,9 +57,9 @@ def doctor(
 
     SYSTEM is a name from `capsize list systems`, module:Class or file.toml. Or name a program with --bin.
     """
-    for word in only:
-        if word not in NAMES:
-            raise no_such("check", word, NAMES, flag="--only")
+    for name in only:
+        if name not in NAMES:
+            raise no_such("check", name, NAMES, flag="--only")
     if not (system or program):
         raise UsageError(
             "SYSTEM is missing; expected a name from `capsize list systems`, module:Class, file.toml, or --bin PROGRAM"
@@ -73,17 +73,17 @@ def doctor(
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
         backend = backend_for(first, backend)
         prepare_system(first, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
-        places: list[str] = []
+        backend_reasons: list[str] = []
 
-        def place(label: str) -> Backend:
+        def open_backend(label: str) -> Backend:
             made, why = choose_backend(backend, label, **ssh_options(ssh))
             made.container, made.image, made.node_names = first.container, first.image, first.node_names
-            places.append(why)
+            backend_reasons.append(why)
             return made
 
         examination = examine(
             lambda: make(system, chosen),
-            place,
+            open_backend,
             nodes=count,
             timeout_s=timeout_s,
             only=only,
@@ -92,10 +92,10 @@ def doctor(
         )
     bad = [result for result in examination.results if result.verdict == "bad"]
     named = [system, "--backend", backend] if program is None else ["--bin", program]
-    words = ["capsize", "doctor", *named, "--nodes", str(count), *words_of(ssh)]
+    argv = ["capsize", "doctor", *named, "--nodes", str(count), *words_of(ssh)]
     pairs = [f"{key}={value}" for key, value in sorted(chosen.items()) if program is None or key != "bin"]
-    words += [word for pair in pairs for word in ("--opt", pair)]
-    words += ["--only", ",".join(only)] if only else []
+    argv += [name for pair in pairs for name in ("--opt", pair)]
+    argv += ["--only", ",".join(only)] if only else []
     gains = examination.gains if is_users_own(system) else []
     if as_json:
         findings = [{"check": each.check, "verdict": each.verdict, "says": each.says} for each in examination.results]
@@ -104,12 +104,12 @@ def doctor(
         return 0 if examination.healthy else NEEDS_WORK
     done = len({result.check for result in examination.results if result.verdict != "skipped"})
     counted = f"{counted_as(len(bad), 'problem')} in {counted_as(done, 'check')}" if bad else counted_as(done, "check")
-    print(f"{'HEALTHY' if examination.healthy else 'NEEDS WORK'}  {system} · {counted} · {places[0]}")
+    print(f"{'HEALTHY' if examination.healthy else 'NEEDS WORK'}  {system} · {counted} · {backend_reasons[0]}")
     for result in bad:
         print(f"  {result.check}  {result.says}")
     for line in examination.coverage:
         print(f"  {line}")
     for line in gains:
         print(f"  add       {line}")
-    print(f"  repeat    {shlex.join(words)}")
+    print(f"  repeat    {shlex.join(argv)}")
     return 0 if examination.healthy else NEEDS_WORK

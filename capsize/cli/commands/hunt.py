@@ -37,10 +37,17 @@ from capsize.text.formatting import count
 SIMULATOR = "simulator"
 """A backend that only hunts have."""
 WITHOUT = (
-    "name", "schedule", "stop_at_anomaly", "mix", "fault_interval", "fault_duration", "quiet_start", "quiet_period",
+    "name",
+    "schedule",
+    "stop_at_anomaly",
+    "mix",
+    "fault_interval",
+    "fault_duration",
+    "quiet_start",
+    "quiet_period",
     "quorum",
-)  # fmt: skip
-DRAWN = ("workload", "faults", "time_limit_s", "nodes", "concurrency", "rate", "timeout_s")
+)
+GENERATED = ("workload", "faults", "time_limit_s", "nodes", "concurrency", "rate", "timeout_s")
 
 
 class Quantity(click.ParamType):  # type: ignore[type-arg]  # generic since click 8.5 only
@@ -72,7 +79,11 @@ SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
 @click.option("--for", "seconds", type=DURATION, default="8h", help="How long to hunt, not counting interruptions.")
 @click.option("--runs", type=options.Number(int, 1), help="Maximum number of runs.")
 @click.option(
-    "--keep", "room", type=SIZE, default="10GB", help="Disk space for its runs; the oldest without a finding go first."
+    "--keep",
+    "disk_bytes",
+    type=SIZE,
+    default="10GB",
+    help="Disk space for its runs; the oldest without a finding go first.",
 )
 @options.ignore
 @options.program
@@ -82,7 +93,7 @@ SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
     show_default=False,
     help="Hunt in your own Raft library behind this program, in virtual time (docs/simulate.md).",
 )
-@options.of(RunConfig, without=WITHOUT, drawn=DRAWN)
+@options.of(RunConfig, without=WITHOUT, generated=GENERATED)
 @click.option("--name", default="", show_default="hunt-SYSTEM", help="Name of the folder in the store.")
 @options.workers
 @options.store
@@ -91,7 +102,7 @@ SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
 def hunt(
     seconds: float,
     runs: int | None,
-    room: float,
+    disk_bytes: float,
     ignore: Sequence[str],
     workers: str,
     store: Path,
@@ -102,7 +113,7 @@ def hunt(
 ) -> int:
     """Search for bugs for hours, and write them up.
 
-    Each run draws its own faults, workload, sizes and settings, except those that you fix with options. A finding is
+    Each run generates its own faults, workload, sizes and settings, except those that you fix with options. A finding is
     repeated to confirm it, reduced to the fewest faults, and written up as an issue.
 
     The same command continues an unfinished hunt.
@@ -112,14 +123,13 @@ def hunt(
     simulated = settings["backend"] == SIMULATOR or core is not None
     config = options.run_config(**settings | ({"backend": "auto"} if simulated else {}))
     asked = {name: value for name, value in given.items() if name != "name"} | ({"core": core} if core else {})
-    short = f"core-{Path(shlex.split(core)[-1]).stem}" if core else SIMULATOR if simulated else ""
-    name = config.name or f"hunt-{short or _short_name(config.system)}"
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as crew:
+    name = config.name or f"hunt-{_short_name(config.system, core, simulated=simulated)}"
+    with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as pool:
         if simulated:
             from capsize.campaign.batches import Groups
 
             testbed, why = _simulator(core, config, given)
-            crew = Groups(crew)
+            pool = Groups(pool)
         else:
             testbed, why = _real(replace(config, name=name), given, store, progress.say)
         progress.say(f"backend   {why}")
@@ -130,7 +140,7 @@ def hunt(
                 progress.say("library   not simulated: the machines of --workers do not have its driver")
             else:
                 testbed = with_library(testbed, given, progress.say)
-        search = Hunt(
+        session = Hunt(
             folder,
             testbed,
             seed=config.seed,
@@ -140,26 +150,30 @@ def hunt(
             say=progress.say,
             show=progress.status,
         )
-        progress.say(f"{'continue ' if search.resumed else 'hunt     '} {folder}, {search.status()}")
-        if search.resumed:
+        progress.say(f"{'continue ' if session.resumed else 'hunt     '} {folder}, {session.status()}")
+        if session.resumed:
             _clean_up_crashed_runs(folder)
         began = time.monotonic()
         try:
-            ended = search.run(Limits(seconds, runs, int(room)), crew)
+            ended = session.run(Limits(seconds, runs, int(disk_bytes)), pool)
         except CapsizeError as error:
-            if not search.confirmed:
+            if not session.confirmed:
                 raise
             ended = str(error)
         took_s = time.monotonic() - began
     repeat = shlex.join(["capsize", *sys.argv[1:]])
-    over = search.state.seconds >= seconds or (runs is not None and search.runs >= runs)
-    text = as_text(search, ended, took_s, repeat, over=over)
-    print(json.dumps(as_data(search, ended, repeat)) if as_json else text)
-    return search.exit_code
+    over = session.state.seconds >= seconds or (runs is not None and session.runs >= runs)
+    text = as_text(session, ended, took_s, repeat, over=over)
+    print(json.dumps(as_data(session, ended, repeat)) if as_json else text)
+    return session.exit_code
 
 
-def _short_name(system: str) -> str:
-    """Return the system's name for a folder. That of a TOML file stands in it: most files are called system.toml."""
+def _short_name(system: str, core: str | None, *, simulated: bool) -> str:
+    """Return a name for the hunt's folder. For a TOML file, use the name in it: most files are called system.toml."""
+    if core:
+        return f"core-{Path(shlex.split(core)[-1]).stem}"
+    if simulated:
+        return SIMULATOR
     if system.lower().endswith(".toml"):
         return re.sub(r"[^a-z0-9._-]+", "-", load(system).name.lower())
     return system.rpartition(":")[2].lower()
@@ -180,19 +194,19 @@ def _real(
 def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) -> tuple[Testbed, str]:
     """Return the simulator as the testbed, with the user's core or the reference Raft, and why.
 
-    Raises UsageError for options that it does not know, or draws itself.
+    Raises UsageError for options that it does not know, or generates itself.
     """
-    from capsize.cli.commands.simulate import REFERENCE
+    from capsize.simulator.drivers.reference import WORD
 
     known = {"options", "seed", "name", "faults", "nodes"} | ({"system", "backend"} if core is None else set())
     about = {item.name: item.metadata["option"] for item in fields(RunConfig) if "option" in item.metadata}
     for name in given:
         if name in about and name not in known | {"recovery_timeout_s"}:
-            raise UsageError(f"{flag_of(name, about[name])}: the simulator draws this itself; leave the option out")
+            raise UsageError(f"{flag_of(name, about[name])}: the simulator generates this itself; leave the option out")
     if core is None and config.system != "raft":
         raise UsageError("--backend simulator: tests only --system raft; for other Raft libraries see docs/simulate.md")
     testbed = simulated_core(
-        core or REFERENCE,
+        core or WORD,
         faults=config.faults if "faults" in given else None,
         fixed=config.options,
         nodes=config.nodes if "nodes" in given else None,
@@ -203,7 +217,7 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
 def _clean_up_crashed_runs(folder: Path) -> None:
     """Remove what crashed runs of this hunt left on this machine.
 
-    Its store lacks the runs that a killed worker carried out, so all runs go whose process is certainly dead.
+    Its store lacks the runs that a killed worker executed, so all runs go whose process is certainly dead.
     """
     from capsize.cluster.backends.cleanup import cleanup
 

@@ -209,8 +209,8 @@ def _server(here: Path, back: str) -> tuple[str, str]:
     if (here / "go.mod").exists():
         for file in sorted(here.glob("*.go")) + sorted(here.glob("cmd/*/*.go")):
             if re.search(r"^package main$", file.read_text(errors="replace"), re.MULTILINE):
-                place = os.path.normpath(f"{back}/{file.parent.relative_to(here)}")
-                return "server", f"go build -o server {place}"
+                path = os.path.normpath(f"{back}/{file.parent.relative_to(here)}")
+                return "server", f"go build -o server {path}"
     found = [path for pattern in BUILT for path in here.glob(pattern) if path.is_file() and _runs(path)]
     newest = max(found, key=lambda path: path.stat().st_mtime, default=here / NO_SERVER)
     return f"{back}/{newest.relative_to(here)}", ""

@@ -50,15 +50,17 @@ def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
             more = f"  ({row['more']})" if row.get("more") else ""
             print(terminal_line(f"{indent}{row['name']!s:<{width}}  {row['says']}{more}".rstrip()))
             refused = row.get("refused", {}).items()
-            if places := [place for place, why in refused if len(reasons[place, why]) < len(rows)]:
-                print(f"{indent}{'':<{width}}    not on {', '.join(places)}")
+            if backends := [
+                backend_name for backend_name, why in refused if len(reasons[backend_name, why]) < len(rows)
+            ]:
+                print(f"{indent}{'':<{width}}    not on {', '.join(backends)}")
             for key, text in row.get("options", {}).items():
                 print(f"{indent}{'':<{width}}    --opt {key}=…  {text}")
         if reasons:
             print()
-        for (place, why), refusing in reasons.items():
+        for (backend_name, why), refusing in reasons.items():
             what = "any fault" if len(refusing) == len(rows) else ", ".join(refusing)
-            print(f"{indent}{place} cannot inject {what}: {why}")
+            print(f"{indent}{backend_name} cannot inject {what}: {why}")
         if not rows:
             print(f"{indent}no {name}" + (f" in {store}" if name == "runs" else ""))
     return 0
@@ -68,8 +70,8 @@ def _reasons(rows: Iterable[dict[str, Any]]) -> dict[tuple[str, str], list[str]]
     """Return the faults that are impossible for each backend and reason, so that a reason is printed once."""
     reasons: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
     for row in rows:
-        for place, why in row.get("refused", {}).items():
-            reasons[place, why].append(row["name"])
+        for backend_name, why in row.get("refused", {}).items():
+            reasons[backend_name, why].append(row["name"])
     return dict(sorted(reasons.items()))
 
 
@@ -86,13 +88,13 @@ def _systems() -> list[dict[str, Any]]:
     from capsize.cluster.loading.find import load_system, system_words
 
     rows: list[dict[str, Any]] = []
-    for word, place in system_words().items():
+    for word, location in system_words().items():
         try:
             cls: Any = load_system(word)
         except CapsizeError as error:
             rows.append({"name": word, "says": str(error), "more": ""})
             continue
-        says = ((cls.__doc__ or place).strip().splitlines() or [place])[0]
+        says = ((cls.__doc__ or location).strip().splitlines() or [location])[0]
         known = dict(getattr(cls, "options", {}))
         rows.append({"name": word, "says": says, "more": "", "options": known})
     return rows
@@ -112,26 +114,29 @@ def _faults(backend: str | None) -> list[dict[str, Any]]:
     from capsize.cluster.backends.choose import missing_here
     from capsize.nemesis.faults import FAULTS
 
-    places = missing_here(backend)
+    backends = missing_here(backend)
     rows: list[dict[str, Any]] = []
     for word, fault in FAULTS.items():
         needs = fault.needs or {"processes"}  # every fault needs nodes
-        whys = {place: [lacks[need] for need in sorted(needs & lacks.keys())] for place, lacks in places.items()}
+        whys = {
+            backend_name: [lacks[need] for need in sorted(needs & lacks.keys())]
+            for backend_name, lacks in backends.items()
+        }
         rows.append(
             {
                 "name": word,
                 "says": fault.says(),
                 "more": _needed(fault.needs, fault.hooks - {"status"}),
                 "needs": sorted(fault.needs),
-                "refused": {place: why[0] for place, why in whys.items() if why},
+                "refused": {backend_name: why[0] for backend_name, why in whys.items() if why},
             }
         )
     return rows
 
 
-def _needed(places: Iterable[str], hooks: Iterable[str]) -> str:
+def _needed(features: Iterable[str], hooks: Iterable[str]) -> str:
     """Return what a fault needs from the backend, and which hooks of the adapter."""
-    asked = f"needs {', '.join(sorted(places))}" if places else ""
+    asked = f"needs {', '.join(sorted(features))}" if features else ""
     more = f"the adapter's {', '.join(sorted(hooks))}" if hooks else ""
     return "; ".join(part for part in (asked, more) if part) or "needs nothing"
 

@@ -18,7 +18,7 @@ from capsize.run.provenance import commit
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, directed_words, score
 from capsize.simulator.scripts.parser import all_scripts, named_script
 
-PLACES = ("docker", "local")
+BACKENDS = ("docker", "local")
 
 
 @click.command("mutants")
@@ -65,7 +65,7 @@ def mutants(
 
     On real nodes, each mutant goes through the same profiles of short runs until it is caught.
 
-    Exit code 1: a mutant was missed (on real nodes: more than a quarter of them), or a Raft without a bug was accused.
+    Exit code 1: a mutant was missed (on real nodes: more than a quarter of them), or there was a false alarm.
     """
     known = all_names()
     for name in only:
@@ -86,8 +86,8 @@ def mutants(
 
 def _refuse_ignored(backend: str, *, real: Mapping[str, object], simulated: Mapping[str, object]) -> None:
     """Raise UsageError for an option that would have no effect, and for an unknown backend."""
-    if backend and backend not in PLACES:
-        raise UsageError(f"--backend: cannot score mutants on {backend!r}; expected {' or '.join(PLACES)}")
+    if backend and backend not in BACKENDS:
+        raise UsageError(f"--backend: cannot score mutants on {backend!r}; expected {' or '.join(BACKENDS)}")
     for flag, given in (simulated if backend else real).items():
         if given:
             other = "the simulator; leave --backend out" if backend else "real runs; add --backend docker or local"
@@ -100,12 +100,12 @@ def _simulated(
     for name in scenarios:
         named_script(name, "--scenario")
 
-    def tell(mutant: SimulatedScore) -> None:
+    def report(mutant: SimulatedScore) -> None:
         if as_json:
             print(f"{mutant.name}: {mutant.caught}/{mutant.runs}", file=sys.stderr, flush=True)
             return
-        accused = "ALARM " if mutant.control or mutant.name == CLEAN else "MISSED"
-        word = "ok    " if mutant.as_it_should else accused
+        failure = "ALARM " if mutant.control or mutant.name == CLEAN else "MISSED"
+        word = "ok    " if mutant.as_it_should else failure
         checks = ", ".join(f"{check} {count}" for check, count in list(mutant.random.items())[:4])
         first = f"after {mutant.first_s} s (seed {mutant.first_seed})" if mutant.first_s is not None else ""
         print(f"{word} {mutant.name:30} random {mutant.caught:>3}/{mutant.runs:<3} {checks} {first}".rstrip())
@@ -113,12 +113,12 @@ def _simulated(
             print(f"       {'':30} directed {directed_words(mutant.directed)}")
         sys.stdout.flush()
 
-    with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as crew:
-        scores = score(names, runs=runs, first_seed=seed, scenarios=scenarios or None, workers=crew, tell=tell)
+    with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as pool:
+        scores = score(names, runs=runs, first_seed=seed, scenarios=scenarios or None, workers=pool, tell=report)
     if as_json:
         rows = [mutant.to_json() for mutant in scores]
         played = len(scenarios or all_scripts())
-        print(json.dumps({"version": 1, "command": "mutants", **_stamp(), "scenarios": played, "rows": rows}))
+        print(json.dumps({"version": 1, "command": "mutants", **_provenance(), "scenarios": played, "rows": rows}))
     else:
         bugs = [mutant for mutant in scores if mutant.name != CLEAN and not mutant.control]
         caught, at_random = sum(mutant.found for mutant in bugs), sum(mutant.caught > 0 for mutant in bugs)
@@ -145,14 +145,14 @@ def _real(
     for name in profiles:
         if name not in by_name:
             raise no_such("profile", name, by_name, flag="--profile")
-    innocent = {CLEAN, *(mutant.name for mutant in find([name for name in names if name != CLEAN]) if mutant.control)}
+    correct = {CLEAN, *(mutant.name for mutant in find([name for name in names if name != CLEAN]) if mutant.control)}
 
-    def tell(attempt: Attempt) -> None:
+    def report(attempt: Attempt) -> None:
         checks = ", ".join(attempt.checks) or attempt.error or f"nothing ({attempt.valid})"
         line = f"{attempt.name:30} {attempt.profile:10} {attempt.seconds:>6.1f} s  {checks}"
         print(line, file=sys.stderr if as_json else sys.stdout, flush=True)
 
-    with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as crew:
+    with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as pool:
         scores = score_on_nodes(
             list(names) if chosen else [CLEAN, *names],
             backend=backend,
@@ -162,25 +162,25 @@ def _real(
             rounds=rounds,
             seed=seed,
             profiles=[by_name[name] for name in profiles] or PROFILES,
-            stamp=_stamp(),
-            workers=crew,
-            tell=tell,
+            stamp=_provenance(),
+            workers=pool,
+            tell=report,
         )
-    bugs = [score for score in scores if score.name not in innocent]
+    bugs = [score for score in scores if score.name not in correct]
     caught = [score for score in bugs if score.caught is not None]
-    accused = [score.name for score in scores if score.name in innocent and score.caught is not None]
+    false_alarms = [score.name for score in scores if score.name in correct and score.caught is not None]
     if as_json:
         tries = [attempt.to_json() for score in scores for attempt in score.attempts]
-        figures = {"commit": _stamp()["commit"], "caught": len(caught), "bugs": len(bugs)}
+        figures = {"commit": _provenance()["commit"], "caught": len(caught), "bugs": len(bugs)}
         print(json.dumps({"version": 1, "command": "mutants", **figures, "tries": tries}))
     else:
         where = ", ".join(f"{name} {count}" for name, count in by_profile(caught).items())
         print(f"{len(caught)} of {len(bugs)} mutants caught on {backend} ({where})")
-        if accused:
-            print(f"ALARM  {', '.join(accused)} accused")
-    return 0 if 4 * len(caught) >= 3 * len(bugs) and not accused else 1
+        if false_alarms:
+            print(f"ALARM  {', '.join(false_alarms)}: false alarm")
+    return 0 if 4 * len(caught) >= 3 * len(bugs) and not false_alarms else 1
 
 
-def _stamp() -> dict[str, str]:
+def _provenance() -> dict[str, str]:
     """Return the commit of this checkout ("unknown" if it is none) and the date in UTC."""
     return {"commit": commit() or "unknown", "date": datetime.datetime.now(datetime.UTC).date().isoformat()}

@@ -12,15 +12,15 @@ from typing import Any
 
 import click
 
-from capsize.campaign.shrink.shrinker import Shrunk, as_struck, resolved
-from capsize.campaign.shrink.shrinker import shrink as search
+from capsize.campaign.shrink.recorded_schedule import pin_targets, pin_times
+from capsize.campaign.shrink.stored_run import Shrunk, shrink_run
 from capsize.cli import options
-from capsize.cli.commands.run import executed
+from capsize.cli.commands.run import run_and_print
 from capsize.cli.progress import Progress
 from capsize.cluster.fetch.versions import is_release
 from capsize.config import RunConfig
 from capsize.errors import UsageError
-from capsize.history import store as kept
+from capsize.history import store as files
 from capsize.nemesis.schedule import Step, parse
 
 ACCEPT = "1/3"
@@ -47,35 +47,35 @@ def replay(
 ) -> int:
     """Repeat the faults of a stored run.
 
-    Runs the same faults at the same times as the run in DIR. A real cluster may still answer differently.
+    Runs the same faults at the same times as the run in DIR. A real cluster may still behave differently.
     """
     if accept and not shrink:
         raise UsageError("--accept: works only with --shrink")
     k, n = _accepted(accept or ACCEPT)
-    folder = kept.run_folder(folder)
-    config = config_of(kept.read_json(folder / kept.RUN))
-    path = folder / kept.SCHEDULE
-    schedule = parse(kept.read_given(path, "replay"), where=str(path))
+    folder = files.run_folder(folder)
+    config = config_of(files.read_json(folder / files.RUN))
+    path = folder / files.SCHEDULE
+    schedule = parse(files.read_given(path, "replay"), where=str(path))
     if concrete:
-        schedule = resolved(schedule, folder / kept.HISTORY)
+        schedule = pin_targets(schedule, folder / files.HISTORY)
         path = folder / "schedule-resolved.json"
-        kept.write_text(path, schedule.to_text())
+        files.write_text(path, schedule.to_text())
     elif shrink:
-        schedule = as_struck(schedule, folder / kept.HISTORY)
+        schedule = pin_times(schedule, folder / files.HISTORY)
     config = replace(config, schedule=str(path), name=f"{config.folder_name}-replay", backend=backend or config.backend)
     with Progress(quiet=quiet) as progress:
         if shrink:
-            judged = folder / kept.VERDICT
-            if judged.is_file() and kept.read_json(judged).get("valid") is True:
+            verdict_path = folder / files.VERDICT
+            if verdict_path.is_file() and files.read_json(verdict_path).get("valid") is True:
                 progress.say(f"note      the run in {folder} was valid; --shrink needs one that was invalid")
             began = time.monotonic()
-            smaller = search(folder, config, schedule, store, accept=(k, n), argv=sys.argv, listener=progress)
+            smaller = shrink_run(folder, config, schedule, store, accept=(k, n), argv=sys.argv, listener=progress)
             took_s = time.monotonic() - began
             progress.answer(
                 json.dumps(_shrunk_as_data(smaller, took_s)) if as_json else _shrunk_as_text(smaller, took_s)
             )
             return 0
-        return executed(config, store, progress, as_json=as_json, command="replay")
+        return run_and_print(config, store, progress, as_json=as_json, command="replay")
 
 
 def config_of(run: Mapping[str, Any]) -> RunConfig:
@@ -115,7 +115,7 @@ def _shrunk_as_text(shrunk: Shrunk, took_s: float) -> str:
 
 
 def step_in_words(step: Step) -> str:
-    """Return when a fault of a schedule strikes and for how long, and the fault as JSON."""
+    """Return when a fault of a schedule is injected and for how long, and the fault as JSON."""
     when = f"when {step.when}, from {step.at_s:g} s on," if step.when is not None else f"at {step.at_s:g} s"
     until = f", or until {step.until}" if step.until is not None else ""
     return f"{when} for {step.duration_s:g} s{until}  {json.dumps(step.fault.to_json())}"

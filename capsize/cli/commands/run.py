@@ -40,10 +40,10 @@ def run(
     quiet: bool,
     **settings: Any,
 ) -> int:
-    """Test a cluster once, and judge its answers.
+    """Test a cluster once, and check its history.
 
     Starts the cluster, has clients read and write, and injects faults meanwhile; checks that each fault really took
-    effect. Then heals everything, reads every key on every node, and judges all answers that the clients got.
+    effect. Then heals everything, reads every key on every node, and checks the history of all clients.
     """
     config = options.run_config(**settings)
     began = time.monotonic()
@@ -56,10 +56,10 @@ def run(
         )
 
     with Progress(quiet=quiet) as progress:
-        return executed(config, store, progress, as_json=as_json, also=deliver, ignore=ignore)
+        return run_and_print(config, store, progress, as_json=as_json, also=deliver, ignore=ignore)
 
 
-def executed(
+def run_and_print(
     config: RunConfig,
     store: Path,
     progress: Progress,

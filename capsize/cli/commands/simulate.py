@@ -1,4 +1,4 @@
-"""`capsize simulate`: runs of a Raft library in virtual time, judged like real ones."""
+"""`capsize simulate`: runs of a Raft library in virtual time, checked like real ones."""
 
 from __future__ import annotations
 
@@ -52,9 +52,9 @@ REPORT = Path("report.html")
     show_default="random",
     help="Seed of the first run; the others count up from it.",
 )
-@click.option("--nodes", "-n", type=options.Number(int, 1, 15), show_default="drawn", help="Number of nodes.")
+@click.option("--nodes", "-n", type=options.Number(int, 1, 15), show_default="generated", help="Number of nodes.")
 @click.option(
-    "--operations", type=options.Number(int, 1), show_default="drawn", help="Operations of all clients in each run."
+    "--operations", type=options.Number(int, 1), show_default="generated", help="Operations of all clients in each run."
 )
 @click.option(
     "--core",
@@ -69,8 +69,8 @@ REPORT = Path("report.html")
 @click.option(
     "--opt", "-o", multiple=True, metavar="NAME=VALUE", help="A setting of the core, or of --system; repeatable."
 )
-@click.option("--faults", "-f", metavar="LIST", show_default="drawn", help="Draw only from these faults, or none.")
-@click.option("--twice", is_flag=True, help="Carry out each run twice, and compare.")
+@click.option("--faults", "-f", metavar="LIST", show_default="generated", help="Use only these faults, or none.")
+@click.option("--twice", is_flag=True, help="Simulate each run twice, and compare.")
 @click.option("--mutant", multiple=True, help="Add this bug to the Raft (`capsize list mutants`); repeatable.")
 @click.option("--schedule", type=options.PATH, help="Follow this schedule.json, of a simulated or a real run.")
 @click.option("--trial", type=options.PATH, help="Repeat this trial.json of a hunt exactly.")
@@ -79,7 +79,7 @@ REPORT = Path("report.html")
     is_flag=False,
     flag_value="all",
     metavar="[NAMES|FILE]",
-    help="Play scripts instead of drawing: as they are, and with each single fault at each place (docs/scripts.md).",
+    help="Play scripts instead of random runs: as they are, and with each single fault at each step (docs/scripts.md).",
 )
 @click.option("--save-schedule", type=options.PATH, help="Write the schedule of the last run to this file.")
 @click.option(
@@ -117,8 +117,8 @@ def simulate(
 ) -> int:
     """Run a Raft library in virtual time.
 
-    Draws sizes, settings, load and faults from each seed, as a hunt does. The same seed repeats a run exactly. Each is
-    judged like a real run.
+    Generates sizes, settings, load and faults from each seed, as a hunt does. The same seed repeats a run exactly. Each
+    is checked like a real run.
 
     Exit code 1: a run is invalid; 2: half of the runs proved too little, or a kind of request never succeeded.
     """
@@ -136,7 +136,7 @@ def simulate(
     with Progress(status_every_s=STATUS_EVERY_S) as progress:
         progress.status("checking that the core is deterministic")
         given: dict[str, Any] = {"nodes": nodes, "operations": operations}
-        given["faults"] = None if faults is None else options.fault_words(faults)
+        given["faults"] = None if faults is None else options.parse_faults(faults)
         testbed = _of_system(system, pairs, given) if system else simulated_core(core, fixed=pairs, **given)
         if scripts:
             progress.status("playing the scripts without faults")
@@ -144,7 +144,7 @@ def simulate(
         elif trial:
             trials = [_read(trial, testbed)]
         else:
-            first = options.drawn_seed(seed)
+            first = options.seed_or_random(seed)
             trials = [testbed.draw(number) for number in range(first, first + (runs or 1))]
         if schedule is not None:
             trials = [_following(schedule, testbed, one) for one in trials]
@@ -154,7 +154,7 @@ def simulate(
             with explained(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
         results = Results(testbed.about, ignore)
-        _take_in(results, testbed, trials, jobs, progress, trial)
+        _execute_trials(results, testbed, trials, jobs, progress, trial)
 
         def repeating(one: Trial) -> str:
             again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": one.seed}
@@ -190,7 +190,7 @@ def simulate(
     return results.exit_code
 
 
-def _take_in(
+def _execute_trials(
     results: Results,
     testbed: SimulatedCore,
     trials: Sequence[Trial],
@@ -198,7 +198,7 @@ def _take_in(
     progress: Progress,
     finding: Path | None,
 ) -> None:
-    """Carry out the trials until a signal comes. `finding`: the file that the only trial is from."""
+    """Execute the trials until a signal comes. `finding`: the file that the only trial is from."""
     planned = count(len(trials), "run")
     try:
         with interruptible(), show_driver_stderr(testbed.core) if len(trials) == 1 else nullcontext():
@@ -239,7 +239,7 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
     if isinstance(trial, LegacyTrial):
         trial, left_out = translate_legacy(trial)
         missing = f", without {', '.join(left_out)}" if left_out else ""
-        print(f"{path}: written by an earlier simulator; carried out as well as possible{missing}", file=sys.stderr)
+        print(f"{path}: written by an earlier simulator; repeated as closely as possible{missing}", file=sys.stderr)
     return testbed.fixing(trial)
 
 

@@ -19,7 +19,7 @@ FINDS = "capsize finds the leader and changes members itself; the program below 
 WHOSE = "a finding that disappears without `command`, with capsize's own client, is a bug of yours"
 THEN = 'use this once the client answers "status": then faults can hit the leader'
 LEAST = 3
-"""So many running containers of one image are taken for a cluster, if there is no compose file."""
+"""Without a compose file, this many running containers of one image count as a cluster."""
 
 
 @dataclass(frozen=True, slots=True)

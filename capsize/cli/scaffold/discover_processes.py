@@ -84,10 +84,10 @@ def as_node(servers: Sequence[Server]) -> tuple[tuple[str, ...], tuple[str, ...]
     if len({len(server.flags) for server in servers}) > 1:  # they cannot be compared
         others = []
     names_others = [any(other.is_in(flag) for other in others) for flag in first.flags]
-    own = ["" if names else _own(first, others, place) for place, names in enumerate(names_others)]
+    own = ["" if names else _own(first, others, index) for index, names in enumerate(names_others)]
     word = next((flag for flag in own if flag.endswith(("{number}", "{name}"))), "")
-    place = own.index(word) if word else 0
-    ids = [_last_word(server.flags[place]) if word else "" for server in (first, *others)]
+    index = own.index(word) if word else 0
+    ids = [_last_word(server.flags[index]) if word else "" for server in (first, *others)]
     identity = "{peer.number}" if word.endswith("{number}") else "{peer.name}"
 
     def of_peer(text: str) -> str:
@@ -98,10 +98,10 @@ def as_node(servers: Sequence[Server]) -> tuple[tuple[str, ...], tuple[str, ...]
 
     flags: list[str] = []
     each_peer: tuple[str, ...] = ()
-    for place, flag in enumerate(first.flags):
+    for index, flag in enumerate(first.flags):
         items = flag.split(",")
-        if not names_others[place]:
-            flags.append(own[place])
+        if not names_others[index]:
+            flags.append(own[index])
         elif len(items) > 1:  # a list of members or peers
             each_peer = (of_peer(items[-1]),)
             begins = of_peer(items[0]).removesuffix(each_peer[0])
@@ -112,11 +112,11 @@ def as_node(servers: Sequence[Server]) -> tuple[tuple[str, ...], tuple[str, ...]
     return tuple(flags), each_peer
 
 
-def _own(first: Server, others: Sequence[Server], place: int) -> str:
+def _own(first: Server, others: Sequence[Server], index: int) -> str:
     """Return a flag of the first server with placeholders for what is its own."""
-    flag = first.flags[place]
+    flag = first.flags[index]
     named = first.named(flag, lambda name, has_host: f"{{{'listen' if has_host else 'port'}.{name}}}")
-    theirs = [server.flags[place] for server in others]
+    theirs = [server.flags[index] for server in others]
     if named != flag or not theirs or flag in theirs:
         return named
     begins, _, value = flag.rpartition("=")
@@ -158,7 +158,7 @@ def _servers(here: Path) -> Iterator[Server]:
                 http = [port for port, ip in sorted(ports.items()) if _speaks_http(ip, port)]
                 client = http[0] if http else min(ports)
                 others = [port for port in sorted(ports) if port != client]
-                names = {client: "client"} | {port: f"raft{place or ''}" for place, port in enumerate(others)}
+                names = {client: "client"} | {port: f"raft{index or ''}" for index, port in enumerate(others)}
                 yield Server(path, tuple(words[at + 1 :]), names, bool(http))
                 break
 

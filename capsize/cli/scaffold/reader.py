@@ -126,11 +126,11 @@ def _outcome(word: str | int) -> str | None:
 
 def _body(seen: Survey, tables: set[str]) -> Iterator[str]:
     """Yield the return statements. Only the table of names fills in a field."""
-    places: dict[Part, str] = {}
+    accessors: dict[Part, str] = {}
     for each in seen.fields:
         if each.part and not each.inside and sum(other.part == each.part for other in seen.fields) == 1:
-            places[each.part] = _access(each.path, nested=seen.kind != "table")
-    given: dict[str, str] = {str(part): code for part, code in places.items()}
+            accessors[each.part] = _access(each.path, nested=seen.kind != "table")
+    given: dict[str, str] = {str(part): code for part, code in accessors.items()}
     for table, part in (("OPERATIONS", "op"), ("OUTCOMES", "outcome")):
         if table in tables and part in given:
             given[part] = f"{table}[{given[part]}]"
@@ -147,7 +147,7 @@ def _body(seen: Survey, tables: set[str]) -> Iterator[str]:
         return
     given["time"] = given.get("start", "None")
     calling = next((word for word in seen.words.get("outcome", ()) if plain(word) == "invoke"), "invoke")
-    yield f"    if {places.get('outcome', BLANK)} == {_literal(calling)}:"
+    yield f"    if {accessors.get('outcome', BLANK)} == {_literal(calling)}:"
     yield from _returned("call", ["op", "client", "time", "key", "value"], given, 8)
     yield from _returned("answer", ["client", "time", "result", *ending], given, 4)
 
