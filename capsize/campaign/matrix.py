@@ -87,9 +87,7 @@ def _with_load(config: RunConfig, free: Collection[str]) -> RunConfig:
     fields = {name: value for name, value in DEFAULT_RUNS[config.faults[0]].load.items() if name in free}
     workloads = fields.pop("workload", ())
     usual = load(config.system).workloads or workloads
-    possible = (
-        name for name in workloads if name in usual and can_ask(replace(config, workload=name))
-    )
+    possible = (name for name in workloads if name in usual and can_ask(replace(config, workload=name)))
     return replace(config, workload=next(possible, config.workload), **fields)
 
 

@@ -126,6 +126,23 @@ def read_trial(path: Path) -> Trial:
 
 
 @dataclass(frozen=True, slots=True)
+class Reason:
+    """One anomaly of a simulated run, in one sentence. It is small, so that workers can send many."""
+
+    anomaly: str
+    text: str
+    key: str | None = None
+    invariant: str | None = None
+    """The id of the violated Raft invariant."""
+
+    @property
+    def headline(self) -> str:
+        """The sentence after the name of the anomaly and its key."""
+        on_key = "" if self.key is None else f" on key {self.key}"
+        return f"{self.anomaly}{on_key}: {self.text}"
+
+
+@dataclass(frozen=True, slots=True)
 class TrialResult:
     """The verdict on a trial, and the situations that its cluster was in."""
 
@@ -142,8 +159,8 @@ class TrialResult:
     """Why the run proved nothing, if it did not."""
     batch: str | None = None
     """The name of the batch, if this is one run of a `LibraryTrial`."""
-    because: tuple[str, ...] = ()
-    """The reasons for the alarms. They are not written to files: the verdict of the run has them."""
+    reasons: tuple[Reason, ...] = ()
+    """The first anomalies of a simulated run. They are not written to files: the verdict of the run has them."""
     figures: Mapping[str, int] = field(default_factory=dict[str, int])
     """Numbers of operations, faults and events; not written to files either."""
     script: str = ""
@@ -168,6 +185,11 @@ class TrialResult:
     def names(self) -> tuple[str, ...]:
         """The names of the anomalies, each once, also where an alarm is the id of an invariant."""
         return tuple(dict.fromkeys(map(anomaly_name, self.alarms)))
+
+    @property
+    def because(self) -> tuple[str, ...]:
+        """The reasons as sentences; those about one key name it."""
+        return tuple(reason.text if reason.key is None else reason.headline for reason in self.reasons)
 
     def first_of(self, names: Iterable[str]) -> str | None:
         """Return the first of these names of anomalies or known bugs, or ids of invariants, that the run showed."""

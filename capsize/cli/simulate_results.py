@@ -11,6 +11,7 @@ from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
 from capsize.report.result import Result
+from capsize.report.text import _diagnosis_lines
 from capsize.text.formatting import count
 
 SEEDS_SHOWN = 5
@@ -28,10 +29,12 @@ class Results:
         self.weak: list[TrialResult] = []
         """The runs that proved too little."""
         self.ignored = Counter[str]()
-        self.interrupted = ""
+        self.interrupted: str | None = None
         """The signal that ended the runs, in a sentence."""
         self.gone: str | None = None
         """The finding that a repeated trial no longer shows, in a sentence."""
+        self.diagnosed: Verdict | None = None
+        """The verdict of the `shown` trial with its diagnosis, if that trial is invalid."""
         self._suspects: list[TrialResult] = []
         self._never_succeeded = NeverSucceeded()
 
@@ -76,7 +79,7 @@ class Results:
 
     def as_data(self) -> dict[str, Any]:
         """Return the keys of --json that are about the runs."""
-        return {
+        data = {
             "core": self.about,
             "first_seed": self.trials[0].seed,
             "runs": len(self.trials),
@@ -85,13 +88,16 @@ class Results:
             "ignored": self.ignored,
             "notes": self.notes,
         }
+        if self.diagnosed is not None and self.diagnosed.diagnosis is not None:
+            data["diagnosis"] = [line.to_json() for line in self.diagnosed.diagnosis]
+        return data
 
     def as_cases(self, repeating: Callable[[Trial], str]) -> list[Result]:
         """Return a test case for each kind of finding; without one, a case for all runs together."""
         cases: list[Result] = []
         for name, alike in _by_kind(self.invalid).items():
             word, first = anomaly_name(name), alike[0]
-            because = tuple(reason.removeprefix(word).lstrip(": ") for reason in first.because)
+            because = tuple(reason.text if reason.anomaly == word else reason.headline for reason in first.reasons)
             verdict = Verdict("simulate", {Axis.SAFETY: Finding(False)}, (Anomaly(word, because or (word,)),))
             facts, repeat = [("runs", f"{len(alike):,} of {len(self.trials):,}")], repeating(first.trial)
             cases.append(Result("simulate", f"{self.about}: {word}", verdict, repeat=repeat, facts=facts))
@@ -112,7 +118,11 @@ class Results:
         first, last = trials[0].seed, trials[-1].seed
         which = f"seed {first}" if first == last else ", ".join(scripts) or f"seeds {first} to {last}"
         kinds = _by_kind(self.invalid if self.proved else [*self.invalid, *weak])
-        lines = [line for name, alike in kinds.items() for line in (_as_line(name, alike), *_broken_rule(alike[0]))]
+        lines: list[str] = []
+        for name, alike in kinds.items():
+            lines += [_as_line(name, alike), *_violated_invariant(alike[0])]
+            if self.diagnosed is not None and alike[0].trial is self.shown:
+                lines += [f"  {line}" for line in _diagnosis_lines(self.diagnosed, ", with --report")]
         lines.append(f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which}): {sums}")
         if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
@@ -132,21 +142,29 @@ def _by_kind(results: Sequence[TrialResult]) -> dict[str, list[TrialResult]]:
     return kinds
 
 
-def _broken_rule(result: TrialResult) -> list[str]:
-    """Return a line with the first rule of Raft that the run broke, unless its finding names that rule."""
-    broken = [place for place, reason in enumerate(result.because) if "(breaks I" in reason]
-    return [f"  rule    {result.because[broken[0]]}"] if broken and broken[0] > 0 else []
+def _violated_invariant(result: TrialResult) -> list[str]:
+    """Return a line with the first Raft invariant that the run violated, unless its headline is that violation."""
+    violation = next((reason for reason in result.reasons if reason.invariant), None)
+    if violation is None or violation is result.reasons[0]:
+        return []
+    return [f"  rule    {violation.text}"]
 
 
 def _as_line(name: str, results: Sequence[TrialResult]) -> str:
-    data = [result.summary for result in results]
-    seeds = ", ".join(str(one["seed"]) for one in data[:SEEDS_SHOWN])
-    which = f"seed {seeds}" if len(data) == 1 else f"{len(data):,} runs, seeds {seeds}"
-    which += ", …" if len(data) > SEEDS_SHOWN else ""
-    if "script" in data[0]:
-        which = f"script {data[0]['script']}" + (f" (and {len(data) - 1:,} more)" if len(data) > 1 else "")
-    because = data[0]["because"][0]
-    others = [other for other in dict.fromkeys(word for one in data for word in one["alarms"]) if other != name]
-    beside = f" (also {', '.join(map(anomaly_name, others))})" if others else ""
-    what = because if because.startswith(name) else f"{anomaly_name(name)}: {because}"
-    return f"{word_of(data[0]['valid']).upper():8} {which}: {what}{beside}"
+    """Return the line for all runs with the anomaly `name`; for runs that proved too little, `name` is empty."""
+    first = results[0]
+    if first.script:
+        which = f"script {first.script}"
+        if len(results) > 1:
+            which += f" (and {len(results) - 1:,} more)"
+    elif len(results) == 1:
+        which = f"seed {first.trial.seed}"
+    else:
+        which = f"{len(results):,} runs, seeds {', '.join(str(each.trial.seed) for each in results[:SEEDS_SHOWN])}"
+        if len(results) > SEEDS_SHOWN:
+            which += ", …"
+    what = first.reasons[0].headline if first.reasons else first.missing
+    others = [alarm for alarm in dict.fromkeys(alarm for each in results for alarm in each.alarms) if alarm != name]
+    if others:
+        what += f" (also {', '.join(map(anomaly_name, others))})"
+    return f"{word_of(first.valid).upper():8} {which}: {what}"

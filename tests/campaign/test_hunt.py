@@ -14,8 +14,9 @@ import pytest
 
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, choose_folder, claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.testbeds.simulated import simulated_core
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import TRIAL, Trial, TrialResult
+from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.commands.hunt import as_text, note_on_unknown_runs
 from capsize.errors import BackendError, StoreError, UsageError
@@ -234,6 +235,18 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
     assert finding.sentence == "n1 and n2 refused committed requests."
     assert "a table: n1 and n2 refused committed requests\n" in (finding.folder / store.ISSUE).read_text()
     assert hunt(tmp_path, testbed).findings[0].sentence == finding.sentence
+
+
+def test_the_issue_of_a_finding_has_the_diagnosis_of_its_run(tmp_path: Path) -> None:
+    trial = read_trial(Path(__file__).parents[1] / "golden" / "trials" / "vote.no_fsync.json")
+    testbed = simulated_core("raft")
+    made = Hunt(tmp_path, testbed, seed=7, asked={})
+    made.triage.add(testbed.execute(trial), run_number=1)
+    (finding,) = made.findings
+    added = Verdict.from_json(store.read_json(finding.run(finding.best) / store.VERDICT)).added_diagnosis
+    assert added
+    issue = (finding.folder / store.ISSUE).read_text()
+    assert all(line.text in issue for line in added)
 
 
 def test_a_hunt_that_ended_early_says_that_fewer_faults_may_be_enough(tmp_path: Path) -> None:

@@ -118,6 +118,7 @@ def test_the_driver_is_blamed_only_if_it_changed_or_capsize_did_not(tmp_path: Pa
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("grouped", [False, True])
 def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_path: Path, grouped: bool) -> None:
     hang = tmp_path / "hang"
@@ -135,6 +136,7 @@ def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_signal_does_not_wait_for_a_report_and_the_next_session_writes_it(core: Core, tmp_path: Path) -> None:
     hang = tmp_path / "hang"
     signals = f"os.kill({os.getpid()}, {signal.SIGTERM:d}), time.sleep(600)"

@@ -45,6 +45,7 @@ class Stale(Testbed):
         raise AssertionError("each run has its folder")
 
 
+@pytest.mark.slow
 def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -211,6 +211,8 @@ NODE = Path(__file__).resolve().parents[1] / "fakes" / "maelstrom_node.py"
 
 
 @pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.parametrize("workload", ["lin-kv", "g-set", "broadcast", "echo"])
 def test_a_correct_program_survives_a_hunt(workload: str, tmp_path: Path) -> None:
     made = hunted(f"python3 {NODE} {workload}", workload, tmp_path)
@@ -218,7 +220,11 @@ def test_a_correct_program_survives_a_hunt(workload: str, tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("workload", "names"), [("lin-kv", {"lost-write", "stale-read"}), ("g-set", {"lost-element"})])
+@pytest.mark.realtime
+@pytest.mark.parametrize(
+    ("workload", "names"),
+    [("lin-kv", {"lost-write", "stale-read"}), pytest.param("g-set", {"lost-element"}, marks=pytest.mark.long)],
+)
 def test_a_planted_bug_is_found_by_a_hunt_and_comes_back(workload: str, names: set[str], tmp_path: Path) -> None:
     made = hunted(f"python3 {NODE} {workload} forgetful", workload, tmp_path)
     assert made.exit_code == 1

@@ -55,6 +55,9 @@ class Leaves:
         return name
 
 
+pytestmark = pytest.mark.xdist_group("dask")
+
+
 @pytest.fixture(scope="module")
 def two(said: list[str]) -> Iterator[DaskWorkers]:
     with open_workers("2", said.append) as crew:
@@ -80,7 +83,9 @@ def test_a_signal_for_the_group_of_this_process_does_not_reach_its_workers(two: 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("harm", ["", "killed", "no engine"])
+@pytest.mark.parametrize(
+    "harm", [pytest.param("", marks=pytest.mark.long), "killed", pytest.param("no engine", marks=pytest.mark.long)]
+)
 def test_nothing_is_lost_and_nothing_double(tmp_path: Path, two: DaskWorkers, said: list[str], harm: str) -> None:
     root, marks = tmp_path / "store", tmp_path / "marks"
     marks.mkdir()
@@ -158,6 +163,7 @@ class Profiled:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_no_profiler_halts_a_worker(two: DaskWorkers) -> None:
     assert two.submit(Profiled(), None).result(60) is False
 
@@ -173,6 +179,7 @@ class Waits:
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_a_signal_ends_what_is_under_way_and_what_waits_does_not_begin(two: DaskWorkers) -> None:
     crew, other = DaskWorkers(two._client, print), DaskWorkers(two._client, print)
     first, beside = crew.submit(Waits(), None), other.submit(Waits(), None)

@@ -110,11 +110,18 @@ def built(folder: Path, language: str, address: str) -> ProgramClient:
     return client
 
 
+def _long_unless_python(language: str) -> list[pytest.MarkDecorator]:
+    return [] if language == "python" else [pytest.mark.long]
+
+
 @pytest.mark.slow
+@pytest.mark.realtime
 @pytest.mark.parametrize(
     "language",
     [
-        pytest.param(language, marks=pytest.mark.program((build or run[0]).split()[0]))
+        pytest.param(
+            language, marks=[pytest.mark.program((build or run[0]).split()[0]), *_long_unless_python(language)]
+        )
         for language, (_, run, build) in CLIENTS.items()
     ],
 )
@@ -159,6 +166,7 @@ def test_the_client_of_each_language_reports_the_right_outcomes(
 
 
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_the_doctor_passes_once_the_marked_place_is_filled_in(folder: Path) -> None:
     for file in (PEBBLE, HERE / "http_pebble.py"):
         shutil.copy(file, folder)
@@ -180,6 +188,8 @@ def assert_healthy(system: Path, checks: str) -> None:
 @pytest.mark.slow
 @pytest.mark.download
 @pytest.mark.program("go")
+@pytest.mark.long
+@pytest.mark.realtime
 def test_the_doctor_passes_on_a_go_server_that_redirects_to_its_leader(folder: Path) -> None:
     shutil.copy(HERE / "http_server.go", folder / "main.go")
     for name in ("go.mod", "go.sum"):

@@ -65,6 +65,7 @@ def test_a_broken_line_of_it_is_found(folder: Path, capsys: pytest.CaptureFixtur
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(1000)
 @pytest.mark.download
 @pytest.mark.parametrize(
@@ -82,6 +83,7 @@ def test_the_other_skeletons_run_and_lack_raft(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.program("go")
 def test_the_skeleton_with_goroutines_runs_by_the_printed_commands(
     folder: Path, capsys: pytest.CaptureFixture[str]

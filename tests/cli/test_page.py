@@ -59,7 +59,10 @@ FILES = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("stem", ["README", "cli", "disks", "schedules"])
+@pytest.mark.realtime
+@pytest.mark.parametrize(
+    "stem", ["README", *(pytest.param(stem, marks=pytest.mark.long) for stem in ("cli", "disks", "schedules"))]
+)
 def test_every_command_of_a_page_is_run_with_a_shorter_load(
     stem: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -13,13 +13,14 @@ from typing import cast
 import pytest
 
 from capsize.campaign.batches import MAX_GROUP_SIZE, in_groups
-from capsize.campaign.testbeds.simulated import SimulatedCore
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_core
+from capsize.campaign.trial import Reason, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.simulate_results import Results
-from capsize.history.verdict import Validity
+from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
 
+STORED = Path(__file__).parents[1] / "golden" / "trials"
 SMALL = ["simulate", "--seed", "3", "--nodes", "3", "--operations", "60"]
 
 
@@ -52,10 +53,25 @@ def test_a_stale_read_is_printed_with_its_own_reason_and_the_broken_rule(capsys:
     assert second.startswith("  rule    n2 became leader of term 2 without entry 3 of term 1 ")
 
 
+def test_the_terminal_json_and_the_stored_run_have_the_same_diagnosis(
+    capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    path = STORED / "vote.no_fsync.json"
+    trial = read_trial(path)
+    simulated_core("raft").keep(trial, tmp_path / "run", "capsize simulate")
+    stored = json.loads((tmp_path / "run" / "verdict.json").read_text())
+    added = Verdict.from_json(stored).added_diagnosis
+    assert added
+    assert invoke(["simulate", "--trial", str(path), "--json"]) == 1
+    assert json.loads(capsys.readouterr().out)["diagnosis"] == stored["diagnosis"]
+    assert invoke(["simulate", "--trial", str(path)]) == 1
+    assert added[0].text in capsys.readouterr().out
+
+
 def result(seed: int, *alarms: str, valid: Validity = False) -> TrialResult:
-    because = (f"{alarms[0]} on key k{seed}",) if alarms else ()
+    reasons = (Reason(alarms[0], "it is wrong", key=f"k{seed}"),) if alarms else ()
     trial = Trial(seed, {}, Schedule((), seed))
-    return TrialResult(trial, valid, alarms, (), 0.1, missing="" if alarms else "only 9 of 176", because=because)
+    return TrialResult(trial, valid, alarms, (), 0.1, missing="" if alarms else "only 9 of 176", reasons=reasons)
 
 
 def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
@@ -65,8 +81,8 @@ def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
     for one in suspects:
         results.add(replace(one, figures={"operations": 100}))
     first, second, sums, note = results.as_text()
-    assert first == "INVALID  9 runs, seeds 0, 1, 2, 3, 4, …: stale-read on key k0 (also lost-write)"
-    assert second == "INVALID  seed 9: crashed on key k9"
+    assert first == "INVALID  9 runs, seeds 0, 1, 2, 3, 4, …: stale-read on key k0: it is wrong (also lost-write)"
+    assert second == "INVALID  seed 9: crashed on key k9: it is wrong"
     assert sums == "11 simulated runs of my-raft, 10 invalid, 1 unknown (seeds 0 to 10): 1,100 operations"
     assert note == "  note    1 of 11 runs proved too little; the first one: seed 10, only 9 of 176"
 

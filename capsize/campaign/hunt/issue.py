@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
 
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.shrink.shrinker import SETTINGS
 from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.trial import TRIAL
 from capsize.diagnosis.catalog import anomaly_name, meaning_of, meaning_of_finding
-from capsize.diagnosis.root_cause.parts import without_rule
+from capsize.diagnosis.root_cause import first_sentence
 from capsize.history import store
+from capsize.history.formats import read_history
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.report.issue import known_bugs, proof, to_repeat, where, write_issue
+from capsize.report.issue import _diagnosis, known_bugs, proof, to_repeat, where, write_issue
 from capsize.report.stored import FINDING, StoredRun
 from capsize.text.formatting import count, visible
 
@@ -23,9 +27,13 @@ def issue_text(finding: HuntFinding, system: str, command: str) -> str:
     system = " ".join([system, *(f"{name}={value}" for name, value in best.trial.options.get(SETTINGS, {}).items())])
     run = StoredRun.read(finding.run(best))
     anomaly = _named_anomaly(run.verdict, finding.name)
-    deed = without_rule(next(iter(anomaly.because), finding.name))
-    title = finding.sentence or meaning_of(anomaly.name, anomaly.details).sentence or deed
-    lines = [f"# {system}: {title.rstrip('.')}", *known_bugs([anomaly]), *proof(anomaly)]
+    title = (
+        finding.sentence
+        or meaning_of(anomaly.name, anomaly.details).sentence
+        or first_sentence(anomaly)
+        or finding.name
+    )
+    lines = [f"# {system}: {title.rstrip('.')}", *known_bugs([anomaly]), *proof(anomaly), *_diagnosis(run.verdict)]
     lines += ["", "## How often", "", _how_often(finding)]
     name, text = store.SCHEDULE, best.trial.schedule.to_text()
     if finding.exact:
@@ -51,14 +59,26 @@ def open_report_with(finding: HuntFinding) -> None:
     run = StoredRun.read(folder)
     if run.problems or run.facts.get(FINDING) == finding.name or not (folder / store.REPORT).is_file():
         return
-    store.write_json(folder / store.RUN, {**run.facts, FINDING: finding.name})
+    metadata = {**run.facts, FINDING: finding.name}
+    store.write_json(folder / store.RUN, metadata)
     if StoredRun.read(folder).story != run.story:
         from capsize.report.html.page import write_html
 
         with store.explained(folder, "write the report"):
+            _diagnose_again(folder, run.verdict, metadata)
             if (folder / store.ISSUE).is_file():
                 write_issue(folder)
             write_html(folder)
+
+
+def _diagnose_again(folder: Path, verdict: Verdict, metadata: Mapping[str, Any]) -> None:
+    """Replace the diagnosis in verdict.json: it is about the anomaly that the report opens with."""
+    from capsize.diagnosis.diagnose import with_diagnosis
+
+    diagnosis = with_diagnosis(verdict, read_history(folder / store.HISTORY), folder, metadata).diagnosis
+    if diagnosis is not None:
+        stored = store.read_json(folder / store.VERDICT)
+        store.write_json(folder / store.VERDICT, {**stored, "diagnosis": [line.to_json() for line in diagnosis]})
 
 
 def _how_often(finding: HuntFinding) -> str:

@@ -21,6 +21,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from capsize.analysis.ignoring import finding_name
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
@@ -28,9 +29,11 @@ from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.testbeds.scripts import promising
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, ScriptTrial, Trial, TrialResult
+from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE, explained
 from capsize.checker.models import MODELS
+from capsize.checker.models.model import plain
+from capsize.diagnosis.catalog import anomaly_name, most_severe_first
 from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
 from capsize.history import store
@@ -50,6 +53,7 @@ from capsize.simulator.scripts.player import Scripted
 CHECKED_SEEDS = (1, 2)
 """The seeds of the determinism check. They never change, because these runs also show the kinds of messages."""
 CHECKED_S = 2.5
+MAX_REASONS = 5
 
 _drivers: dict[tuple[int, str], SideBySide] = {}
 """The drivers, by process and command line: a forked process must not use those of its parent."""
@@ -263,8 +267,28 @@ class SimulatedCore(Testbed):
 
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
         """Write a trial as a run of the store, with its report. Raises EndedEarly after a signal."""
-        from capsize.campaign.testbeds.simulated_store import keep
         from capsize.report.html.page import write_html
+
+        self._write_run(trial, folder, repeat)
+        write_html(folder)
+
+    def diagnose(self, trial: Trial, repeat: str) -> Verdict:
+        """Run a trial again with full traces, and return its verdict with the diagnosis."""
+        with TemporaryDirectory() as temporary:
+            self._write_run(trial, Path(temporary), repeat)
+            return Verdict.from_json(store.read_json(Path(temporary) / store.VERDICT))
+
+    def write_report(self, trial: Trial, path: Path, repeat: str) -> Verdict:
+        """Like `diagnose`, and also write the HTML report to this file."""
+        with TemporaryDirectory() as temporary:
+            folder = Path(temporary) / f"seed-{trial.seed}"
+            self.keep(trial, folder, repeat)
+            with store.explained(path, "write the report"):
+                shutil.copyfile(folder / store.REPORT, path)
+            return Verdict.from_json(store.read_json(folder / store.VERDICT))
+
+    def _write_run(self, trial: Trial, folder: Path, repeat: str) -> None:
+        from capsize.campaign.testbeds.simulated_store import keep
 
         # A hunt may use the other driver at the same time.
         side = SideBySide(partial(open_core, self.core), meanwhile=raise_if_interrupted)
@@ -283,15 +307,6 @@ class SimulatedCore(Testbed):
             repeat=repeat,
             system=self.about,
         )
-        write_html(folder)
-
-    def write_report(self, trial: Trial, path: Path, repeat: str) -> None:
-        """Run a trial again, and write its HTML report to this file."""
-        with TemporaryDirectory() as temporary:
-            folder = Path(temporary) / f"seed-{trial.seed}"
-            self.keep(trial, folder, repeat)
-            with store.explained(path, "write the report"):
-                shutil.copyfile(folder / store.REPORT, path)
 
 
 @dataclass(frozen=True, slots=True)
@@ -352,11 +367,8 @@ def _setting(name: str, text: str, says: About) -> Any:
 
 def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialResult:
     if verdict.valid is False:
-        verdict = explained(verdict, run.history(), MODELS["kv"](), traces=[run.facts], origin=0)
+        verdict = most_severe_first(explained(verdict, run.history(), MODELS["kv"](), traces=[run.facts], origin=0))
     doubts = [because for finding in verdict.axes.values() if finding.valid == "unknown" for because in finding.because]
-    because = [reason for finding in verdict.axes.values() if finding.valid is False for reason in finding.because]
-    named = [line for anomaly in verdict.anomalies[:1] for line in anomaly.because[:1]]
-    because.sort(key=lambda reason: not any(line in reason for line in named))  # the first reason is that of the name
     return TrialResult(
         trial,
         verdict.valid,
@@ -364,12 +376,30 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
         tuple(run.nemesis.situations),
         seconds,
         missing=doubts[0] if doubts and verdict.valid == "unknown" else "",
-        because=tuple(because[:5]),
+        reasons=_reasons(verdict),
         script=run.played,
         succeeded=tuple(sorted(run.successes.succeeded)),
         never_succeeded=tuple(run.successes.fruitless),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.landed, "events": run.asked},
     )
+
+
+def _reasons(verdict: Verdict) -> tuple[Reason, ...]:
+    """Return the first anomalies. The first violated invariant is always among them: it is the likely cause."""
+    reasons = [
+        Reason(
+            anomaly_name(finding_name(anomaly)),
+            next(iter(anomaly.because), anomaly.name),
+            key=None if anomaly.key is None else plain(anomaly.key),
+            invariant=anomaly.details.get("invariant"),
+        )
+        for anomaly in verdict.anomalies
+    ]
+    first = reasons[:MAX_REASONS]
+    violation = next((reason for reason in reasons if reason.invariant), None)
+    if violation is not None and violation not in first:
+        first[-1] = violation
+    return tuple(first)
 
 
 def _evidence(verdict: Verdict, alike: Collection[str]) -> tuple[frozenset[str], float | None]:

@@ -15,6 +15,8 @@ from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.checker.explain import explained
 from capsize.checker.models import MODELS
 from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.diagnosis.catalog import most_severe_first
+from capsize.diagnosis.diagnose import with_diagnosis
 from capsize.diagnosis.root_cause import in_order
 from capsize.history import store
 from capsize.history.columns import History
@@ -40,9 +42,8 @@ def keep(
     repeat: str = "",
     system: str = "raft",
 ) -> dict[str, Any]:
-    """Write the folder; return its verdict, explained, as JSON."""
-    named = explained(checked, history, MODELS["kv"](), traces=[recorded], origin=0)
-    verdict = in_order(named).to_json()
+    """Write the folder; return its verdict, with the diagnosis, as JSON."""
+    named = most_severe_first(explained(checked, history, MODELS["kv"](), traces=[recorded], origin=0))
     with store.explained(folder, "write the run"):
         folder.mkdir(parents=True, exist_ok=True)
         write_jsonl(history, folder / store.HISTORY)
@@ -54,37 +55,36 @@ def keep(
     schedule = schedule or Schedule((), seed)
     repeat = repeat or f"capsize simulate --seed {seed}"
     store.write_text(folder / store.SCHEDULE, schedule.to_text())
-    store.write_json(folder / store.VERDICT, verdict)
-    store.write_json(
-        folder / store.RUN,
-        {
-            "version": store.VERSION,
-            "config": {
-                "system": system,
-                "workload": "kv",
-                "seed": seed,
-                "options": {},
-                "faults": sorted({step.kind for step in schedule.steps}),
-                "time_limit_s": round(max((op.call_ns for op in history), default=0) / 1e9, 3),
-            },
+    run: dict[str, Any] = {
+        "version": store.VERSION,
+        "config": {
+            "system": system,
+            "workload": "kv",
             "seed": seed,
-            "repeat": repeat,
-            "kinds": list(dict.fromkeys(step.kind for step in schedule.steps)),
-            "argv": shlex.split(repeat),
-            "label": folder.name.lower(),
-            "owner": str(ProcessIdentity.this()),
-            FINDING: next(iter(anomaly_names(named)), None),
-            "campaign": None,
-            "model": "kv",
-            "isolation": None,
-            "nodes": list(nodes),
-            "origin_ns": 0,
-            "backend": {"name": "simulator", "why": "it was simulated"},
-            "traces": {node: [TRACE] for node in nodes},
-            "started_at": datetime.now(UTC).isoformat(timespec="seconds"),
-            **origin(),
+            "options": {},
+            "faults": sorted({step.kind for step in schedule.steps}),
+            "time_limit_s": round(max((op.call_ns for op in history), default=0) / 1e9, 3),
         },
-    )
+        "seed": seed,
+        "repeat": repeat,
+        "kinds": list(dict.fromkeys(step.kind for step in schedule.steps)),
+        "argv": shlex.split(repeat),
+        "label": folder.name.lower(),
+        "owner": str(ProcessIdentity.this()),
+        FINDING: next(iter(anomaly_names(named)), None),
+        "campaign": None,
+        "model": "kv",
+        "isolation": None,
+        "nodes": list(nodes),
+        "origin_ns": 0,
+        "backend": {"name": "simulator", "why": "it was simulated"},
+        "traces": {node: [TRACE] for node in nodes},
+        "started_at": datetime.now(UTC).isoformat(timespec="seconds"),
+        **origin(),
+    }
+    verdict = with_diagnosis(in_order(named), history, folder, run).to_json()
+    store.write_json(folder / store.VERDICT, verdict)
+    store.write_json(folder / store.RUN, run)
     return verdict
 
 

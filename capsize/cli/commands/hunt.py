@@ -113,8 +113,8 @@ def hunt(
 ) -> int:
     """Search for bugs for hours, and write them up.
 
-    Each run generates its own faults, workload, sizes and settings, except those that you fix with options. A finding is
-    repeated to confirm it, reduced to the fewest faults, and written up as an issue.
+    Each run generates its own faults, workload, sizes and settings, except those that you fix with options. A finding
+    is repeated to confirm it, reduced to the fewest faults, and written up as an issue.
 
     The same command continues an unfinished hunt.
     """

@@ -6,7 +6,7 @@ import json
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -24,7 +24,7 @@ from capsize.cli.simulate_results import Results
 from capsize.cluster.loading.find import load
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
-from capsize.errors import UsageError
+from capsize.errors import CapsizeError, UsageError
 from capsize.history.store import explained, read_json
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
@@ -174,14 +174,19 @@ def simulate(
         repeat = repeating(results.shown)
         if report is not None:
             progress.status("writing the report")
-            testbed.write_report(results.shown, report, repeat)
+            verdict = testbed.write_report(results.shown, report, repeat)
+            results.diagnosed = verdict if results.invalid else None
+        elif results.invalid and not results.interrupted:
+            progress.status("diagnosing the first invalid run")
+            with suppress(Interrupted, CapsizeError), interruptible():  # the results stand without a diagnosis
+                results.diagnosed = testbed.diagnose(results.shown, repeat)
     cases, note = results.as_cases(repeating), "; ".join(results.notes)
     ci_output.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note=note)
     if as_json:
         written = None if report is None else str(report)
         print(json.dumps({"version": 1, "command": "simulate", **results.as_data(), "report": written}))
     else:
-        complete = bool(scripts) and (seed, runs, results.interrupted) == (None, None, "")
+        complete = bool(scripts) and (seed, runs, results.interrupted) == (None, None, None)
         print("\n".join(results.as_text(complete=complete)))
         if report is not None:
             print(f"  report  {report}")
