@@ -27,7 +27,7 @@ def search(guilty: range, known: str, *, missing: tuple[str, ...] = (), every: i
 
 
 @pytest.mark.parametrize(
-    ("guilty", "brought", "mended"),
+    ("guilty", "introduced", "fixed"),
     [
         (range(4, 9), ("3.3", "3.4"), ("3.8", "3.9")),
         (range(7, 8), ("3.6", "3.7"), ("3.7", "3.8")),
