@@ -2,6 +2,6 @@
 
 from __future__ import annotations
 
-from capsize.campaign.matrix import RunOutcome, execute, matrix, where
+from capsize.campaign.matrix import LIBRARY_MODULE, RunOutcome, execute, matrix, where
 
-__all__ = ["RunOutcome", "execute", "matrix", "where"]
+__all__ = ["LIBRARY_MODULE", "RunOutcome", "execute", "matrix", "where"]

@@ -20,11 +20,14 @@ from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan.planner import OpenPlace, can_ask, fit, open_real, plan_run
+from capsize.run.plan.planner import OpenPlace, check_backend, open_real, plan_run, supports_workload
 from capsize.run.progress import ProgressListener
 from capsize.run.runner import Finished, run
 
 log = logging.getLogger(__name__)
+
+LIBRARY_MODULE = "capsize.campaign.library_runs"
+"""The program that simulates the Raft library of a system beside a run with default faults."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +90,7 @@ def _with_load(config: RunConfig, free: Collection[str]) -> RunConfig:
     fields = {name: value for name, value in DEFAULT_RUNS[config.faults[0]].load.items() if name in free}
     workloads = fields.pop("workload", ())
     usual = load(config.system).workloads or workloads
-    possible = (name for name in workloads if name in usual and can_ask(replace(config, workload=name)))
+    possible = (name for name in workloads if name in usual and supports_workload(replace(config, workload=name)))
     return replace(config, workload=next(possible, config.workload), **fields)
 
 
@@ -119,7 +122,7 @@ def where(configs: Sequence[RunConfig]) -> str:
     """Return why the runs use their backend; raises Refused if it does not support one of them."""
     backend, why = place_of(plan_run(configs[0]).config, "campaign")
     for config in {(config.system, config.faults): config for config in configs}.values():
-        fit(plan_run(config), backend)
+        check_backend(plan_run(config), backend)
     return why
 
 
@@ -193,6 +196,7 @@ class OneRun:
             listener=self.listener,
             open_place=self.open_place,
             campaign=self.campaign,
+            library_module=LIBRARY_MODULE,
         )
 
 

@@ -58,7 +58,8 @@ def of_run(
     from capsize.report.result import Result
     from capsize.report.text import landed_counts, operations_of
 
-    name = f"{config.workload} under {', '.join(config.faults) or 'no faults'}, seed {config.seed}"
+    faults = finished.faults if finished is not None and finished.faults else config.faults
+    name = f"{config.workload} under {', '.join(faults) or 'no faults'}, seed {config.seed}"
     facts = [("system", config.system)]
     result = Result(f"{config.system}.{config.workload}", name, seconds=seconds, repeat=config.command(), facts=facts)
     if finished is None:

@@ -18,7 +18,7 @@ from capsize.cluster.loading.find import system_words
 from capsize.config import RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.run.plan.planner import fit, plan_run, why_unfair
+from capsize.run.plan.planner import explain_unfair, plan_for_backend, plan_run
 
 
 def fault(at_s: float, phase: str, kind: str = "kill", number: int = 1, **more: object) -> dict[str, object]:
@@ -125,9 +125,9 @@ def test_a_hunt_draws_nothing_that_a_run_refuses(system: str, tmp_path: Path) ->
         trial = testbed.draw(seed)
         path.write_text(trial.schedule.to_text())
         made = plan_run(testbed.config(trial, path))  # refuses what is impossible
-        fit(made, backend)
+        plan_for_backend(made, backend)
         assert made.schedule == trial.schedule
-        assert not [step for step in trial.schedule.steps if why_unfair(step.fault, made.system)]
+        assert not [step for step in trial.schedule.steps if explain_unfair(step.fault, made.system)]
 
 
 IN_MEMORY = {"maelstrom": {"bin": "echo"}, "pysyncobj": {"journal": "off"}}
@@ -144,7 +144,7 @@ def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that
     assert not [step.kind for step in steps if "restarts" in (step.fault.does or ())]
     (why,) = [line for line in testbed.left_out if line.startswith("kill, ")]
     assert "in memory" in why
-    run = fit(plan_run(base), LocalBackend("test-hunt-and-run"))
+    run = plan_for_backend(plan_run(base), LocalBackend("test-hunt-and-run"))
     assert not [step.kind for step in run.schedule.steps if "restarts" in (step.fault.does or ())]
     assert "in memory" in run.left_out[0]
     named, _ = real_nodes(replace(base, faults=("kill",)), {"faults": "kill"}, tmp_path)

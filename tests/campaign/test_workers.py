@@ -55,9 +55,6 @@ class Leaves:
         return name
 
 
-pytestmark = pytest.mark.xdist_group("dask")
-
-
 @pytest.fixture(scope="module")
 def two(said: list[str]) -> Iterator[DaskWorkers]:
     with open_workers("2", said.append) as crew:

@@ -325,7 +325,7 @@ def test_a_valid_campaign_says_what_it_did_not_test_or_that_nothing_is_left(tmp_
         return RunOutcome(run.config, replace(run, verdict=replace(run.verdict, figures=figures)), None)
 
     (note,) = not_tested([outcome("kill", "loss"), outcome("loss")], 2)
-    assert note.startswith("not tested: lost messages · capsize run")
+    assert str(note).startswith("not tested: lost messages · capsize run")
     assert "every usual kind of fault that is possible here" in not_tested([outcome("kill"), outcome("loss")], 2)[0]
     assert not_tested([outcome("kill")], 2) == []  # a run is missing
     broken = RunOutcome(RunConfig(seed=7), judged(tmp_path, False), None)

@@ -53,6 +53,7 @@ def test_a_stale_read_is_printed_with_its_own_reason_and_the_broken_rule(capsys:
     assert second.startswith("  rule    n2 became leader of term 2 without entry 3 of term 1 ")
 
 
+@pytest.mark.slow
 def test_the_terminal_json_and_the_stored_run_have_the_same_diagnosis(
     capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:

@@ -16,7 +16,7 @@ from capsize.diagnosis.root_cause import first_sentence
 from capsize.history import store
 from capsize.history.formats import read_history
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.report.issue import _diagnosis, known_bugs, proof, to_repeat, where, write_issue
+from capsize.report.issue import diagnosis_paragraphs, known_bugs, proof, to_repeat, where, write_issue
 from capsize.report.stored import FINDING, StoredRun
 from capsize.text.formatting import count, visible
 
@@ -33,7 +33,12 @@ def issue_text(finding: HuntFinding, system: str, command: str) -> str:
         or first_sentence(anomaly)
         or finding.name
     )
-    lines = [f"# {system}: {title.rstrip('.')}", *known_bugs([anomaly]), *proof(anomaly), *_diagnosis(run.verdict)]
+    lines = [
+        f"# {system}: {title.rstrip('.')}",
+        *known_bugs([anomaly]),
+        *proof(anomaly),
+        *diagnosis_paragraphs(run.verdict),
+    ]
     lines += ["", "## How often", "", _how_often(finding)]
     name, text = store.SCHEDULE, best.trial.schedule.to_text()
     if finding.exact:

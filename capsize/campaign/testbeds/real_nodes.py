@@ -21,7 +21,15 @@ from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import draw
 from capsize.run.interrupts import EndedEarly
-from capsize.run.plan.planner import aimed, can_ask, plan_run, usual_faults, usual_workloads, why_not, why_unfair
+from capsize.run.plan.planner import (
+    aim_schedule,
+    explain_impossible,
+    explain_unfair,
+    list_default_faults,
+    list_default_workloads,
+    plan_run,
+    supports_workload,
+)
 from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.triggered_faults import with_strikes
 from capsize.run.runner import run
@@ -67,7 +75,7 @@ class RealNodes(Testbed):
         """Generate a trial: it samples all free fields, and leaves some faults out."""
         options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.choices.items()}
         system = make(self.base.system, self.base.options)
-        settings = generate_settings(self._config_for(seed, options), can_ask).options
+        settings = generate_settings(self._config_for(seed, options), supports_workload).options
         if sampled := {name: value for name, value in settings.items() if name not in self.base.options}:
             options["options"] = sampled
         kinds = list(choose(self.base.faults or ("none",)))
@@ -76,10 +84,10 @@ class RealNodes(Testbed):
         else:  # a process decides at its start whether its timers follow the wall clock
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
         limit_s = options.get("time_limit_s", self.base.time_limit_s)
-        schedule = aimed(draw(seed, kinds, limit_s, pattern=SchedulePattern(mix="swarm")), kinds, system)
+        schedule = aim_schedule(draw(seed, kinds, limit_s, pattern=SchedulePattern(mix="swarm")), kinds, system)
         schedule = with_strikes(schedule, system)
         if self.left_out:  # some faults are unfair in one variant only
-            fair = tuple(step for step in schedule.steps if not why_unfair(step.fault, system))
+            fair = tuple(step for step in schedule.steps if not explain_unfair(step.fault, system))
             schedule = replace(schedule, steps=fair)
         return Trial(seed, options, schedule)
 
@@ -128,7 +136,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     Raises Refused or UsageError for a choice that is impossible.
     """
     choices = {name: values for name, values in CHOICES.items() if name not in given}
-    choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else usual_workloads(base)
+    choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else list_default_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:
         choices.pop("nodes", None)
     base = replace(base, workload=choices["workload"][0])
@@ -138,10 +146,10 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     backend, why = place_of(plan.config, "hunt")
     if base.faults != (DEFAULT,):
         for word in base.faults:
-            if reason := why_not(word, plan, backend):
+            if reason := explain_impossible(word, plan, backend):
                 raise Refused(f"--faults: {reason}")
         return RealNodes(base, choices, root), why
-    faults, left_out = usual_faults(plan, backend)
+    faults, left_out = list_default_faults(plan, backend)
     return RealNodes(replace(base, faults=faults), choices, root, left_out), why
 
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from capsize.analysis.coverage_gaps import untested_by_all
+from capsize.analysis.coverage_gaps import Note, find_common_gaps
 from capsize.campaign import RunOutcome, execute, matrix, where
 from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
@@ -108,12 +108,12 @@ def campaign(
                 progress.say(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
     code = most_severe_code([outcome.exit_code for outcome in outcomes], len(configs))
-    notes = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
+    notes: list[Note | str] = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
     ci_output.deliver(
-        results, title="capsize campaign", repeat=repeat, junit=junit, summary=summary, note="; ".join(notes)
+        results, title="capsize campaign", repeat=repeat, junit=junit, summary=summary, note="; ".join(map(str, notes))
     )
     if as_json:
-        print(json.dumps(_data(outcomes, code, repeat) | {"notes": notes}))
+        print(json.dumps(_data(outcomes, code, repeat) | {"notes": list(map(str, notes))}))
     else:
         print(table(outcomes, len(configs), code, repeat, several=several, notes=notes))
     return code
@@ -127,7 +127,7 @@ def _unchecked(outcomes: list[RunOutcome]) -> list[str]:
     return [f"{note} ({count(runs, 'run')})" for note, runs in notes.items()]
 
 
-def not_tested(outcomes: list[RunOutcome], planned: int) -> list[str]:
+def not_tested(outcomes: list[RunOutcome], planned: int) -> list[Note | str]:
     """Return for each system what none of its runs tested; nothing if a run is missing."""
     of_system: dict[str, list[Finished]] = {}
     for outcome in outcomes:
@@ -136,7 +136,7 @@ def not_tested(outcomes: list[RunOutcome], planned: int) -> list[str]:
     if sum(map(len, of_system.values())) < planned:
         return []
     notes = [
-        untested_by_all([run.verdict for run in runs], runs[0].config) or _all_tested(runs, several=len(of_system) > 1)
+        find_common_gaps([run.verdict for run in runs], runs[0].config) or _all_tested(runs, several=len(of_system) > 1)
         for runs in of_system.values()
     ]
     return [note for note in notes if note]
@@ -152,7 +152,7 @@ def _all_tested(runs: list[Finished], *, several: bool) -> str:
 
 
 def table(
-    outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[str] = ()
+    outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[Note | str] = ()
 ) -> str:
     """Return the text for stdout. Each line names the system if there are `several`."""
     from capsize.diagnosis.known_bugs import matches
@@ -174,9 +174,19 @@ def table(
             names = {anomaly.name for anomaly in outcome.finished.verdict.anomalies}
             lines += _reasons(outcome.finished, again=bool(names) and names <= explained)
             explained |= names
-    lines += [f"  note    {note}" for note in notes]
+    for note in notes:
+        lines += _note_lines(note)
     lines.append(f"  repeat  {repeat}")
     return "\n".join(lines)
+
+
+def _note_lines(note: Note | str) -> list[str]:
+    from capsize.report.text import note_lines
+
+    if isinstance(note, str):
+        return note_lines(note)
+    data = note.to_json()
+    return note_lines(data["summary"], [each["command"] for each in data["commands"]])
 
 
 def _row(outcome: RunOutcome, *, several: bool) -> str:

@@ -73,6 +73,7 @@ def run_and_print(
 
     The verdict does not wait for the removal of the cluster. Only the last line does: it stays the command to repeat.
     """
+    from capsize.campaign import LIBRARY_MODULE
     from capsize.run.runner import run as execute
 
     last = ""
@@ -86,7 +87,9 @@ def run_and_print(
             text, _, last = as_text(finished, ignore).rpartition("\n")
             progress.answer(text)
 
-    finished = execute(config, store, argv=sys.argv, listener=progress, on_finished=answer)
+    finished = execute(
+        config, store, argv=sys.argv, listener=progress, on_finished=answer, library_module=LIBRARY_MODULE
+    )
     if last:
         progress.answer(last)
     return Ignored.of(finished.verdict, ignore).exit_code
