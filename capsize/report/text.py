@@ -99,12 +99,13 @@ def render(
     report: Path | None,
     repeat: str,
     note: str = "",
+    note_commands: Sequence[str] = (),
     run: Mapping[str, Any] | None = None,
     ignored: str = "",
 ) -> str:
-    """Return the whole text, without a last newline; `note` is one more note, `run` the content of run.json.
+    """Return the whole text, without a last newline; `run` is the content of run.json.
 
-    `ignored` says what `--ignore` made of the verdict.
+    `note` is one more note, with its `note_commands`. `ignored` says what `--ignore` made of the verdict.
     """
     remarks = (
         *unchecked(verdict),
@@ -122,7 +123,7 @@ def render(
         lines.append(f"  ignored {ignored}")
     for remark in remarks:
         lines += note_lines(remark)
-    lines += [*_untested_lines(verdict), *note_lines(note)]
+    lines += [*untested_lines(verdict), *note_lines(note, note_commands)]
     if report is not None:
         lines.append(f"  report  {report}")
         if (issue := report.with_name(ISSUE)).is_file():
@@ -243,7 +244,7 @@ def not_tested(verdict: Verdict) -> str:
     return JsonObject.of(verdict.figures.get("untested")).text("note") if verdict.valid is True else ""
 
 
-def _untested_lines(verdict: Verdict) -> list[str]:
+def untested_lines(verdict: Verdict) -> list[str]:
     """Return the note on what a valid run did not test, with the commands that test it."""
     untested = JsonObject.of(verdict.figures.get("untested"))
     if verdict.valid is not True or "summary" not in untested:  # earlier releases stored one text

@@ -29,12 +29,6 @@ MAX_EXPLAINED = 200
 """Anomalies of a verdict that are explained; the others stay as the engine returned them."""
 STEPS = 50_000
 """Steps for the explanation of one anomaly; all anomalies of a verdict together may use four times as many."""
-SEVERITY = (
-    "lost-write", "lost-element", "lost-increment", "lost-update", "two-holders", "released-unheld", "stale-token",
-    "duplicate-token", "duplicate-element", "double-increment", "dequeued-twice", "diverged-reads", "fractured-read",
-    "dirty-read", "garbage-read", "future-read", "out-of-order", "stale-read",
-)  # fmt: skip
-"""Names, the most severe first."""
 
 
 def _at_key(key: Value) -> str:
@@ -69,7 +63,6 @@ def explained(
         new = explain(old, history, model, context, roles, budget) if number < MAX_EXPLAINED else old
         pairs.append((old, new))
         left -= left // 4 - max(0, budget.left)
-    pairs.sort(key=lambda pair: SEVERITY.index(pair[1].name) if pair[1].name in SEVERITY else len(SEVERITY))
     axes = dict(verdict.axes)
     safety = axes.get(Axis.SAFETY)
     if safety is not None:

@@ -46,11 +46,6 @@ def parts_of(sentence: str) -> list[Part]:
     return [part for part in (*parts, Part(sentence[position:])) if part.text]
 
 
-def without_rule(sentence: str) -> str:
-    """Return a sentence without the number, title and source of the rule of Raft that it names."""
-    return "".join(part.text for part in parts_of(sentence) if part.kind != "rule")
-
-
 def short_key(key: Value) -> str:
     """Return a key as sentences and headings show it; the middle of a long one is left out."""
     return middle_out(plain(key), LONGEST_KEY)
