@@ -230,13 +230,13 @@ def stage_of(name: str) -> Stage | None:
 
 
 def most_severe_first(verdict: Verdict) -> Verdict:
-    """Return the verdict with the anomalies that explain linearizability in the order of severity; others stay."""
-    anomalies = list(verdict.anomalies)
-    indices = [index for index, anomaly in enumerate(anomalies) if _is_of_linearizability(anomaly)]
-    ordered = sorted((anomalies[index] for index in indices), key=_severity, reverse=True)
-    for index, anomaly in zip(indices, ordered, strict=True):
-        anomalies[index] = anomaly
-    return replace(verdict, anomalies=tuple(anomalies))
+    """Return a verdict on a history that is not linearizable with its anomalies by severity; others unchanged.
+
+    The first anomaly gives a finding its name.
+    """
+    if not any(map(_is_of_linearizability, verdict.anomalies)):
+        return verdict
+    return replace(verdict, anomalies=tuple(sorted(verdict.anomalies, key=_severity, reverse=True)))
 
 
 def _is_of_linearizability(anomaly: Anomaly) -> bool:

@@ -91,8 +91,13 @@ def test_every_kind_can_be_said_of_several_nodes() -> None:
         assert not re.search(r"\bits\b|\bit (had|was not)\b|as (a new leader|a follower|leader\b)", wording.of(2))
 
 
-def test_losses_come_before_stale_reads_and_other_checkers_keep_their_order() -> None:
+def test_losses_come_before_stale_reads_and_both_before_violated_invariants() -> None:
     stale, lost = (Anomaly(name, (), details={"proven_by": "wgl"}) for name in ("stale-read", "lost-write"))
-    unexplained, other = Anomaly("not-linearizable", ()), Anomaly("dirty-read", ())
+    unexplained, other = Anomaly("not-linearizable", ()), Anomaly("voted-twice", ())
     ordered = most_severe_first(Verdict("run", {}, (unexplained, other, stale, lost)))
-    assert ordered.anomalies == (lost, other, stale, unexplained)
+    assert ordered.anomalies == (lost, stale, unexplained, other)
+
+
+def test_the_anomalies_of_other_checkers_keep_their_order() -> None:
+    verdict = Verdict("set", {}, (Anomaly("dirty-read", ()), Anomaly("lost-element", ())))
+    assert most_severe_first(verdict) == verdict
