@@ -12,14 +12,14 @@ from pathlib import Path
 from capsize.errors import AdapterError, UsageError, in_words, no_such
 
 
-def unknown_word(kind: str, word: str, known: Iterable[str], *, flag: str, listing: str) -> UsageError:
-    """Return the error for an unknown word; if `word`.py exists here, the error suggests a class in that file."""
-    file = Path(f"{word.removesuffix('.py')}.py")
-    if "/" not in word and file.is_file():
+def unknown_name(kind: str, name: str, known: Iterable[str], *, flag: str, listing: str) -> UsageError:
+    """Return the error for an unknown name; if `name`.py exists here, the error suggests a class in that file."""
+    file = Path(f"{name.removesuffix('.py')}.py")
+    if "/" not in name and file.is_file():
         classes = re.findall(r"^class (\w+)\(", file.read_text(encoding="utf-8", errors="replace"), re.MULTILINE)
         if classes:
-            return UsageError(f"{flag}: unknown {kind} {word!r}; did you mean {file.stem}:{classes[-1]}?")
-    return no_such(kind, word, known, flag=flag, listing=listing)
+            return UsageError(f"{flag}: unknown {kind} {name!r}; did you mean {file.stem}:{classes[-1]}?")
+    return no_such(kind, name, known, flag=flag, listing=listing)
 
 
 def load_class(path: str, *, flag: str, what: str, here: bool = True) -> Callable[..., object]:

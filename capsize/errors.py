@@ -66,7 +66,7 @@ class Declined(CapsizeError):
 
 
 class DefiniteError(Exception):
-    """Raise this in a client only if the system surely did not carry out the operation, and never will."""
+    """Raise this in a client only if the system surely did not execute the operation, and never will."""
 
 
 def in_words(error: BaseException) -> str:
@@ -86,13 +86,13 @@ def in_words(error: BaseException) -> str:
 
 def line_of(error: BaseException, file: str | None = None) -> str:
     """Return where `error` was raised, as " (bank.py:12)": the innermost line, or the innermost line in `file`."""
-    place, trace = "", error.__traceback__
+    where, trace = "", error.__traceback__
     while trace is not None:
         path = trace.tb_frame.f_code.co_filename
         if file is None or path == file:
-            place = f" ({path.rpartition('/')[2]}:{trace.tb_lineno})"
+            where = f" ({path.rpartition('/')[2]}:{trace.tb_lineno})"
         trace = trace.tb_next
-    return place
+    return where
 
 
 def no_such(kind: str, name: str, known: Iterable[str], *, flag: str = "", listing: str = "") -> UsageError:

@@ -1,4 +1,4 @@
-"""Named random streams, so that a new fault does not change what the workload draws, and vice versa."""
+"""Named random streams, so that a new fault does not change what the workload generates, and vice versa."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ BYTES_DEFAULT = 1 << 29
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """Steps (configurations looked at) and bytes (of configurations kept) that one key may cost; None is unlimited.
+    """Steps (configurations visited) and bytes (of configurations kept) that one key may cost; None is unlimited.
 
     The default allows about ten seconds (twenty in plain Python, with fewer and slower steps) and half a gigabyte a
     key.

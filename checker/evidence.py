@@ -1,4 +1,4 @@
-"""Does a history prove anything, whatever its verdict?"""
+"""Check that a history has enough evidence for its verdict to mean something."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why operations did not succeed, in the few words that most systems have in common."""
+"""Classify the errors of failed operations by the few reasons that most systems share."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ REASONS = (
     (UNREACHABLE, r"refused|cannot connect|connection|reset|closed|broken pipe|unreachable"),
 )
 """What users read, and what the errors of clients contain; the first match counts."""
-LOOKED_AT = 5_000
+MAX_SAMPLED = 5_000
 """Of more failures than these, every n-th is read."""
 SHOWN = 3
 
@@ -26,7 +26,7 @@ SHOWN = 3
 def why_failed(history: History) -> dict[str, int]:
     """Return the most frequent reasons why operations did not succeed, with their counts, the largest first."""
     failed = np.flatnonzero(history.columns.outcome != OK)
-    step = len(failed) // LOOKED_AT + 1
+    step = len(failed) // MAX_SAMPLED + 1
     errors = Counter(str(history.evidence(row).get("error") or "") for row in failed[::step].tolist())
     reasons = Counter[str]()
     for error, count in errors.items():
@@ -36,7 +36,7 @@ def why_failed(history: History) -> dict[str, int]:
 
 
 def reason_of(error: str) -> str:
-    """Return the reason in an error of a client; its own words if they match nothing.
+    """Return the reason in an error of a client; the error itself if no reason matches.
 
     >>> reason_of("400 not leader"), reason_of("TimeoutError: timed out"), reason_of("disk 7 is full")
     ('the node was not the leader', 'no answer came in time', 'disk 7 is full')

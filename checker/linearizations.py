@@ -1,6 +1,6 @@
 """Deprecated partial linearizations, kept for programs of the first versions: the longest order first.
 
-New programs use `capsize.checker.explain.linearizations`, whose orders name operations by place.
+New programs use `capsize.checker.explain.linearizations`, whose orders name operations by index.
 """
 
 from __future__ import annotations

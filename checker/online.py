@@ -1,8 +1,8 @@
-"""Judges a history while it is being written, so that a run can stop at its first anomaly.
+"""Checks a history while it is being written, so that a run can stop at its first anomaly.
 
-If a history is legal, so is each of its prefixes, with open operations taken as pending. So prefixes are judged as they
-grow, each key by itself (locality: Herlihy & Wing 1990, theorem 1); a key without new operations costs nothing. Once a
-prefix is illegal, every longer one is, so a binary search finds the first.
+If a history is legal, so is each of its prefixes, with open operations taken as pending. So prefixes are checked as
+they grow, each key by itself (locality: Herlihy & Wing 1990, theorem 1); a key without new operations costs nothing.
+Once a prefix is illegal, every longer one is, so a binary search finds the first.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from capsize.history.interning import NONE, ValueTable
 from capsize.history.verdict import Verdict
 
 EVERY = 256
-"""Fewest new events of a key before it is judged again, unless `judge` is called."""
+"""Fewest new events of a key before it is checked again, unless `judge` is called."""
 MAX_KEPT = 100_000
 """Events kept in memory, some 120 MB; beyond that, the least recently used keys are dropped."""
 
 
 @dataclass(slots=True)
 class Prefix:
-    """The events of one key so far; of all keys if they cannot be judged separately."""
+    """The events of one key so far; of all keys if they cannot be checked separately."""
 
     events: list[Mapping[str, Any]] = field(default_factory=list[Mapping[str, Any]])
     rows: list[int] = field(default_factory=list[int])
@@ -35,7 +35,7 @@ class Prefix:
     legal: int = 0
     """The number of first events that are known to be legal."""
     undecided: bool = False
-    """The budget ran out, so the key is not judged again."""
+    """The budget ran out, so the key is not checked again."""
     dropped: bool = False
     """Its events were dropped, so the key becomes undecided if it is used again."""
 
@@ -43,13 +43,13 @@ class Prefix:
 class PrefixChecker:
     """Takes the events of `history.jsonl` as they are recorded; `verdict` is set at the first anomaly.
 
-    `judged_by` is a model, or the checker of a workload. A key whose prefix is "unknown" is not judged again. The whole
-    history must still be judged in the end, also because a prefix that ends between two events of the same nanosecond
+    `checker` is a model, or the checker of a workload. A key whose prefix is "unknown" is not checked again. The whole
+    history must still be checked in the end, also because a prefix that ends between two events of the same nanosecond
     may look illegal although the whole is not.
     """
 
-    def __init__(self, judged_by: Model[Any] | Checker, *, budget: Budget | None = None, every: int = EVERY) -> None:
-        self.checker: Checker = Linearizability(judged_by) if isinstance(judged_by, Model) else judged_by
+    def __init__(self, checker: Model[Any] | Checker, *, budget: Budget | None = None, every: int = EVERY) -> None:
+        self.checker: Checker = Linearizability(checker) if isinstance(checker, Model) else checker
         self.budget, self.every = budget or Budget(), every
         self.by_key = _by_key(self.checker)
         self.verdict: Verdict | None = None
@@ -65,7 +65,7 @@ class PrefixChecker:
 
     @property
     def undecided(self) -> int:
-        """The number of keys that are not judged any more."""
+        """The number of keys that are not checked any more."""
         return sum(prefix.undecided for prefix in self._prefixes.values())
 
     def event(self, event: Mapping[str, Any]) -> Verdict | None:
@@ -90,17 +90,17 @@ class PrefixChecker:
         if self._kept > MAX_KEPT:
             self._drop_old_keys()
         if len(prefix.events) - prefix.legal >= max(self.every, len(prefix.events) // 4):
-            self._judge(prefix)
+            self._check(prefix)
         return self.verdict
 
     def judge(self, rest: Callable[[], bool] = lambda: False) -> Verdict | None:
-        """Judge every key that has new events; return the verdict if one is illegal.
+        """Check every key that has new events; return the verdict if one is illegal.
 
-        `rest` is called after each key and stops the judging by returning True.
+        `rest` is called after each key and stops the checking by returning True.
         """
         for prefix in self._prefixes.values():
             if self.verdict is None and prefix.legal < len(prefix.events):
-                self._judge(prefix)
+                self._check(prefix)
                 if rest():
                     break
         return self.verdict
@@ -111,7 +111,7 @@ class PrefixChecker:
             if self._kept <= MAX_KEPT * 9 // 10:
                 return
             if prefix.legal < len(prefix.events):
-                self._judge(prefix)
+                self._check(prefix)
             if self.verdict is None:
                 self._forget(prefix)
                 prefix.dropped = True
@@ -120,7 +120,7 @@ class PrefixChecker:
         self._kept -= len(prefix.events)
         prefix.events, prefix.rows, prefix.legal = [], [], 0
 
-    def _judge(self, prefix: Prefix) -> None:
+    def _check(self, prefix: Prefix) -> None:
         verdict = self._verdict(prefix.events)
         if verdict.valid == "unknown":
             prefix.undecided = True
@@ -144,5 +144,5 @@ class PrefixChecker:
 
 
 def _by_key(checker: Checker) -> bool:
-    """Return whether the keys of a history may be judged separately."""
+    """Return whether the keys of a history may be checked separately."""
     return isinstance(checker, Linearizability) and type(checker.model).partition is Model.partition

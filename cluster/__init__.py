@@ -3,11 +3,9 @@
 cluster    starts the system on all nodes, finds its leader, heals and stops it
 node       one host of the cluster; `probes` describes its links, `transfer` copies files
 system     the base class of adapters; `client` is the base class of their clients
-packages   gets a system's files into the `cache`, by `downloads`, `debian` and `images`; `toolchains` builds them
-sources    the order in which a release is looked for; `platforms` and `executables` say what runs on the nodes
 
 systems/   the adapters that come with capsize     loading/    finds, checks and wraps adapters
 backends/  create nodes, and clean up              protocols/  building blocks for clients
 agent/     the program that runs on each host      disk/       the FUSE disk of a node
-network/   links between nodes
+network/   links between nodes                     fetch/      downloads and builds a system's programs
 """

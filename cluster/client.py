@@ -43,7 +43,7 @@ class Client(ABC):
 
     @abstractmethod
     def invoke(self, op: Invocation) -> Reply:
-        """Carry out `op` and return the answer."""
+        """Execute `op` and return the answer."""
 
     def close(self) -> None:
         """Disconnect; must not raise if the connection is already closed."""
@@ -63,7 +63,7 @@ class BoundedClient(Client):
         self.within(self.start_s + self.timeout_s, self._client.open)
 
     def invoke(self, op: Invocation) -> Reply:
-        """Carry out `op` and return the answer; raises TimeoutError if the client hangs."""
+        """Execute `op` and return the answer; raises TimeoutError if the client hangs."""
         return self.within(2 * self.timeout_s, lambda: self._client.invoke(op))  # it may first reconnect
 
     def close(self) -> None:

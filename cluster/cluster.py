@@ -31,12 +31,12 @@ READY_PROCESS = 10**9
 PORTS_S = 5.0
 """How long nodes may take to open their client ports after the cluster has accepted a write."""
 PROCESSES_EVERY = 4
-"""While nodes start, their processes are checked only in every fourth look."""
+"""While nodes start, their processes are checked only in every fourth poll."""
 LAST_GRACE_S = 0.5
 """How long `stop` waits for nodes that have lost their majority."""
 LOG_END = 16_384
 """How many bytes at the end of a log are searched for the reason why a process ended."""
-LINE_MAX = 300
+MAX_LINE = 300
 STACK_LINES = 40
 """How many lines of a stack trace are kept."""
 CRASH_LINE = re.compile(
@@ -48,14 +48,14 @@ ERROR_LEVEL = re.compile(
     r"\b(ERROR|ERR|FATAL|FTL|CRITICAL|SEVERE)\b|(?i:\[(error|fatal)\]|level\W+(error|fatal|panic))"
     r'|^[EF]\d{4} |"s":"[EF]"'
 )
-CALM_LEVEL = re.compile(
+BELOW_ERROR_LEVEL = re.compile(
     r'\b(INFO|INF|DEBUG|WARN|WARNING|WRN)\b|(?i:\[info\]|level\W+(info|warn))|^[IW]\d{4} |"s":"[IW]"'
 )
 """The levels of lines in the usual formats of logs."""
 LEVEL_WITHIN = 80
-"""A line has its level within so many characters."""
+"""A line has its level within this many characters."""
 SHUTDOWN_LINES = 30
-"""How many calm lines a server may log between its last error and its end."""
+"""How many lines of a lower level a server may log between its last error and its end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +161,7 @@ class Cluster:
         deadline = began + timeout_s
         has_status = "status" in self.system.capabilities()
         last = "no attempt was made"
-        attempt = looks = 0
+        attempt = polls = 0
         while time.monotonic() < deadline:
             if self.backend.failure is not None:
                 raise self.backend.failure
@@ -179,10 +179,10 @@ class Cluster:
                 # The last tries have little time and just time out: an earlier error says more.
                 if not isinstance(error, TimeoutError) or not last.startswith("a write"):
                     last = f"a write on {node.name} was not accepted: {in_words(error)}"
-            looks += 1
-            if looks % PROCESSES_EVERY == 0:
+            polls += 1
+            if polls % PROCESSES_EVERY == 0:
                 self._raise_if_all_dead()
-            time.sleep(0.05)  # each look takes CPU time from nodes that start on this machine
+            time.sleep(0.05)  # each poll takes CPU time from nodes that start on this machine
         if problem := self.backend.address_problem():
             last += f" ({problem})"
         raise AdapterError(f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}")
@@ -309,7 +309,7 @@ class Cluster:
         """Return the adapter's checks that did not run: check -> why. If it cannot tell, that is the result."""
         try:
             return dict(self.system.unchecked())
-        except Exception as error:  # the adapter may raise anything; the run is judged all the same
+        except Exception as error:  # the adapter may raise anything; the run is checked all the same
             return {"what the adapter checks itself": in_words(error)}
 
     # -- one node --------------------------------------------------------------------------------------------
@@ -415,7 +415,7 @@ def last_error(log: str) -> str:
     """Return the last error in a log, without its stack trace, or the last line if there is no error.
 
     For a program that rejects a flag, return the line before its usage text. A line at the level ERROR counts if
-    only calmer ones follow it.
+    only lines of a lower level follow it.
 
     >>> last_error("ready\\npanic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()\\n\\t/srv/main.go:12\\n")
     'panic: log is empty'
@@ -424,11 +424,11 @@ def last_error(log: str) -> str:
     >>> last_error("[ERROR] agent: Error starting agent: the node ID is empty\\n[INFO] agent: Exit code: code=1\\n")
     '[ERROR] agent: Error starting agent: the node ID is empty'
     """
-    lines = [line.rstrip()[:LINE_MAX] for line in log.splitlines() if line.strip()]
+    lines = [line.rstrip()[:MAX_LINE] for line in log.splitlines() if line.strip()]
     errors = [line for line in lines if CRASH_LINE.match(line)]
     errors = errors or [line for line, below in pairwise(lines) if below.lower().startswith("usage")]
     if not errors:
-        last = (line for line in reversed(lines[-SHUTDOWN_LINES:]) if not CALM_LEVEL.search(line[:LEVEL_WITHIN]))
+        last = (line for line in reversed(lines[-SHUTDOWN_LINES:]) if not BELOW_ERROR_LEVEL.search(line[:LEVEL_WITHIN]))
         errors = [line for line in islice(last, 1) if ERROR_LEVEL.search(line)]
     return (errors or lines or [""])[-1].strip()
 
@@ -439,7 +439,7 @@ def from_last_error(log: str) -> str:
     >>> from_last_error("ready\\npanic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()\\n")
     'panic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()'
     """
-    lines, error = [line.rstrip()[:LINE_MAX] for line in log.splitlines()], last_error(log)
+    lines, error = [line.rstrip()[:MAX_LINE] for line in log.splitlines()], last_error(log)
     first = max((number for number, line in enumerate(lines) if line.strip() == error), default=len(lines))
     return "\n".join(lines[first : first + STACK_LINES]).strip()
 

@@ -1,4 +1,4 @@
-"""What an adapter can say about the known bugs of its system (docs/known-bugs.md)."""
+"""How an adapter declares the known bugs of its system (docs/known-bugs.md)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ class KnownBug:
     """A known bug, and the facts by which an anomaly matches it. All facts that are given must hold."""
 
     name: str
-    """A word for `--ignore`."""
+    """Its name for `--ignore`."""
     title: str
     link: str
     anomalies: tuple[str, ...]
@@ -30,7 +30,7 @@ class KnownBug:
     options: Mapping[str, str] = field(default_factory=dict[str, str])
     """Option -> a regular expression for its whole value. An option that was not given has the value ""."""
     output: str = ""
-    """A regular expression for what the server itself said in the anomaly: its crash output, refusal or log line."""
+    """A regular expression for what the server itself wrote in the anomaly: its crash output, refusal or log line."""
     logged: str = ""
     """A regular expression for a line in the log of any node."""
 

@@ -1,6 +1,6 @@
 """One host of a cluster, for adapters and the nemesis. It has the same methods on docker, ssh and local.
 
-The node's agent carries out each request. Faults call its parts directly: `node.disk.freeze()`,
+The node's agent executes each request. Faults call its parts directly: `node.disk.freeze()`,
 `node.agent.clock.set(5.0)`. Every request has a time limit, and raises BackendError with the node's name if it fails.
 """
 
@@ -192,7 +192,7 @@ class Node:
         """Kill the system's processes; return whether they are gone within `wait_s`.
 
         A process that waits for a frozen disk only ends after the thaw. With `between`, and capsize's own disk, the
-        kill comes exactly after so many files were renamed, and then so many further changes.
+        kill comes exactly after the given number of renames, and then of further changes.
         """
         return self.agent.kill(wait_s=wait_s, between=between)
 
@@ -293,11 +293,11 @@ class Node:
         return not self.hears(peer.name, peer.agent.probes.send)
 
     def hears(self, sender: str, send: Callable[[str, int, str], None], *, wait_s: float = 0.1) -> bool:
-        """Probe: return whether a word arrives that `sender` sends with `send(host, port, word)`."""
-        word = f"{sender}-to-{self.name}-{secrets.token_hex(6)}"
-        send(*self._probe_address(sender), word)
+        """Probe: return whether a token arrives that `sender` sends with `send(host, port, word)`."""
+        token = f"{sender}-to-{self.name}-{secrets.token_hex(6)}"
+        send(*self._probe_address(sender), token)
         self._wait_for_probe()
-        return self.agent.probes.wait(word, wait_s)
+        return self.agent.probes.wait(token, wait_s)
 
     def _probe_address(self, sender: str) -> tuple[str, int]:
         """Return the address to which `sender` sends its probes for this node."""

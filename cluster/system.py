@@ -82,14 +82,14 @@ class System(ABC):
     name: str = ""
     options: dict[str, str] = {}  # noqa: RUF012 (name -> one-line description; shown by `capsize list systems`)
     drawn: Mapping[str, Sequence[str]] = {}
-    """Option -> values that hunts draw, the default first. The system must keep its promises with each of them."""
+    """Option -> values that hunts choose, the default first. The system must keep its promises with each of them."""
     states: Mapping[str, RareState] = {}
-    """States that many runs never reach, by what a valid run says then: "no follower installed a snapshot".
+    """States that many runs never reach, by the note for a run that missed one: "no follower installed a snapshot".
 
-    Faults also strike when a node's log shows such a state. The rarest comes first.
+    Faults are also injected when a node's log shows such a state. The rarest comes first.
     """
     moments: Sequence[str] = ()
-    """Regular expressions for log lines of further moments at which faults strike, such as the end of an election."""
+    """Regular expressions for log lines of further moments that trigger faults, such as the end of an election."""
     start_timeout_s: float = 0.0
     """How long the cluster may take to start on a busy machine; 0 means 30 s."""
     stop_grace_s: float = 3.0
@@ -101,7 +101,7 @@ class System(ABC):
     """How long an election may take. A leader that is cut off stays so until another one leads, but not longer.
 
     A majority that works must serve after three such times, but has at least 5 s (docs/verdicts.md).
-    0: the fault lasts for its drawn duration, with or without a new leader, and stalls under faults are not judged.
+    0: the fault lasts for its random duration, with or without a new leader, and stalls under faults are not checked.
     """
     survives_partial_partitions: bool = False
     """Whether a connected majority serves although another node reaches only some of its nodes (docs/verdicts.md)."""
@@ -124,7 +124,7 @@ class System(ABC):
     durable: bool = False
     """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/disks.md)."""
     election_log: str = ""
-    """The name of the node's log, if etcd's Raft library writes its lines there: then its elections are judged.
+    """The name of the node's log, if etcd's Raft library writes its lines there: then its elections are checked.
 
     The server must have one Raft group only.
     """
@@ -156,7 +156,7 @@ class System(ABC):
     workloads: tuple[str, ...] = ()
     """The workloads of a hunt, unless `--workload` names one; () for all that its clients support."""
     unfair: Mapping[str, str] = {}
-    """What a fault does or needs, or a way to shape links -> why such faults only strike if `--faults` names them.
+    """What a fault does or needs, or a way to shape links -> why such faults only run if `--faults` names them.
 
     For instance {"restarts": "it keeps its state in memory"}.
     """
@@ -311,7 +311,7 @@ class System(ABC):
         """Return the driver of the system's Raft library, to simulate it alone; build it if necessary.
 
         It must have the version that the tested server uses. Options in `drawn` do not change it. Raise AdapterError
-        with one line if it cannot be had.
+        with one line if it is unavailable.
         """
         raise NotImplementedError
 
@@ -384,9 +384,9 @@ def clients_have(system: System, operation: str) -> bool:
 
 
 def library_words(name: str, system: System) -> tuple[str, ...]:
-    """Return the words of `capsize simulate` for the library of the system called `name` on the command line.
+    """Return the arguments of `capsize simulate` for the library of the system called `name` on the command line.
 
-    Settings that hunts draw do not change the library, so they are left out.
+    Settings that hunts choose do not change the library, so they are left out.
     """
     chosen = [f"{option}={value}" for option, value in sorted(system.chosen.items()) if option not in system.drawn]
     return ("--system", name, *(word for pair in chosen for word in ("--opt", pair)))

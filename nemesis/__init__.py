@@ -1,5 +1,10 @@
 """Faults, the schedules that combine them, and the nemesis that injects, probes and heals them.
 
+fault     the base classes; `faults/` has the faults, `target` their targets, `trigger` the events that they wait for
+schedule  generates or reads the `step`s of a run; `brisk` generates the mix of that name
+executor  runs a schedule; for each step, `targeting` chooses the nodes, and `injection` injects, probes and heals
+active    the faults that are active now, with `state/`; `admin` calls the adapter's optional hooks
+
 To write your own fault (docs/extending.md): `from capsize.nemesis import Node, NodeFault`.
 """
 

@@ -105,7 +105,7 @@ class ActiveFaults(Holds):
             except Exception as error:  # the caller reports it; the other nodes go on
                 errors[name] = in_words(error)
 
-        if len(targets) == 1:  # faults look at one node every few milliseconds: no thread for that
+        if len(targets) == 1:  # faults probe one node every few milliseconds: no thread for that
             act(targets[0])
         elif targets:
             with ThreadPoolExecutor(max_workers=len(targets), thread_name_prefix="nemesis") as pool:
@@ -113,10 +113,10 @@ class ActiveFaults(Holds):
         return errors
 
     # -- states ------------------------------------------------------------------------------------------------
-    def add_state(self, word: str, state: State) -> None:
+    def add_state(self, state_name: str, state: State) -> None:
         """Add a state that is not in `STATES`, or replace it."""
         with self._lock:
-            self._states[word] = state
+            self._states[state_name] = state
 
     def hold(self, state: str, fault: int, names: Iterable[str], do: Callable[[Node], object] | None = None) -> Errors:
         """Put these nodes into a state for `fault`; `do` replaces the usual way.
@@ -148,15 +148,22 @@ class ActiveFaults(Holds):
     def heal_all(self) -> Errors:
         """Undo everything that faults still hold: disks before processes, which need them to start."""
         with self._lock:
-            held = {word: [name for name in self.names if self._holders(word, name)] for word in self._states}
+            held = {
+                state_name: [name for name in self.names if self._holders(state_name, name)]
+                for state_name in self._states
+            }
             self._faults.clear()
-        usual = [word for word, state in self._states.items() if state.finish is None and word not in HEAL_FIRST]
+        usual = [
+            state_name
+            for state_name, state in self._states.items()
+            if state.finish is None and state_name not in HEAL_FIRST
+        ]
         errors: Errors = {}
-        for word in HEAL_FIRST:
-            errors |= self.on_each(held.get(word, ()), partial(self._undo, word))
+        for state_name in HEAL_FIRST:
+            errors |= self.on_each(held.get(state_name, ()), partial(self._undo, state_name))
         errors |= self.links.heal_all()
-        for word in sorted(usual, key=lambda word: not self._states[word].disk):
-            errors |= self.on_each(held[word], partial(self._undo, word))
+        for state_name in sorted(usual, key=lambda state_name: not self._states[state_name].disk):
+            errors |= self.on_each(held[state_name], partial(self._undo, state_name))
         for state in self._states.values():
             errors |= state.finish(self) if state.finish is not None else {}
         return errors

@@ -120,7 +120,7 @@ class ClusterAdmin:
             try:
                 return tuple(self.system.members(through))
             except Exception as error:  # a client call: try the next node
-                log.debug("%s does not tell its members: %s", through.name, error)
+                log.debug("%s does not list its members: %s", through.name, error)
         return None
 
     def accounts(self) -> Mapping[str, tuple[str, ...]]:
@@ -130,7 +130,7 @@ class ClusterAdmin:
             try:
                 accounts[through.name] = tuple(self.system.members(through))
             except Exception as error:  # a client call: skip this node
-                log.debug("%s does not tell its members: %s", through.name, error)
+                log.debug("%s does not list its members: %s", through.name, error)
         return accounts
 
     def _answering(self) -> Iterator[Node]:

@@ -1,4 +1,4 @@
-"""Tells whether nodes are still catching up. Another change of the leader can keep them from it for a long time."""
+"""Detect nodes that are still catching up. Another change of leader can delay them for a long time."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from capsize.nemesis.fault import Skip
 
 @dataclass
 class Progress:
-    """The highest applied index of any node at the last look; 0 after all had reached it."""
+    """The highest applied index of any node at the last poll; 0 after all had reached it."""
 
     goal: int = 0
 
 
 def catching_up(active: ActiveFaults) -> Skip | None:
-    """Return why a fault that needs all nodes has to wait; None if each has reached the goal of the last look."""
+    """Return why a fault that needs all nodes has to wait; None if each has reached the goal of the last poll."""
     notes = active.notes(Progress)
     indexes = {name: status.applied_index or status.commit_index for name, status in active.admin.statuses().items()}
     goal = notes.goal

@@ -1,4 +1,4 @@
-"""The nemesis: carries out a schedule.
+"""The nemesis: executes a schedule.
 
 Each step starts at its time in its own thread, so faults can overlap, and a slow fault delays no other. A step with a
 trigger starts to wait for the trigger at that time. The steps of a queue share one thread.

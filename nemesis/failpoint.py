@@ -1,6 +1,6 @@
-"""Injects a fault exactly when a node reaches a failpoint, that is, a named place in its code.
+"""Injects a fault exactly when a node reaches a failpoint, that is, a named point in its code.
 
-For a kill, the node kills itself at this place. For any other fault, the node pauses itself there (SIGSTOP), the fault
+For a kill, the node kills itself at this point. For any other fault, the node pauses itself there (SIGSTOP), the fault
 is injected, and the node continues. The process table shows both from outside.
 """
 
@@ -68,24 +68,24 @@ class ArmedFailpoint:
         it. The same happens if another fault takes the leader down first.
         """
         why_not = self._arm(name)
-        looked = time.monotonic()
+        polled_at = time.monotonic()
         try:
             while not self.over:
                 if not why_not:
-                    seen = self._look(name)
+                    seen = self._observe(name)
                     if isinstance(seen, Caught):
                         return seen
                     why_not = seen
                 elif self._trigger.node != "leader":
                     return why_not
-                if time.monotonic() - looked >= LEADER_EVERY_S:
+                if time.monotonic() - polled_at >= LEADER_EVERY_S:
                     other = move()
                     if other is not None and (other != name or why_not):
                         if not why_not:
                             self._give_up(name)
                         name = other
                         why_not = self._arm(name)
-                    looked = time.monotonic()
+                    polled_at = time.monotonic()
                 self._ending.wait(POLL_S)
         except BaseException:
             self._give_up(name)
@@ -95,7 +95,7 @@ class ArmedFailpoint:
         self._give_up(name)
         return f"{name} did not reach {self._trigger.place} in time"
 
-    def _look(self, name: str) -> Caught | str:
+    def _observe(self, name: str) -> Caught | str:
         """Return whether the node has reached the failpoint; else why it never will, or "" if it still may."""
         state = self._active.node(name).process()
         if state.alive:

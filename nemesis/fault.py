@@ -1,9 +1,9 @@
 """The base classes of all faults.
 
 A fault is a frozen dataclass. `capsize list faults` prints the first line of its docstring. `draw` creates a random
-fault, and `plan` chooses its nodes when it strikes. Then `inject`, `probe`, `heal` and `heal_probe` run, all through
-`ActiveFaults`. A probe observes the effect from outside (process table, links, an fsync); the success of a command
-proves nothing.
+fault, and `plan` chooses its nodes when it is injected. Then `inject`, `probe`, `heal` and `heal_probe` run, all
+through `ActiveFaults`. A probe observes the effect from outside (process table, links, an fsync); the success of a
+command proves nothing.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Wait = Callable[[float | None], bool]
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """The state of the cluster when a fault strikes. Fields that the target does not need may be empty."""
+    """The state of the cluster when a fault is injected. Fields that the target does not need may be empty."""
 
     nodes: tuple[str, ...]
     leader: str | None
@@ -93,7 +93,7 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Skip:
-    """Why a fault cannot strike now. `passing`: it may be possible soon, e.g. when another fault is over."""
+    """Why a fault cannot be injected now. `passing`: it may be possible soon, e.g. when another fault is over."""
 
     reason: str
     passing: bool = False
@@ -132,25 +132,25 @@ class Fault(ABC):
     """How long a failing heal is repeated. 0: three attempts. Set it if other faults must heal first."""
 
     hits: ClassVar[tuple[Target, ...]] = ("one",)
-    """The possible targets. Each fault draws one."""
+    """The possible targets. Each fault picks one."""
     drawn: ClassVar[tuple[Fault, ...]] = ()
-    """For a word that stands for variants of another fault: these variants. Each fault draws one."""
+    """For a preset: the variants of another fault that it stands for. Each fault picks one."""
     trigger: ClassVar[Trigger | None] = None
     """The event that the fault waits for."""
     stretch: ClassVar[float] = 1.0
-    """How much longer than other faults it lasts: more than 1 for a fault that strikes repeatedly."""
+    """How much longer than other faults it lasts: more than 1 for a fault that acts repeatedly."""
     beside_s: ClassVar[float] = 0.0
     """For requests that cost the cluster little: the mix `brisk` sends one this often, beside the other faults."""
     picks_leader: ClassVar[bool] = False
     """Whether it decides which node leads next, so that no transfer may run beside it."""
     last: ClassVar[int] = 0
-    """When kinds take turns, the highest number strikes last: other faults would repair what it reveals."""
+    """When kinds take turns, the highest number comes last: other faults would repair what it reveals."""
     phase: ClassVar[float] = 0.0
-    """When it strikes within the interval between two faults of a kind, from 0 to 1: so different kinds take turns.
+    """When it is injected within the interval between two faults of a kind, from 0 to 1: so different kinds take turns.
 
-    By default it depends on the word. Fixed values keep the schedules of old seeds unchanged."""
+    By default it depends on the name. Fixed values keep the schedules of old seeds unchanged."""
     known: ClassVar[dict[str, type[Fault]]] = {}
-    """All faults of this package, by their words."""
+    """All faults of this package, by name."""
 
     def __init_subclass__(cls) -> None:
         if not cls.__module__.startswith("capsize."):
@@ -214,7 +214,7 @@ class Fault(ABC):
         """Check from outside whether the fault is active."""
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
-        """Run until `wait` returns True, perhaps with further strikes; return details for the history."""
+        """Run until `wait` returns True, perhaps injecting it again; return details for the history."""
         wait(None)
         return {}
 
@@ -227,22 +227,27 @@ class Fault(ABC):
         """Check from outside whether the fault is undone, except where another fault has the same effect."""
 
     def to_json(self) -> dict[str, Any]:
-        """Return {"fault": word, …fields}."""
+        """Return {"fault": name, …fields}."""
         data = {key: list(value) if isinstance(value, tuple) else value for key, value in asdict(self).items()}
         return {"fault": self.word, **data}
 
 
 def preset(
-    word: str, says: str, *drawn: Fault, of: type[Fault] | None = None, trigger: Trigger | None = None, **more: object
+    name: str,
+    description: str,
+    *variants: Fault,
+    of: type[Fault] | None = None,
+    trigger: Trigger | None = None,
+    **more: object,
 ) -> type[Fault]:
-    """Add a word for `--faults` that stands for variants of another fault; `says` describes it.
+    """Add a name for `--faults` that stands for variants of another fault; `description` describes it.
 
-    Each fault is one of `drawn`, or is drawn by the class `of`. `more` are its other class attributes, such as `phase`.
+    Each fault is one of `variants`, or is generated by the class `of`. `more` sets class attributes, such as `phase`.
     """
-    base = of or type(drawn[0])
+    base = of or type(variants[0])
     hooks = base.hooks | (trigger.hooks if trigger is not None else frozenset[str]())
-    attributes = {"word": word, "short": "", "drawn": drawn, "trigger": trigger, "hooks": hooks, **more}
-    return type(word, (base,), {"__module__": base.__module__, "__doc__": says, **attributes})
+    attributes = {"word": name, "short": "", "drawn": variants, "trigger": trigger, "hooks": hooks, **more}
+    return type(name, (base,), {"__module__": base.__module__, "__doc__": description, **attributes})
 
 
 class StateFault(Fault):
@@ -265,33 +270,33 @@ class StateFault(Fault):
         return active.release(self.state, number, plan.targets)
 
 
-Look = Callable[[str], tuple[bool, Any]]
+Observer = Callable[[str], tuple[bool, Any]]
 """Checks a node or link by its name; returns whether it is as expected, and what was seen, as JSON."""
 
 
-def look_at_each(
-    names: Iterable[str], active: ActiveFaults, look: Look, within_s: float, *, every_s: float = 0.02
+def probe_each(
+    names: Iterable[str], active: ActiveFaults, observe: Observer, within_s: float, *, every_s: float = 0.02
 ) -> Probe:
     """Check each name until it was as expected once, for at most `within_s` seconds; return what was seen last."""
     left = dict.fromkeys(names)
     seen: dict[str, Any] = {}
 
     def ask(name: str) -> None:
-        good, seen[name] = look(name)
+        good, seen[name] = observe(name)
         if good:
             del left[name]
 
-    def look_again() -> Probe:
+    def probe_again() -> Probe:
         errors = active.on_each(list(left), ask)
         seen.update({name: {"error": error} for name, error in errors.items()})
         return Probe(not left, dict(sorted(seen.items())))
 
-    return look_until(look_again, within_s, every_s=every_s)
+    return probe_until(probe_again, within_s, every_s=every_s)
 
 
-def look_until(look: Callable[[], Probe], within_s: float, *, every_s: float = 0.05) -> Probe:
+def probe_until(observe: Callable[[], Probe], within_s: float, *, every_s: float = 0.05) -> Probe:
     """Repeat a probe until it holds or the time is over; return the last result."""
     deadline = time.monotonic() + within_s
-    while not (probe := look()).holds and time.monotonic() < deadline:
+    while not (probe := observe()).holds and time.monotonic() < deadline:
         time.sleep(every_s)
     return probe

@@ -1,4 +1,4 @@
-"""Carries out one step of a schedule: trigger, target, injection, probe, heal, and a second probe.
+"""Executes one step of a schedule: trigger, target, injection, probe, heal, and a second probe.
 
 Each phase is recorded in the history; the intention before anything is done. A fault that failed half-way is healed,
 too.
@@ -27,14 +27,14 @@ log = logging.getLogger(__name__)
 HEAL_TRIES = 3
 HEAL_AGAIN_S = 0.5
 OVERDUE_S = 4.0
-"""If a fault has waited so long for the majority to serve, the load goes on, so that a stall can be proven."""
+"""If a fault has waited this long for the majority to serve, the load goes on, so that a stall can be proven."""
 MAX_REASONS = 3
 ASKED = 4
 """How often a declined request is sent again: another change may be in progress."""
 
 
 class Injection(Targeting):
-    """Carries out one step; `run` returns when it is healed."""
+    """Executes one step; `run` returns when it is healed."""
 
     def run(self) -> None:
         """Wait for the trigger, if there is one, and inject the fault."""
@@ -64,7 +64,7 @@ class Injection(Targeting):
             with self._planned(self._until_ns()) as plan:
                 if plan is None:
                     return
-                declined = self._strike(plan, detail | before, self._inject(plan), last=tries == ASKED)
+                declined = self._inject_and_heal(plan, detail | before, self._inject(plan), last=tries == ASKED)
             if not declined or tries == ASKED:
                 return
             if self.shared.ending.wait(TARGET_POLL_S):
@@ -76,7 +76,7 @@ class Injection(Targeting):
         return lambda: self.fault.inject(self.number, plan, self.shared.active)
 
     # -- injecting ---------------------------------------------------------------------------------------------
-    def _strike(
+    def _inject_and_heal(
         self,
         plan: Plan,
         detail: Mapping[str, Any],
@@ -127,12 +127,12 @@ class Injection(Targeting):
         if self.step.until is None:
             return lambda: False
         trigger, clock = self.step.until, self.shared.clock
-        look = trigger.watch(self.shared.active, self.shared.steps)
+        observe = trigger.watch(self.shared.active, self.shared.steps)
         came_ns: list[int] = []
         began_ns = clock.now_ns()
 
         def over() -> bool:
-            if not came_ns and look() is not None:
+            if not came_ns and observe() is not None:
                 came_ns.append(clock.now_ns())
             if isinstance(trigger, Serving) and clock.now_ns() > began_ns + (trigger.for_s + OVERDUE_S) * 1e9:
                 self.shared.late.add(self.number)
@@ -147,11 +147,11 @@ class Injection(Targeting):
 
         def wait(seconds: float | None) -> bool:
             left_s = (end_ns - clock.now_ns()) / 1e9
-            most_s = max(0.0, left_s if seconds is None else min(seconds, left_s))
+            wait_s = max(0.0, left_s if seconds is None else min(seconds, left_s))
             if self.step.until is None:
-                ending.wait(most_s)
+                ending.wait(wait_s)
                 return ending.is_set() or clock.now_ns() >= end_ns
-            asked_until_ns = clock.now_ns() + int(most_s * 1e9)
+            asked_until_ns = clock.now_ns() + int(wait_s * 1e9)
             while not (come := over()) and clock.now_ns() < asked_until_ns and not ending.wait(POLL_S):
                 pass
             return come or ending.is_set() or clock.now_ns() >= end_ns
@@ -204,14 +204,14 @@ class Injection(Targeting):
             plan = Plan((caught.node,))
             self.shared.active.quorum.reserve(self.number, plan.targets, {})
             try:
-                self._strike(plan, {}, dict, caught)
+                self._inject_and_heal(plan, {}, dict, caught)
             finally:
                 self.shared.active.quorum.unreserve(self.number)
             return
         try:
             with self._planned(self._until_ns()) as found:
                 if found is not None:
-                    self._strike(found, {}, self._injecting(found, armed, caught), caught)
+                    self._inject_and_heal(found, {}, self._injecting(found, armed, caught), caught)
         finally:
             armed.release(caught.node)
 

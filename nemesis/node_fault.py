@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.cluster.node import Completed, Node
 from capsize.nemesis.active import ActiveFaults, Errors, State
-from capsize.nemesis.fault import Look, Plan, Probe, StateFault, look_at_each
+from capsize.nemesis.fault import Observer, Plan, Probe, StateFault, probe_each
 
 log = logging.getLogger(__name__)
 
@@ -75,15 +75,15 @@ class NodeFault(StateFault):
         return not {"restarts", "ends"}.isdisjoint(self.does or ())
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look_at_each(plan.targets, active, self._sees(active, True), WITHIN_S)
+        return probe_each(plan.targets, active, self._sees(active, True), WITHIN_S)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         free = [name for name in plan.targets if not active.held(self.state, name)]
-        return look_at_each(free, active, self._sees(active, False), WITHIN_S)
+        return probe_each(free, active, self._sees(active, False), WITHIN_S)
 
-    def _sees(self, active: ActiveFaults, expected: bool) -> Look:
-        def look(name: str) -> tuple[bool, Any]:
+    def _sees(self, active: ActiveFaults, expected: bool) -> Observer:
+        def observe(name: str) -> tuple[bool, Any]:
             landed = bool(self.landed(active.node(name)))
             return landed is expected, "in force" if landed else "not in force"
 
-        return look
+        return observe

@@ -1,4 +1,4 @@
-"""Schedules: which fault strikes when. A schedule is drawn from a seed, or read from a JSON file.
+"""Schedules: which fault is injected when. A schedule is generated from a seed, or read from a JSON file.
 
 Each kind of fault has its own random numbers and timeline. So another kind changes neither the others nor the requests.
 """
@@ -68,7 +68,7 @@ class Schedule:
 def draw(seed: int, kinds: Kinds, time_limit_s: float, *, pattern: SchedulePattern = USUAL) -> Schedule:
     """Return a random schedule for a load of `time_limit_s`. Every fault ends before the load does.
 
-    Each kind strikes at least once, except in a swarm; usually about three times in 30 s.
+    Each kind occurs at least once, except in a swarm; usually about three times in 30 s.
     """
     interval_s = pattern.fault_interval or INTERVAL_S[pattern.mix]
     rounds = _Rounds(interval_s, pattern.quiet_period, time_limit_s)
@@ -128,8 +128,12 @@ def _bounds(time_limit_s: float, pattern: SchedulePattern) -> tuple[float, float
 
 
 def _length_s(kind: type[Fault], rng: random.Random, scale: float, pattern: SchedulePattern) -> float:
-    least, most = pattern.durations()
-    return kind.stretch * (scale if pattern.fault_duration == USUAL.fault_duration else 1.0) * rng.uniform(least, most)
+    shortest, longest = pattern.durations()
+    return (
+        kind.stretch
+        * (scale if pattern.fault_duration == USUAL.fault_duration else 1.0)
+        * rng.uniform(shortest, longest)
+    )
 
 
 def _overlap(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
@@ -154,7 +158,7 @@ def _overlap(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pa
 
 
 def _storm(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
-    """Place all faults independently at random times, so that they overlap by chance."""
+    """Schedule all faults independently at random times, so that they overlap by chance."""
     steps: list[Step] = []
     scale, start_s, end_s = _bounds(time_limit_s, pattern)
     for kind in kinds:
@@ -169,7 +173,7 @@ def _storm(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
 
 
 def _turns(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
-    """Place one fault at a time: each kind once, in random order, then all of them again."""
+    """Schedule one fault at a time: each kind once, in random order, then all of them again."""
     steps: list[Step] = []
     order, streams = stream(seed, "nemesis", "turns"), {k.word: stream(seed, "nemesis", k.word) for k in kinds}
     scale, at_s, end_s = _bounds(time_limit_s, pattern)
@@ -210,27 +214,27 @@ def _bursts(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pat
     return steps
 
 
-def swarmed(rng: random.Random, kinds: Sequence[T], most: float) -> list[T]:
-    """Return the faults of one swarm run: at most `most`, at least an eighth of that.
+def swarmed(rng: random.Random, kinds: Sequence[T], longest: float) -> list[T]:
+    """Return the faults of one swarm run: at most `longest`, at least an eighth of that.
 
     Each run omits some kinds and gives the others random weights. An omitted kind cannot hide the effects of others,
     and many runs cover many mixtures (swarm testing, Groce et al., ISSTA 2012).
     """
     chosen = [kind for kind in kinds if rng.random() < 0.5] or [rng.choice(kinds)]
     weights = [2 ** rng.uniform(0, 4) for _ in chosen]
-    return rng.choices(chosen, weights, k=max(1, round(most * 8 ** -rng.random())))
+    return rng.choices(chosen, weights, k=max(1, round(longest * 8 ** -rng.random())))
 
 
 def _swarm(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
-    """Place the faults of `swarmed` at random times, in some runs for longer than in others."""
+    """Schedule the faults of `swarmed` at random times, in some runs for longer than in others."""
     if not kinds:
         return []
     rng = stream(seed, "nemesis", "swarm")
     scale, start_s, end_s = _bounds(time_limit_s, pattern)
-    struck = swarmed(rng, kinds, max(1.0, (end_s - start_s) / interval_s))
+    chosen = swarmed(rng, kinds, max(1.0, (end_s - start_s) / interval_s))
     stretch = 3 ** rng.uniform(-1, 1)
     steps: list[Step] = []
-    for nth, kind in enumerate(struck):
+    for nth, kind in enumerate(chosen):
         at_s = rng.uniform(start_s, max(start_s, end_s - 0.5))
         duration_s = min(stretch * _length_s(kind, rng, scale, pattern), max(0.1, end_s - at_s))
         steps.append(step_of(kind, rng, nth, at_s, duration_s, kind.draw(rng, nth)))
@@ -260,12 +264,13 @@ def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
     return Schedule(by_time(_linked(steps, where)), seed)
 
 
-def _without_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
+def _convert_old_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
     """Convert the fault `weather` of stored simulator schedules to `shape`.
 
     `late` was the share of messages that took 20 to 400 ms. In `shape`, packets chosen by `reorder` skip the delay.
 
-    >>> _without_weather({"at_s": 1, "kind": "weather", "fault": {"fault": "weather", "target": "all", "late": 0.5}})
+    >>> fault = {"fault": "weather", "target": "all", "late": 0.5}
+    >>> _convert_old_weather({"at_s": 1, "kind": "weather", "fault": fault})
     {'at_s': 1, 'fault': {'fault': 'shape', 'target': 'all', 'reorder': 0.5, 'delay_ms': 210.0, 'jitter_ms': 190.0}}
     """
     fault = item.get("fault")
@@ -284,7 +289,7 @@ def _without_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 KEYS = ("at_s", "duration_s", "kind", "nth", "fault", "when", "until", "name", "quorum", "optional", "queue")
-QUORUM_WORDS = ("keep", "lose", "any")
+QUORUM_MODES = ("keep", "lose", "any")
 
 
 def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]) -> Step:
@@ -294,7 +299,7 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         for key in item:
             if key not in KEYS:
                 raise no_such("key of a step", str(key), KEYS)
-        item = _without_weather(item)
+        item = _convert_old_weather(item)
         when = trigger_from_json(item["when"]) if "when" in item else None
         until = trigger_from_json(item["until"]) if "until" in item else None
         if isinstance(until, Failpoint):
@@ -324,8 +329,8 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
                 raise UsageError(f"{key} is {text!r}; expected a text")
         if not isinstance(optional, bool):
             raise UsageError(f"optional is {optional!r}; expected true or false")
-        if quorum and quorum not in QUORUM_WORDS:
-            raise no_such("quorum", str(quorum), QUORUM_WORDS)
+        if quorum and quorum not in QUORUM_MODES:
+            raise no_such("quorum", str(quorum), QUORUM_MODES)
     except CapsizeError as error:
         raise UsageError(f"{where}: {error}") from error
     counted = counts.get(kind, 0)

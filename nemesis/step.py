@@ -16,7 +16,7 @@ class Step:
 
     `when`: from `at_s` on, wait for this trigger. `until`: heal at this trigger, or after `duration_s`. `name`: for the
     triggers of other steps. `quorum`: "keep", "lose" or "" (see `Situation.quorum`). `optional`: if the fault cannot
-    strike, the history does not mention it. `queue`: steps of the same queue take turns; each begins when the one
+    run, the history does not mention it. `queue`: steps of the same queue take turns; each begins when the one
     before is over, but not before its `at_s`.
     """
 
@@ -58,7 +58,7 @@ class Step:
 
 
 def step_of(kind: type[Fault], rng: random.Random, nth: int, at_s: float, duration_s: float, fault: Fault) -> Step:
-    """Return a step for a drawn fault. At a failpoint, it hits the node that reaches it."""
+    """Return a step for a generated fault. At a failpoint, it hits the node that reaches it."""
     when = kind.when(rng, nth)
     if isinstance(when, Failpoint):
         fault = replace(fault, target=when.node)

@@ -1,4 +1,4 @@
-"""The targets of faults: nodes by role, number or name, chosen at the moment when the fault strikes."""
+"""The targets of faults: nodes by role, number or name, chosen at the moment when the fault is injected."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ LeaderOf = Callable[[], tuple[str | None, int | None]]
 
 LEADER_POLL_S = 0.1
 TARGET_POLL_S = 0.2
-PATIENCE_S = 2.0
+TARGET_WAIT_S = 2.0
 """How much longer than its own duration a fault waits for a target: enough for one or two elections.
 
 The first fault of a kind waits until the load ends, because a kind that never landed makes the verdict unknown.
@@ -192,11 +192,11 @@ class Targeting:
             return False
         if self.step.queue and not self.fault.beside_s:  # the next one must not wait for long
             waited_s = self.step.duration_s + (self.shared.clock.now_ns() - until_ns) / 1e9
-            return waited_s < (PATIENCE_S if self.step.optional else QUEUED_WAIT_S)
+            return waited_s < (TARGET_WAIT_S if self.step.optional else QUEUED_WAIT_S)
         if self.step.nth == 0:
             self.shared.late.add(self.number)
             return True
-        return self.shared.clock.now_ns() < until_ns + int(PATIENCE_S * 1e9)
+        return self.shared.clock.now_ns() < until_ns + int(TARGET_WAIT_S * 1e9)
 
     def _voters(self) -> tuple[str, ...] | None:
         """Return the current voters if the step needs them to compute a quorum, and the system reports them."""
@@ -212,7 +212,7 @@ class Targeting:
         self._record("intend", detail=self._intent | dict(detail))
 
     def skip(self, reason: str) -> None:
-        """Record that the fault does not strike; for an optional one only if its intention was recorded."""
+        """Record that the fault is skipped; for an optional one only if its intention was recorded."""
         if self.step.optional and not self._intended:
             log.debug("%s: %s", self.step.kind, reason)
             return

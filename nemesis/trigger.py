@@ -7,7 +7,7 @@ In JSON, a trigger is the key `when` of a step. `delay_ms` adds a delay, `within
     {"log": "snapshot taken", "node": "n2"}           a new line in the node's log matches; "any": in any node's log
     {"injected": "split"}  {"healed": "split"}        the step with this name or number was injected · healed
     {"serving": 0.5}                                  the working majority takes writes, and still does 0.5 s later
-    {"failpoint": "after_append", "node": "leader"}   the node reaches this place in its code, and dies or waits there
+    {"failpoint": "after_append", "node": "leader"}   the node reaches this point in its code, and dies or waits there
 
 Triggers are polled, and notice an event about 20 ms later. A failpoint is exact, because the node itself stops there
 (see `failpoint`).
@@ -49,7 +49,7 @@ class Trigger(ABC):
 
     word: ClassVar[str] = ""
     subject: ClassVar[str] = ""
-    """The field whose value follows the word in JSON."""
+    """The field whose value follows the trigger's name in JSON."""
     hooks: ClassVar[frozenset[str]] = frozenset()
     known: ClassVar[dict[str, type[Trigger]]] = {}
 
@@ -100,7 +100,7 @@ class BecomesLeader(Trigger):
         before, in_term = active.admin.leader(ANSWER_S)
         left = self.nth
 
-        def look() -> Seen | None:
+        def observe() -> Seen | None:
             nonlocal before, in_term, left
             leader, term = active.admin.leader(ANSWER_S)
             new = leader != before or (term is not None and in_term is not None and term > in_term)
@@ -109,7 +109,7 @@ class BecomesLeader(Trigger):
             before, in_term, left = leader, term, left - 1
             return None if left > 0 else {"leader": leader, "term": term}
 
-        return look
+        return observe
 
     def check(self, nodes: Sequence[str]) -> None:
         _node_or_any(self.node, nodes)
@@ -128,13 +128,13 @@ class TermReaches(Trigger):
         return f"the term reaches {self.term}"
 
     def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
-        def look() -> Seen | None:
+        def observe() -> Seen | None:
             for name, status in active.admin.statuses(ANSWER_S).items():
                 if status.term is not None and status.term >= self.term:
                     return {"node": name, "term": status.term}
             return None
 
-        return look
+        return observe
 
 
 @dataclass(frozen=True)
@@ -163,14 +163,14 @@ class LogMatches(Trigger):
         pattern = re.compile(self.pattern)
         logs = {name: LogTail(active, name) for name in (active.names if self.node == ANY else (self.node,))}
 
-        def look() -> Seen | None:
+        def observe() -> Seen | None:
             for name, tail in logs.items():
                 for line in tail.new_lines():
                     if pattern.search(line):
                         return {"node": name, "line": line[:500]}
             return None
 
-        return look
+        return observe
 
     def check(self, nodes: Sequence[str]) -> None:
         _node_or_any(self.node, nodes)
@@ -189,12 +189,12 @@ class After(Trigger):
         return f"the step {self.step} is {self.word}"
 
     def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
-        def look() -> Seen | None:
+        def observe() -> Seen | None:
             happened = steps.happened[self.word]
             came = bool(happened) if self.step == ANY else self.step in happened
             return {self.word: self.step} if came else None
 
-        return look
+        return observe
 
 
 @dataclass(frozen=True)
@@ -227,7 +227,7 @@ class Serving(Trigger):
         began = time.monotonic()
         first_served: float | None = None
 
-        def look() -> Seen | None:
+        def observe() -> Seen | None:
             nonlocal first_served
             now = time.monotonic()
             if steps.owed():
@@ -235,12 +235,12 @@ class Serving(Trigger):
             first_served = now if first_served is None else first_served
             return {"serving": True} if now - first_served >= self.for_s else None
 
-        return look
+        return observe
 
 
 @dataclass(frozen=True)
 class Failpoint(Trigger):
-    """A node reaches a failpoint, that is, a named place in its code, for the `nth` time, and dies or waits there."""
+    """A node reaches a failpoint, that is, a named point in its code, for the `nth` time, and dies or waits there."""
 
     place: str = ""
     node: str = "leader"
@@ -261,17 +261,17 @@ class Failpoint(Trigger):
 
 
 def trigger_from_json(data: object) -> Trigger:
-    """Return the trigger in JSON data. Raises UsageError with the mistake.
+    """Return the trigger in JSON data. Raises UsageError with the problem.
 
     >>> trigger_from_json({"failpoint": "after_append", "node": "leader"})
     Failpoint(delay_ms=0.0, within_s=0.0, place='after_append', node='leader', nth=1)
     >>> trigger_from_json({"healed": 2, "delay_ms": 200}).to_json()
     {'healed': '2', 'delay_ms': 200.0}
     """
-    words = [key for key in data if key in Trigger.known] if isinstance(data, Mapping) else []
-    if not isinstance(data, Mapping) or len(words) != 1:
+    kinds = [key for key in data if key in Trigger.known] if isinstance(data, Mapping) else []
+    if not isinstance(data, Mapping) or len(kinds) != 1:
         raise UsageError(f"a trigger is {data!r}; expected an object with one of {', '.join(Trigger.known)}")
-    word = words[0]
+    word = kinds[0]
     cls = Trigger.known[word]
     made, known = cls(), {item.name for item in fields(cls)}
     for key, value in data.items():
@@ -324,10 +324,10 @@ class StepsDone:
 
     def wait(self, trigger: Trigger) -> Seen | None:
         """Wait for the event and the delay; return what was seen, or None if the time is over."""
-        look = trigger.watch(self._active, self)
+        observe = trigger.watch(self._active, self)
         until = time.monotonic() + trigger.within_s if trigger.within_s else None
         while not self._ending.is_set():
-            seen = look()
+            seen = observe()
             if seen is not None:
                 return None if self._ending.wait(trigger.delay_ms / 1000) else seen
             if until is not None and time.monotonic() >= until:

@@ -5,8 +5,8 @@
     effects = core.step(Tick(), now_ns)              # at core.deadline_ns; other times do no harm
     effects = core.step(MessageReceived(m), now_ns)  # and ClientRequest, AdminRequest, Persisted, WriteFailed
 
-`events` defines the effects and the order in which they must be carried out. `mutants.core_class(names)` returns
-subclasses with planted bugs.
+`events` defines the effects and the order in which they must be executed. `mutants.core_class(names)` returns
+subclasses with injected bugs.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class Core(Election):
             self.on_undeliverable(event)
         else:
             assert isinstance(event, Tick)
-        self._look_at_timers()
+        self._check_timers()
         if effects.stop is not None:
             effects.sends.clear()
             effects.writes.clear()
@@ -110,7 +110,7 @@ class Core(Election):
                 deadline = other
         return deadline
 
-    def _look_at_timers(self) -> None:
+    def _check_timers(self) -> None:
         if self.effects.stop is not None:
             return
         self.apply_what_is_due()

@@ -86,7 +86,7 @@ class Undeliverable(NamedTuple):
 
 Event = Tick | MessageReceived | ClientRequest | AdminRequest | Persisted | WriteFailed | Undeliverable
 
-# -- writes: numbered 1, 2, 3 …, carried out in this order ---------------------------------------------------
+# -- writes: numbered 1, 2, 3 …, executed in this order ---------------------------------------------------
 
 
 class PersistMeta(NamedTuple):
@@ -163,7 +163,7 @@ class ClientReply(NamedTuple):
 
 @dataclass(slots=True)
 class Effects:
-    """The effects of one step, to be carried out in the order above."""
+    """The effects of one step, to be executed in the order above."""
 
     writes: list[Write] = field(default_factory=list[Write])
     sends: list[Message] = field(default_factory=list[Message])

@@ -246,7 +246,7 @@ class Replication(Applying):
 
     def take_entries(self, message: AppendEntries) -> None:
         """Append the new entries. Truncate only at a conflict: a late message must not remove entries (§5.3)."""
-        for place, entry in enumerate(message.entries):
+        for offset, entry in enumerate(message.entries):
             if entry.index <= self.log.base.index:
                 continue
             term = self.log.term_at(entry.index)
@@ -257,7 +257,7 @@ class Replication(Applying):
                     self.halt(f"entry {entry.index} of term {entry.term} would replace a committed one of term {term}")
                     return
                 self.cut_conflict(entry.index)
-            self.append_to_log(list(message.entries[place:]))
+            self.append_to_log(list(message.entries[offset:]))
             return
 
     def cut_conflict(self, index: int) -> None:

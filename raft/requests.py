@@ -17,7 +17,7 @@ from .reading import Reading
 from .server import LEADER, MS
 from .state_machine import READS, WRITES
 
-SEEN_MAX = 20_000
+MAX_SEEN = 20_000
 
 
 class Awaited(NamedTuple):
@@ -122,7 +122,7 @@ class Requests(Reading):
             return
         why_not = self.why_not_append()
         self._seen[(message.frm, message.rid)] = None
-        if len(self._seen) > SEEN_MAX:
+        if len(self._seen) > MAX_SEEN:
             self._seen.popitem(last=False)
         if why_not:
             self.answer(message.frm, message.rid, "fail", None, why_not, 0)

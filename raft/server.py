@@ -12,7 +12,7 @@ The core is a chain of classes. Each adds one part of the algorithm to the class
     Election      pre-vote, candidates, voters                      §5.2, §5.4.1
     Core          dispatch
 
-Planted bugs (`mutants`) override one small method each.
+Injected bugs (`mutants`) override one small method each.
 """
 
 from __future__ import annotations

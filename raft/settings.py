@@ -31,15 +31,15 @@ class Settings:
     resend_ms: int = 150
     """Without a reply, entries are sent again after this time."""
     unacknowledged_max: int = 8192
-    """A follower gets no more entries while so many are in its log but not durable yet."""
+    """A follower gets no more entries while this many are in its log but not durable yet."""
     pending_max: int = 4096
-    """A leader refuses commands while so many wait for their commit."""
+    """A leader refuses commands while this many wait for their commit."""
     request_timeout_ms: int = 4000
     """How long a request may wait for its commit or the leader. Then its outcome is info, for reads fail."""
     sessions_max: int = 100_000
     """The most client sessions. The least recently used one, by log order, is dropped first (thesis §6.3)."""
     snapshot_every: int = 10_000
-    """Take a snapshot after so many applied entries; 0: never."""
+    """Take a snapshot after this many applied entries; 0: never."""
     apply_delay_ms: int = 0
     """For tests of a slow state machine: delay every apply by this."""
     lease_reads: bool = False

@@ -14,7 +14,7 @@ from .configuration import Configuration, ConfigurationHistory
 from .log import COMMAND, Entry, Log, Position, payload_hash
 from .messages import Message
 
-SHOWN_MAX = 40
+MAX_SHOWN = 40
 """The trace omits longer texts."""
 
 
@@ -85,8 +85,8 @@ def state_changes(before: State | None, state: State) -> dict[str, Any]:
     """Return the fields that differ from `before`, or all of them if it is None."""
     changed: dict[str, Any] = {
         name: value
-        for place, (name, value) in enumerate(zip(("term", "vote", "role", "commit", "applied"), state, strict=False))
-        if before is None or before[place] != value
+        for index, (name, value) in enumerate(zip(("term", "vote", "role", "commit", "applied"), state, strict=False))
+        if before is None or before[index] != value
     }
     if before is None or state.last != before.last:
         changed["last"] = list(state.last)
@@ -118,7 +118,7 @@ def is_short(value: object) -> bool:
     if value is None:
         return False
     if isinstance(value, str):
-        return len(value) <= SHOWN_MAX
+        return len(value) <= MAX_SHOWN
     if isinstance(value, _ARRAYS):
         return len(value) <= 2 and all(map(is_short, value))
     return isinstance(value, _NUMBERS)

@@ -1,4 +1,4 @@
-"""Workloads: what clients request, and which checkers judge the answers.
+"""Workloads: what clients request, and which checkers check the answers.
 
 To write your own (docs/extending.md): `from capsize.workloads import Anomaly, Invocation, Workload`.
 

@@ -1,4 +1,4 @@
-"""Workloads for mistakes of a single node: a wrong echo, or the same id for two clients."""
+"""Workloads for bugs of a single node: a wrong echo, or the same id for two clients."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Texts that only grow.
+"""Appends to strings, and reads of them.
 
 Clients append unique items such as "17;". A read therefore shows every earlier append and their order, so one read
 proves more than many reads of a register.

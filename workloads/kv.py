@@ -28,7 +28,7 @@ class Maps(Workload):
         yield from compare_with_others(self, thread, self._drafts)
 
     def _drafts(self, thread: int) -> Iterator[Draft]:
-        """Yield what a thread draws for each of its requests, without end."""
+        """Yield the draft of each request of a thread, without end."""
         share = self.share_of_reads(GET)
         written: tuple[int, int] | None = None
         for rng, key, number in self.draws(thread):

@@ -23,7 +23,7 @@ FREE = "free"
 KEPT = -1
 """The lock that some clients keep. It lasts for the whole run, because these clients send few requests."""
 KEEPERS = 7
-"""One of so many clients keeps it. With three or five nodes, these clients are on different ones."""
+"""One in this many clients keeps it. With three or five nodes, these clients are on different ones."""
 LEASES = (1.25, 2.5)
 """How many leases they keep it for, from and to."""
 LONGEST_LEASE_S = 4.0

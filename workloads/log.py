@@ -22,5 +22,5 @@ class Logs(Workload):
 
     def requests(self, thread: int) -> Iterator[Invocation]:
         for rng, key, number in self.draws(thread):
-            (word,) = rng.choices(list(SHARES), list(SHARES.values()))
-            yield Invocation(word, key, number if word == "send" else None)
+            (f,) = rng.choices(list(SHARES), list(SHARES.values()))
+            yield Invocation(f, key, number if f == "send" else None)

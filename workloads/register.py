@@ -1,8 +1,8 @@
 """Many registers: half of the requests are reads, and a third of the writes are followed by a cas.
 
 Half of these cas compare with what the same client wrote before, the others with what another client is due to have
-written last. Both succeed unless somebody wrote in between, so both outcomes are common, although no request depends on
-an earlier answer. If the system has no cas, the workload writes instead.
+written last. Both succeed unless another client wrote in between, so both outcomes are common, although no request
+depends on an earlier answer. If the system has no cas, the workload writes instead.
 
 If the clients of the system can create a key, some of the cas expect that there is no value, and often a client's first
 write to a key does, too. Several clients then try to create the same key; later attempts must be refused.
@@ -56,12 +56,12 @@ class Registers(Workload):
             yield op
 
     def _drafts(self, thread: int) -> Iterator[Draft]:
-        """Yield what a thread draws for each of its requests, without end."""
+        """Yield the draft of each request of a thread, without end."""
         share = self.share_of_reads(READ)
         written: tuple[int, int] | None = None
         hammers, deletes = self.hammers(thread), "delete" in self.confirmed
-        for rng, drawn, number in self.draws(thread):
-            key = drawn - drawn % LIVE_KEYS if hammers else drawn
+        for rng, sampled_key, number in self.draws(thread):
+            key = sampled_key - sampled_key % LIVE_KEYS if hammers else sampled_key
             if written is not None and rng.random() < CAS_AFTER_WRITE:
                 own, old = written
                 foreign = rng.random() < 0.5

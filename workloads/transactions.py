@@ -21,19 +21,19 @@ Micro = tuple[str, Value, Value]
 
 
 class Transactions(Workload):
-    """Base of both. The history is checked against the isolation level that the system claims."""
+    """Base of transactional workloads. They are checked against the isolation level that the system claims."""
 
     needs = frozenset({"txn"})
     reads = ()  # a transaction that timed out may have written
     parts: ClassVar[int] = LONGEST
 
     def requests(self, thread: int) -> Iterator[Invocation]:
-        draws = self.draws(thread)
+        samples = self.draws(thread)
         while True:
-            rng, key, number = next(draws)
+            rng, key, number = next(samples)
             micro = self.micro(rng, key, number)
             for _ in range(rng.randrange(self.parts)):
-                micro += self.micro(*next(draws))
+                micro += self.micro(*next(samples))
             yield Invocation("txn", None, tuple(micro))
 
     def micro(self, rng: Any, key: int, number: int) -> list[Micro]:
@@ -72,4 +72,6 @@ class RegisterTransactions(Transactions):
     name = "txn-register"
 
     def micro(self, rng: Any, key: int, number: int) -> list[Micro]:
-        return [("r", key, None)] + [("w", key, number)] * (rng.random() < 0.5)
+        if rng.random() < 0.5:
+            return [("r", key, None), ("w", key, number)]
+        return [("r", key, None)]

@@ -49,20 +49,20 @@ class Watches(Workload):
     def requests(self, thread: int) -> Iterator[Invocation]:
         if self.only_reads(thread):
             yield from repeat(Invocation("watch"))
-        draws = self.draws(thread)
-        for rng, key, number in draws:
-            (word,) = rng.choices(list(SHARES), list(SHARES.values()))
-            watches = thread > self.threads // 2 or word == "watch"
+        samples = self.draws(thread)
+        for rng, key, number in samples:
+            (f,) = rng.choices(list(SHARES), list(SHARES.values()))
+            watches = thread > self.threads // 2 or f == "watch"
             if watches and rng.random() < READ:
                 yield Invocation("read", key)
             elif watches:
                 yield Invocation("watch", None, rng.randint(-FAR, FAR) if rng.random() < AGAIN else None)
-            elif word == "txn":
-                _, other, another = next(draws)
+            elif f == "txn":
+                _, other, another = next(samples)
                 parts = {key: number} | {other: another}
                 yield Invocation("txn", None, tuple(("w", *part) for part in parts.items()))
             else:
-                yield Invocation(word, key, number if word == "write" else None)
+                yield Invocation(f, key, number if f == "write" else None)
 
     def final_reads(self, keys: Iterable[Value]) -> list[Invocation]:
         return [Invocation("replay")]
@@ -84,25 +84,25 @@ class Watcher(Client):
     def __init__(self, workload: Watches, client: Client) -> None:
         self.workload = workload
         self.client = client
-        self.place: int | None = None
+        self.next_revision: int | None = None
 
     def open(self) -> None:
         self.client.timeout_s = self.timeout_s
         self.client.open()
 
     def close(self) -> None:
-        if self.place is not None:
-            self.workload.left.append(self.place)
+        if self.next_revision is not None:
+            self.workload.left.append(self.next_revision)
         self.client.close()
 
     def invoke(self, op: Invocation) -> Reply:
         if op.f == "replay":
             return self._replay()
         if op.f == "watch":
-            reply, self.place = self._changes(self._start(op.value))
+            reply, self.next_revision = self._changes(self._start(op.value))
             return reply
         if op.f == "read":
-            at = (self.place or self.workload.newest + 1) - 1
+            at = (self.next_revision or self.workload.newest + 1) - 1
             reply = self.client.invoke(Invocation("read", op.key, at))
             return Reply(reply.result, {**reply.meta, "at": at})
         reply = self.client.invoke(op)
@@ -113,9 +113,9 @@ class Watcher(Client):
         """Return the first revision to watch: `back` revisions before the newest, or where a watcher stopped."""
         if back is not None:
             return max(1, self.workload.newest - back)
-        if self.place is None:
+        if self.next_revision is None:
             return self.workload.left.popleft() if self.workload.left else self.workload.newest + 1
-        return self.place
+        return self.next_revision
 
     def _changes(self, start: int) -> tuple[Reply, int]:
         """Return the changes from revision `start` on, and the revision from which to continue."""
@@ -123,25 +123,29 @@ class Watcher(Client):
         result: Any = reply.result
         shown = [(revision, tuple(item for item in changes if item[0] != READY_KEY)) for revision, changes in result]
         last = max((revision for revision, _ in shown), default=0)
-        place: Any = max(start, last + 1, reply.meta.get("next", 0))  # type: ignore[type-var]
+        next_revision: Any = max(start, last + 1, reply.meta.get("next", 0))  # type: ignore[type-var]
         self._note_revision(last)
-        return Reply(tuple(item for item in shown if item[1]), {"from": start, **reply.meta, "next": place}), place
+        return Reply(
+            tuple(item for item in shown if item[1]), {"from": start, **reply.meta, "next": next_revision}
+        ), next_revision
 
     def _replay(self) -> Reply:
         """Return every change, from the oldest that the system still has to the newest known one."""
-        newest, place, shown, start = self.workload.newest, 1, list[Any](), 1
+        newest, next_revision, shown, start = self.workload.newest, 1, list[Any](), 1
         deadline = time.monotonic() + self.timeout_s
-        while place <= newest:
+        while next_revision <= newest:
             if time.monotonic() > deadline:
-                raise TimeoutError(f"the watch ended at revision {place - 1}, but revision {newest} was acknowledged")
-            reply, next_place = self._changes(place)
+                raise TimeoutError(
+                    f"the watch ended at revision {next_revision - 1}, but revision {newest} was acknowledged"
+                )
+            reply, following = self._changes(next_revision)
             began: Any = reply.meta["from"]
-            if began > place:  # the system has compacted the revisions before
+            if began > next_revision:  # the system has compacted the revisions before
                 shown, start = [], began
             result: Any = reply.result
             shown += result
-            place = next_place
-        return Reply(tuple(shown), {"from": start, "next": place})
+            next_revision = following
+        return Reply(tuple(shown), {"from": start, "next": next_revision})
 
     def _note_revision(self, revision: Any) -> None:
         self.workload.newest = max(self.workload.newest, revision or 0)

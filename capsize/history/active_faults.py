@@ -1,4 +1,4 @@
-"""The times at which faults were active, and times in words."""
+"""The intervals in which faults were active, and the formatting of their times."""
 
 from __future__ import annotations
 

@@ -83,7 +83,7 @@ class History(Recording, Sequence[Operation]):
 
     @cached_property
     def asked(self) -> frozenset[str]:
-        """The f words that some operation has; `words` may have more."""
+        """The names of the operations that occur; `words` may have more."""
         return frozenset(self.words[code] for code in np.flatnonzero(np.bincount(self.columns.f)).tolist())
 
     @cached_property
@@ -129,7 +129,7 @@ class History(Recording, Sequence[Operation]):
 
     def has_f(self, words: Collection[str]) -> npt.NDArray[np.bool_]:
         """Return the mask of the operations whose f is one of `words`."""
-        return np.array([word in words for word in self.words], dtype=bool)[self.columns.f]
+        return np.array([f in words for f in self.words], dtype=bool)[self.columns.f]
 
     def split(self) -> tuple[tuple[Value, Ints], ...]:
         """Return (key, its rows) for each key, in the order of first appearance. O(n), then cached."""

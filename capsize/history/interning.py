@@ -18,7 +18,7 @@ from capsize.history.operation import Unordered, Value
 
 NONE = 0
 """The code of None in every table."""
-DEPTH_MAX = 64
+MAX_DEPTH = 64
 _PLAIN = frozenset({int, str, type(None)})
 """Types whose values Python's own equality distinguishes."""
 
@@ -136,8 +136,8 @@ class ValueTable:
 
     def _array(self, items: Sequence[Any], level: int) -> int:
         """Return the code of an array that stands in `level` - 1 others."""
-        if level > DEPTH_MAX:
-            raise TypeError(f"an array nested deeper than {DEPTH_MAX} is no operation value")
+        if level > MAX_DEPTH:
+            raise TypeError(f"an array nested deeper than {MAX_DEPTH} is no operation value")
         known: dict[Any, Any] = self._codes
         codes: tuple[Any, ...]
         if len(items) == 2:  # the argument of each compare-and-set: worth a way without loops

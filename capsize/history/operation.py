@@ -18,7 +18,7 @@ Outcome = Literal["ok", "fail", "info"]
 EventType = Literal["invoke", "ok", "fail", "info"]
 OUTCOMES: tuple[Outcome, ...] = ("ok", "fail", "info")
 OK, FAIL, INFO = 0, 1, 2
-"""The outcomes in the columns of a history: their places in `OUTCOMES`."""
+"""The outcomes in the columns of a history: their indexes in `OUTCOMES`."""
 OUTCOME_CODES: dict[str, int] = {"ok": OK, "fail": FAIL, "info": INFO}
 NEMESIS = "nemesis"
 """The process name of fault events."""

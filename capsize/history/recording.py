@@ -66,7 +66,7 @@ class Recording:
     """The fields of a `History`.
 
     columns     numpy columns, one row per operation
-    words       the f words that `columns.f` points into
+    words       the names of operations that `columns.f` points into
     nodes       the node names that `columns.node` points into
     table       the values that `columns.key`, `.value` and `.result` point into; code 0 is None
     extras      the errors and the meta data, by row
@@ -87,7 +87,7 @@ class Recording:
     unordered_line  the first line on which a read was answered with a set or an object; 0 without one
     lines, clients  for tables: the line of each operation, and the clients of processes with another name
     assumed_unit    for tables: the unit of times that name none, as "ms"
-    options     the command-line words that the file was read with, as `--field key=reg`
+    options     the command-line arguments that the file was read with, as `--field key=reg`
     sessions_only   only the order within each process is known, not between processes
     """
 

@@ -31,7 +31,7 @@ class Status:
     def of(cls, line: Mapping[str, Any], written_ns: int) -> Status:
         """Return the answer in the value of a `status` line."""
         call_ns, return_ns, last_call_ns, term, seen = (
-            integer(line.get(word)) for word in ("call_ns", "return_ns", "last_call_ns", "term", "seen")
+            integer(line.get(name)) for name in ("call_ns", "return_ns", "last_call_ns", "term", "seen")
         )
         role = line["role"] if isinstance(line.get("role"), str) else None
         return cls(line["node"], call_ns or 0, return_ns or written_ns, last_call_ns or 0, role, term, seen or 1, line)

@@ -73,13 +73,13 @@ def new_folder(store: Path, name: str, seed: int, started: datetime) -> Path:
     """Create a new folder for a run that starts at `started` (UTC), and return it."""
     if name in (LATEST, CAMPAIGNS):
         raise UsageError(f"--name: the store itself has a folder called {name}; choose another name")
-    stamp = started.strftime("%Y%m%dT%H%M%SZ")
+    timestamp = started.strftime("%Y%m%dT%H%M%SZ")
     parent = store / name
     make_store(store)
     with explained(parent, "make the folder"):
         parent.mkdir(parents=True, exist_ok=True)
     for again in range(1, 1000):
-        folder = parent / (f"{stamp}-s{seed}" if again == 1 else f"{stamp}-s{seed}-{again}")
+        folder = parent / (f"{timestamp}-s{seed}" if again == 1 else f"{timestamp}-s{seed}-{again}")
         with explained(folder, "make the folder"):
             try:
                 folder.mkdir()
@@ -131,7 +131,7 @@ def logged_to(folder: Path) -> Generator[None, None, None]:
         handler.close()
 
 
-INPUT_BYTES_MAX = 64 << 20
+MAX_INPUT_BYTES = 64 << 20
 """Limit for a schedule, an adapter or a list of hosts."""
 
 
@@ -139,9 +139,9 @@ def read_given(path: Path, flag: str) -> str:
     """Return the text of the file given with `flag`. Raises UsageError if it is unreadable, no text or too long."""
     try:
         with path.open("rb") as file:
-            data = file.read(INPUT_BYTES_MAX + 1)
-        if len(data) > INPUT_BYTES_MAX:
-            raise UsageError(f"{flag}: {path} is longer than {INPUT_BYTES_MAX >> 20} MB")
+            data = file.read(MAX_INPUT_BYTES + 1)
+        if len(data) > MAX_INPUT_BYTES:
+            raise UsageError(f"{flag}: {path} is longer than {MAX_INPUT_BYTES >> 20} MB")
         marked = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         return data.decode("utf-16" if marked else "utf-8-sig")
     except FileNotFoundError:

@@ -61,9 +61,9 @@ class RecordedFault:
     """The fault as the schedule has it."""
     does: frozenset[str] | None = None
     landed: bool | None = None
-    """Whether a probe has seen the fault; None if none has looked."""
+    """Whether a probe has seen the fault; None if none has run."""
     healed: bool | None = None
-    """Whether a probe has seen its end; None if none has looked."""
+    """Whether a probe has seen its end; None if none has run."""
     recorded: bool = False
     """Another tool's history names the fault; no probe checked it."""
     over_ns: int | None = None
@@ -102,7 +102,7 @@ class RecordedFault:
     def start_ns(self) -> int:
         """When the nemesis began to inject it, or gave it up. The line `inject` is written only when that is done."""
         intent = self.last.get("intend")
-        if intent is None or "armed" in intent.detail:  # at a failpoint it strikes later
+        if intent is None or "armed" in intent.detail:  # at a failpoint it is injected later
             return (self.last.get("inject") or intent or self.lines[0]).time_ns
         return intent.time_ns
 
@@ -128,7 +128,7 @@ class Timeline:
         self.leaders: list[Leader] = []
         self.statuses: list[Status] = []
         self.words: set[str] = set()
-        """The words of all lines, even of those that are skipped."""
+        """The `f` of all lines, even of those that are skipped."""
         self._lines: dict[str, list[Line]] = {}
         self._time_ns = 0
         for event in events:
@@ -173,7 +173,7 @@ class Timeline:
         return [line for line in self.lines("nemesis") if line.value.get("phase") == "error"]
 
     def lines(self, word: str) -> list[Line]:
-        """Return the lines that belong to no fault, by their word: crash, starved, members …"""
+        """Return the lines that belong to no fault, by their `f`: crash, starved, members …"""
         return self._lines.get(word, [])
 
     def began_ns(self, phase: str) -> int | None:

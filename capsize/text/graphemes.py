@@ -62,7 +62,7 @@ def _is_boundary(text: str, at: int) -> bool:
         return True
     after = text[at]
     if _is_flag_letter(after):  # flags are pairs
-        start = next((place for place in range(at, 0, -1) if not _is_flag_letter(text[place - 1])), 0)
+        start = next((index for index in range(at, 0, -1) if not _is_flag_letter(text[index - 1])), 0)
         return (at - start) % 2 == 0
     skin_tone, tag = "\U0001f3fb" <= after <= "\U0001f3ff", "\U000e0020" <= after <= "\U000e007f"
     return not (JOINER in (after, text[at - 1]) or skin_tone or tag or unicodedata.category(after)[0] == "M")

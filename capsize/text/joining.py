@@ -11,4 +11,6 @@ def joined(words: Sequence[str], last: str = "and") -> str:
     >>> joined(["n1", "n2", "n3"]), joined(["n1", "n2"], "or"), joined(["n1"]), joined([])
     ('n1, n2 and n3', 'n1 or n2', 'n1', '')
     """
-    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} {last} {words[-1]}" if words else ""
+    if len(words) < 2:
+        return "".join(words)
+    return f"{', '.join(words[:-1])} {last} {words[-1]}"

@@ -1,8 +1,8 @@
 """Check linearizability, each key with the fastest engine that applies to it.
 
-- `unique-values`: registers and maps whose values each have one writer; linear time (`unique_kernel`)
-- `frontier`: registers and maps with repeated values; first a quick search for one legal order (`depth_first_kernel`),
-  then a search that tracks only the open operations (`frontier_kernel`)
+- `unique-values`: registers and maps whose values each have one writer; linear time (`kernels.unique`)
+- `frontier`: registers and maps with repeated values; first a quick search for one legal order (`kernels.depth_first`),
+  then a search that tracks only the open operations (`kernels.frontier`)
 - `set`, `queue`, `fenced-lock` …: if the answers determine the order of all operations; linear time (`objects`)
 - `general`: any model, in plain Python (`general`)
 
@@ -103,7 +103,7 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
                     "hint": outcome.hint,
                 }
             )
-    figures: dict[str, Any] = {
+    stats: dict[str, Any] = {
         "operations": len(history),
         "keys": len(outcomes),
         "engines": dict(Counter(item.engine for item in outcomes)),
@@ -111,10 +111,10 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
         "bytes": max((item.outcome.bytes for item in outcomes), default=0),
     }
     if unknown:
-        figures["unknown"] = unknown
+        stats["unknown"] = unknown
     if history.backwards:
-        figures["clock_ran_back"] = history.backwards
-    return Verdict(NAME, {Axis.SAFETY: Finding(validity, tuple(because))}, tuple(anomalies), figures)
+        stats["clock_ran_back"] = history.backwards
+    return Verdict(NAME, {Axis.SAFETY: Finding(validity, tuple(because))}, tuple(anomalies), stats)
 
 
 def _index(history: History, row: int) -> int:

@@ -22,9 +22,9 @@ from capsize.history.interning import NONE, ValueTable
 from capsize.history.operation import Value
 
 ROOM_AT_FIRST = 1 << 20
-"""Room for so many prefixes of strings, and as many edges; it grows if they need more."""
+"""Room for this many prefixes of strings, and as many edges; it grows if they need more."""
 BYTES_PER_OPERATION = 8
-"""So many bytes of strings count as one operation in deciding whether compiled code pays."""
+"""This many bytes of strings count as one operation in deciding whether compiled code is worth loading."""
 ROLE = np.array([2, 1, 2, 2, 0], dtype=np.int64)
 """Per kind of operation, what its `a` is: 0 an appended item, 1 a whole value written, 2 a value observed."""
 NO_APPENDS = Appends._make(sealed(np.empty(0, dtype=np.int32)) for _ in Appends._fields)

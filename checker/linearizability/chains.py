@@ -189,10 +189,10 @@ def _rewrite(
     size = lengths[reading]
     begin = np.cumsum(size) - size
     owner = np.repeat(np.arange(len(pair)), size)
-    place = np.arange(len(owner)) - begin[owner]
-    item = flat[starts[reading[owner]] + place]
+    index = np.arange(len(owner)) - begin[owner]
+    item = flat[starts[reading[owner]] + index]
     key = key_of[owner]
-    before = np.where(place > 0, np.append(-1, item[:-1]), -1)[: len(item)]
+    before = np.where(index > 0, np.append(-1, item[:-1]), -1)[: len(item)]
     # The writer of each item of each key.
     wrote = columns.key[changing].astype(np.int64) * (codes + 1) + columns.a[changing]
     order = np.argsort(wrote, kind="stable")
@@ -202,8 +202,8 @@ def _rewrite(
     writer = changing[order[at]] if len(order) else np.zeros(len(at), dtype=np.int64)
     known = (item >= 0) & (wrote[order[at]] == sought) if len(order) else np.zeros(len(at), dtype=bool)
     appended = known & (columns.kind[writer] == APPEND)
-    possible = known & (appended | (place == 0))
-    before = np.where(appended & (place == 0), -2, before)
+    possible = known & (appended | (index == 0))
+    before = np.where(appended & (index == 0), -2, before)
     # An impossible reading becomes a value that no operation wrote.
     hopeless = np.zeros(len(pair), dtype=bool)
     hopeless[owner[~possible]] = True

@@ -1,4 +1,4 @@
-"""The first try at keys with repeated values: search all keys depth first for a legal order (`depth_first_kernel`)."""
+"""The first try at keys with repeated values: search all keys depth first for a legal order (`kernels.depth_first`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from capsize.checker.linearizability.kernels import depth_first as kernel
 from capsize.checker.linearizability.key_columns import Ints, Mask, Slots
 
 COMPILE_FROM = 2_000
-PATIENCE = 2_000
+MAX_STALL_STEPS = 2_000
 """Steps without progress after which the search backtracks a long way; the number doubles each time."""
 ATTEMPTS = 8
 """How often it may backtrack a long way without progress."""
@@ -25,7 +25,7 @@ THRIFT_OF_REGISTERS = (0, 30)
 Keys with such operations are tried with one value after the other."""
 THREADS_FROM = 100_000
 """From this many operations on, keys are tried on all cores in parallel."""
-FAILED_PLACES = 1 << 14
+FAILED_SLOTS = 1 << 14
 """The size of the hash table of failed choices."""
 
 
@@ -47,9 +47,9 @@ def find_orders(automaton: Automaton, wanted: Mask, *, steps: int = 1 << 62, com
     pending = np.zeros(len(wanted), dtype=bool)
     pending[columns.key[columns.ret < 0]] = True
     thrifts, effort = (THRIFT, EFFORT) if strings else (THRIFT_OF_REGISTERS, EFFORT // 2)
-    patience, effort = (PATIENCE, effort) if compiled else (PATIENCE // 4, effort // 4)
+    stall_steps, effort = (MAX_STALL_STEPS, effort) if compiled else (MAX_STALL_STEPS // 4, effort // 4)
     for thrift in thrifts if compiled else thrifts[:1]:
-        limits = kernel.Limits(patience, ATTEMPTS, effort, thrift, steps - int(spent.max(initial=0)))
+        limits = kernel.Limits(stall_steps, ATTEMPTS, effort, thrift, steps - int(spent.max(initial=0)))
         tries = _on_all_cores(automaton, wanted, limits, compiled)
         for tried in tries:
             found |= tried.found
@@ -126,6 +126,6 @@ def _find(
         automaton.appends,
         pending,
         choices,
-        kernel.Failed(room(FAILED_PLACES, np.int64), room(FAILED_PLACES, np.int64)),
+        kernel.Failed(room(FAILED_SLOTS, np.int64), room(FAILED_SLOTS, np.int64)),
     )
     return FirstTry(found != 0, spent, used)

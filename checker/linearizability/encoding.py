@@ -29,8 +29,8 @@ def encode(history: History, initial: Value) -> tuple[KeyColumns, Mask] | None:
     if not count:
         return None
     compiled = worth_compiling(kernel.ENCODE_ROWS, count, COMPILE_FROM)
-    kinds = np.array([KINDS.get(word, -1) for word in history.words], dtype=np.int8)
-    deletes = np.array([word == "delete" for word in history.words], dtype=np.int8)
+    kinds = np.array([KINDS.get(f, -1) for f in history.words], dtype=np.int8)
+    deletes = np.array([f == "delete" for f in history.words], dtype=np.int8)
     false, true = table.find(False), table.find(True)
     pairs = table.pairs().reshape(-1) if CAS in kinds else np.full(1, -1, dtype=np.int32)
     number = np.zeros(int(columns.key.max()) + 1, dtype=np.int32)

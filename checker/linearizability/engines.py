@@ -57,7 +57,7 @@ def check_keys(
     encoded = None
     if type(model) in REGISTERS:
         encoded = encode(history, model.init())
-        slow = _with_foreign_words(history) if encoded is None else np.zeros(0, dtype=bool)
+        slow = _with_unknown_operations(history) if encoded is None else np.zeros(0, dtype=bool)
         if bool(slow.any()) and not bool(slow.all()):  # a counter in a map must not slow down the other keys
             return [
                 outcome
@@ -66,12 +66,12 @@ def check_keys(
             ]
     if encoded is None:
         return check_apart(list(model.partition(history)), model, budget, progress)
-    return _Keys(history, model, *encoded).judge(budget, progress or (lambda done, total: None))
+    return _Keys(history, model, *encoded).decide(budget, progress or (lambda done, total: None))
 
 
-def _with_foreign_words(history: History) -> Mask:
+def _with_unknown_operations(history: History) -> Mask:
     """Return the mask of operations on keys with an operation type that the fast engines do not know."""
-    known = np.array([word in KINDS for word in history.words], dtype=bool)
+    known = np.array([f in KINDS for f in history.words], dtype=bool)
     keys = history.columns.key
     return np.isin(keys, keys[~known[history.columns.f]])
 
@@ -81,7 +81,7 @@ class _Keys:
 
     appends     the mask of the keys with an append
     in_slots    the operations that the linear engine has seen
-    settled     for the keys that it could not place, a stricter history that is quicker to search (`_settled`)
+    settled     for the keys that it could not order, a stricter history that is quicker to search (`_settled`)
     """
 
     def __init__(self, history: History, model: Model[Any], columns: KeyColumns, appends: Mask) -> None:
@@ -90,7 +90,7 @@ class _Keys:
         self.unplaced = np.zeros(len(appends), dtype=bool)
         self.outcomes: dict[int, KeyOutcome] = {}
 
-    def judge(self, budget: Budget, progress: Callable[[int, int], None]) -> list[KeyOutcome]:
+    def decide(self, budget: Budget, progress: Callable[[int, int], None]) -> list[KeyOutcome]:
         """Return the outcome of every key."""
         total = len(self.columns.keys)
         self._check_unique()

@@ -1,4 +1,4 @@
-"""Check one key with repeated values by a frontier of configurations (see `frontier_kernel`)."""
+"""Check one key with repeated values by a frontier of configurations (see `kernels.frontier`)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ COMPILE_FROM = 2_000
 UNCOMPILED_STEPS = 20_000
 """Steps in plain Python after which a hard key starts again with compiled code."""
 COMPILING_TAKES = 10
-"""So many times more steps are worth it if the compiled code is not stored yet."""
+"""The factor by which plain Python gets more steps if the compiled code is not stored yet."""
 RELAXED_STEPS = 128
 """Steps per event for a relaxed run: it either ends soon or proves nothing."""
 
@@ -70,7 +70,7 @@ NARROW_STEPS, WIDE_STEPS = 64, 256
 CHECKPOINT_EVENTS = 64
 CHECKPOINTS_KEPT = 256
 ROOM_AT_FIRST = 1 << 9
-"""Room for so many configurations of a search that keeps all; it grows as far as the budget allows."""
+"""Room for this many configurations of a search that keeps all; it grows as far as the budget allows."""
 
 
 def check_frontier(
@@ -83,16 +83,16 @@ def check_frontier(
     if compiled is None:
         compiled = worth_compiling(kernel.ADVANCE, len(automaton.columns), COMPILE_FROM)
     if compiled or not compilation_allowed():
-        return Frontier(automaton, budget, compiled=compiled).judge(legal_only)
-    for patience in (UNCOMPILED_STEPS, UNCOMPILED_STEPS * COMPILING_TAKES):
-        limited = replace(budget, steps=min(budget.steps_or_all, patience))
-        outcome = Frontier(automaton, limited, compiled=False).judge(legal_only)
+        return Frontier(automaton, budget, compiled=compiled).decide(legal_only)
+    for max_steps in (UNCOMPILED_STEPS, UNCOMPILED_STEPS * COMPILING_TAKES):
+        limited = replace(budget, steps=min(budget.steps_or_all, max_steps))
+        outcome = Frontier(automaton, limited, compiled=False).decide(legal_only)
         if not _lacked_steps(outcome):
             return outcome
         if kernel.ADVANCE.is_stored:  # asked only now, because it takes longer than most searches
             break
     # Too hard for plain Python: start again with compiled code. Beams that came to a dead end would do so again.
-    return Frontier(automaton, budget, compiled=True).judge(legal_only)
+    return Frontier(automaton, budget, compiled=True).decide(legal_only)
 
 
 def _lacked_steps(outcome: Outcome) -> bool:
@@ -132,7 +132,7 @@ class Frontier:
         self.width = kernel.DONE + 2 * self.words + len(of_class)
         self.row_bytes = self.width * 8 * 3 + 60
 
-    def judge(self, legal_only: bool) -> Outcome:
+    def decide(self, legal_only: bool) -> Outcome:
         """Run a bounded relaxed search, then the beams, then the exact search, until one gives an answer."""
         whole = self.budget.steps_or_all
 
@@ -241,7 +241,7 @@ class Walk:
             tried=np.zeros(2 * len(run.groups.kind), dtype=np.int64),
             aimed=np.zeros(columns.slots, dtype=np.int64),
             bucket=np.zeros(columns.slots + 1, dtype=np.int32),
-            bucket_stamp=np.zeros(columns.slots, dtype=np.int64),
+            bucket_epoch=np.zeros(columns.slots, dtype=np.int64),
             link=None,
             gone=None,
         )
@@ -322,9 +322,9 @@ class Walk:
         width, kept = self.run.width, self.configurations().reshape(-1)
 
         def row_set(rows: int, spare: int) -> kernel.RowSet:
-            places = 1 << (2 * rows).bit_length()
-            table, stamps = np.zeros(places, dtype=np.int32), np.zeros(places, dtype=np.int64)
-            return kernel.RowSet(np.zeros((rows + spare) * width, dtype=np.int64), table, stamps)
+            capacity = 1 << (2 * rows).bit_length()
+            table, epochs = np.zeros(capacity, dtype=np.int32), np.zeros(capacity, dtype=np.int64)
+            return kernel.RowSet(np.zeros((rows + spare) * width, dtype=np.int64), table, epochs)
 
         self.room, self.bytes = room, max(self.bytes, self.run.row_bytes * room)
         self.frontier = np.zeros((room + 1) * width, dtype=np.int64)

@@ -72,14 +72,14 @@ class _Frontier:
         self.forgot = False
         self.rows: list[int] = []
         self.operations: list[Operation] = []
-        place: dict[int, int] = {}
+        position: dict[int, int] = {}
         for number, (row, op) in enumerate(zip(history.columns.row, history, strict=True)):
             if op.outcome != "fail" and not (op.ret is None and model.observes(op)):
-                place[number] = len(self.rows)
+                position[number] = len(self.rows)
                 self.rows.append(int(row))
                 self.operations.append(op)
         ordered = own_order(history.columns) if history.tied else {}
-        self.before = {place[later]: place[earlier] for later, earlier in ordered.items() if later in place}
+        self.before = {position[later]: position[earlier] for later, earlier in ordered.items() if later in position}
         bound = {*self.before, *self.before.values()}  # operations with a fixed order are equal to no other
         self.kinds = [index if index in bound else self._kind(index) for index in range(len(self.operations))]
         self.observing = [model.observes(op) for op in self.operations]

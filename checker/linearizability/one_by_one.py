@@ -20,7 +20,7 @@ REGISTERS: tuple[type[Model[Any]], ...] = (Register, CasRegister, KeyValue)
 HARD_KEYS = 4
 """Up to this many keys may each use the whole default budget; more keys share that total."""
 
-STEPS_AT_LEAST = 50_000
+MIN_STEPS = 50_000
 """Steps that the general engine may always spend on a key, whatever the others cost: about a second."""
 
 GENERAL = "general"
@@ -62,9 +62,9 @@ def check_apart(
             if budget.steps == STEPS_DEFAULT:
                 # With the default budget, many hard keys cost little more than a few.
                 left = HARD_KEYS * STEPS_DEFAULT_IN_PYTHON - spent
-                each = replace(budget, steps=min(STEPS_DEFAULT_IN_PYTHON, max(left, STEPS_AT_LEAST)))
+                each = replace(budget, steps=min(STEPS_DEFAULT_IN_PYTHON, max(left, MIN_STEPS)))
                 if type(fitting) is Counter:  # each step takes long if many additions timed out
-                    each = replace(budget, steps=STEPS_AT_LEAST)
+                    each = replace(budget, steps=MIN_STEPS)
             outcome = decide_general(part, fitting, each)
             spent += outcome.steps
             done.append(KeyOutcome(key, GENERAL, outcome))

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 LAST_SHOWN = 8
-"""So many configurations explain a "no-configuration"."""
+"""This many configurations explain a "no-configuration"."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Check keys whose values each have one writer, in linear time (see `unique_kernel`)."""
+"""Check keys whose values each have one writer, in linear time (see `kernels.unique`)."""
 
 from __future__ import annotations
 

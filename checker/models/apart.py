@@ -1,4 +1,4 @@
-"""Keep states apart that Python considers equal, such as 1 and `True`.
+"""Distinguish states that Python considers equal, such as 1 and `True`.
 
 Engines store states in sets. If a history holds both a boolean and the number that equals it in Python, they use this
 model: the original one with its states boxed.

@@ -20,8 +20,8 @@ class Container(Model[S]):
 
     def refuse_unanswered(self, history: History) -> None:
         """Raise UsageError for a read whose answer is not a list."""
-        for word in ("read", "get"):
-            refuse_others(history, word, (tuple,), "a list of all elements")
+        for f in ("read", "get"):
+            refuse_others(history, f, (tuple,), "a list of all elements")
 
 
 class Set(Container[frozenset[Hashable]]):

@@ -140,14 +140,14 @@ def _commit(state: Contents, conditions: Any, then: Any, otherwise: Any) -> tupl
     holds = all(_holds(state.entries.get(key), revision, version) for key, revision, version in conditions)
     changes: dict[str, Entry | None] = {}
     answers: list[Any] = []
-    for word, *rest in then if holds else otherwise:
-        if word == "range":  # a transaction sees what it wrote itself
+    for f, *rest in then if holds else otherwise:
+        if f == "range":  # a transaction sees what it wrote itself
             seen = state.after(changes) if changes else state
             answers.append(_range(seen, *rest))
             continue
         key = rest[0]
         entry = changes[key] if key in changes else state.entries.get(key)
-        if word == "put":
+        if f == "put":
             changes[key] = (rest[1], state.revision + 1, 1 if entry is None else entry[2] + 1, rest[2])
             answers.append(None)
         else:
@@ -206,7 +206,7 @@ def _condition(revision: int, version: int) -> str:
 
 
 def _done(done: Any) -> str:
-    word, *rest = done
+    f, *rest = done
     return {"put": lambda: f"put {rest[0]}={rest[1]}", "delete": lambda: f"delete {rest[0]}"}.get(
-        word, lambda: f"range {_span(rest[0], rest[1])}"
+        f, lambda: f"range {_span(rest[0], rest[1])}"
     )()

@@ -25,15 +25,15 @@ class KeyValue(Register):
         super().refuse_unanswered(history)
         if not any(issubclass(kind, tuple) for kind in set(map(type, history.table))):
             return  # no answer is an array; this test is much faster than the lists below
-        stored = [value for word in ("put", "write", "append") for value in history.arguments(word)]
+        stored = [value for f in ("put", "write", "append") for value in history.arguments(f)]
         stored += [value for pair in history.arguments("cas") if isinstance(pair, tuple) for value in pair]
         items = [item for item in history.arguments("append") if not isinstance(item, str | tuple | None)]
         if not items or any(isinstance(value, tuple) for value in stored):
             return
-        for word in ("get", "read"):
-            for answer in history.answers(word):
+        for f in ("get", "read"):
+            for answer in history.answers(f):
                 if isinstance(answer, tuple):
-                    problem = f"a {word} was answered {plain(answer)}, and {plain(items[0])} was appended"
+                    problem = f"a {f} was answered {plain(answer)}, and {plain(items[0])} was appended"
                     raise UsageError(
                         f"{history.source or 'the history'}: {problem}; expected arrays as appended values, such as "
                         f"{plain((items[0],))}"

@@ -95,16 +95,16 @@ class MultiRegister(Whole[tuple[tuple[Value, Value], ...]]):
             asked = ((op.f, op.key, op.value),)
             got = ((op.f, op.key, op.result),) if answered(op) else None
         if not isinstance(asked, tuple) or (answered(op) and (not isinstance(got, tuple) or len(got) != len(asked))):
-            return Inconsistent(f"{op.f} needs a list of (word, key, value) and an answer of the same length")
+            return Inconsistent(f"{op.f} needs a list of (f, key, value) and an answer of the same length")
         registers = {typed(key): (key, value) for key, value in state}
         for number, part in enumerate(asked):
             if not _is_part(part):
-                return Inconsistent(f"{plain(part)} is not a (word, key, value)")
-            word, key, value = part
-            if word == "write":
+                return Inconsistent(f"{plain(part)} is not an (f, key, value)")
+            f, key, value = part
+            if f == "write":
                 registers[typed(key)] = key, value
-            elif word != "read":
-                return Inconsistent(f"a multi-register has no operation {plain(word)!r}")
+            elif f != "read":
+                return Inconsistent(f"a multi-register has no operation {plain(f)!r}")
             elif isinstance(got, tuple):
                 seen = got[number]
                 value = seen[2] if _is_part(seen) else None
@@ -126,15 +126,15 @@ class MultiRegister(Whole[tuple[tuple[Value, Value], ...]]):
         for value in history.arguments("txn"):
             for part in value if isinstance(value, tuple) else (value,):
                 if not _is_part(part):
-                    raise UsageError(f"{where}: txn {plain(value)}; expected an array of [word, key, value]")
-                word = plain(part[0])
-                if word in ("append", "r", "w"):
+                    raise UsageError(f"{where}: txn {plain(value)}; expected an array of [f, key, value]")
+                f = plain(part[0])
+                if f in ("append", "r", "w"):
                     raise UsageError(
-                        f"{where}: a multi-register knows read and write; transactions of {word} are judged by an "
+                        f"{where}: a multi-register knows read and write; transactions of {f} are checked by an "
                         "isolation level: use --level strict-serializable"
                     )
-                if word not in ("read", "write"):
-                    raise self.unknown(history, [word])
+                if f not in ("read", "write"):
+                    raise self.unknown(history, [f])
 
 
 def _is_part(part: Value) -> TypeGuard[tuple[Value, Value, Value]]:

@@ -1,8 +1,7 @@
 """Check sequential consistency of registers: one order of all operations that keeps each client's own order.
 
 Unlike linearizability it ignores real time between clients, and it is not local: keys that are each consistent may
-contradict each other together. Deciding it is NP-complete even with
-unique values. The stages, cheapest first:
+contradict each other together. Deciding it is NP-complete even with unique values. The stages, cheapest first:
 
 1. A linearizable history is sequentially consistent.
 2. `search`, briefly: in most valid histories only the reads lag behind real time.
@@ -21,7 +20,7 @@ from capsize.checker.budget import STEPS_DEFAULT, Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import CasRegister, KeyValue, Model, Register
-from capsize.checker.sequential.accesses import WORDS, Accesses, OutOfBudget, Steps
+from capsize.checker.sequential.accesses import OPERATIONS, Accesses, OutOfBudget, Steps
 from capsize.checker.sequential.explanation import cycle_anomaly, search_anomaly, unwritten_anomaly
 from capsize.checker.sequential.precedence import Precedence
 from capsize.checker.sequential.search import find_order
@@ -37,7 +36,7 @@ STEPS_BY_DEFAULT = 10_000_000
 """The default budget for all keys together: about half a minute."""
 STEPS_IF_LINEARIZABLE = 1_000_000
 BRIEF_STEPS_EACH = 20
-"""The first search may take so many steps for each operation."""
+"""The first search may take this many steps for each operation."""
 
 
 def check_sequential(history: History, *, initial: Value = None, budget: Budget | None = None) -> Verdict:
@@ -47,17 +46,18 @@ def check_sequential(history: History, *, initial: Value = None, budget: Budget 
     The budget is for all keys together; if it runs out, the verdict is "unknown".
     Raises UsageError for other operations than those of registers.
     """
-    if unknown := history.asked - WORDS:
+    if unknown := history.asked - OPERATIONS:
         raise UsageError(
-            f"{history.source or 'the history'}: --level {NAME} judges registers ({', '.join(sorted(WORDS))}), but the "
+            f"{history.source or 'the history'}: --level {NAME} checks registers "
+            f"({', '.join(sorted(OPERATIONS))}), but the "
             f"history has {', '.join(sorted(unknown))}"
         )
     model, budget = KeyValue(initial), budget or Budget()
     model.refuse_unanswered(history)
     steps = Steps(STEPS_BY_DEFAULT if budget.steps == STEPS_DEFAULT else budget.steps_or_all, budget.bytes_or_all)
-    figures: dict[str, Any] = {"operations": len(history), "keys": len(history.keys())}
+    stats: dict[str, Any] = {"operations": len(history), "keys": len(history.keys())}
     if _is_linearizable(history, model, budget):
-        return safety_verdict(NAME, [], figures | {"engines": {"linearizable": 1}})
+        return safety_verdict(NAME, [], stats | {"engines": {"linearizable": 1}})
     try:
         engine, anomaly = _decide(history, initial, steps)
     except OutOfBudget as out:
@@ -65,11 +65,9 @@ def check_sequential(history: History, *, initial: Value = None, budget: Budget 
             f"the budget of {out} ran out before an order of all operations was found or refuted; try a larger "
             "--budget, or write each value only once"
         )
-        figures |= {"steps": steps.used, "unknown": [{"what": str(out)}]}
-        return Verdict(NAME, {Axis.SAFETY: Finding("unknown", (reason,))}, (), figures)
-    verdict = safety_verdict(
-        NAME, [anomaly] if anomaly else [], figures | {"engines": {engine: 1}, "steps": steps.used}
-    )
+        stats |= {"steps": steps.used, "unknown": [{"what": str(out)}]}
+        return Verdict(NAME, {Axis.SAFETY: Finding("unknown", (reason,))}, (), stats)
+    verdict = safety_verdict(NAME, [anomaly] if anomaly else [], stats | {"engines": {engine: 1}, "steps": steps.used})
     if anomaly is None and len(set(history.columns.process.tolist())) == len(history):
         reason = "no client has two operations, one after the other, so almost any answer is allowed"
         return replace(verdict, axes={**verdict.axes, Axis.COVERAGE: Finding("unknown", (reason,))})

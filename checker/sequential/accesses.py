@@ -12,7 +12,7 @@ from capsize.history.interning import NONE
 from capsize.history.operation import FAIL, OK, Value
 
 READS = frozenset({"read", "get"})
-WORDS = READS | {"write", "put", "cas", "delete"}
+OPERATIONS = READS | {"write", "put", "cas", "delete"}
 NO = -1
 """In place of a value that an operation does not need, or does not write."""
 NEVER = 1 << 62
@@ -45,7 +45,7 @@ class Steps:
 
     @contextmanager
     def at_most(self, steps: int) -> Generator[None, None, None]:
-        """Allow only so many more steps in this block."""
+        """Allow only this many more steps in this block."""
         limit, self.limit = self.limit, min(self.limit, self.used + steps)
         try:
             yield

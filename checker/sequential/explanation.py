@@ -13,16 +13,16 @@ from capsize.history.columns import History
 from capsize.history.verdict import Anomaly
 
 NAME = "not-sequential"
-SENTENCES_MAX = 24
+MAX_SENTENCES = 24
 SHRINKING_STEPS = 2_000_000
-LISTED_MAX = 12
+MAX_LISTED = 12
 
 
 def unwritten_anomaly(history: History, accesses: Accesses, number: int) -> Anomaly:
     """Return the anomaly of an operation that saw a value which no operation that may have happened wrote."""
     access = accesses.all[number]
     op, value = history[access.row], history.table[access.needs]
-    seen = f"Client {_told(history, access.row)}"
+    seen = f"Client {_describe(history, access.row)}"
     for row in range(len(history)):
         other = history[row] if history.columns.key[row] == access.key else None
         if other is not None and other.f not in READS and other.f != "delete":
@@ -50,20 +50,20 @@ def cycle_anomaly(history: History, precedence: Precedence, cycle: Sequence[Edge
     numbers = {number for edge in edges for number in (edge.first, edge.second, edge.via)} - {INITIAL}
     for number in list(numbers):
         while (reader := precedence.seen_by.get(number)) is not None:
-            told = _told(history, rows[reader])
-            reasons.append(f"#{_row(history, rows[number])} got no answer, but it happened: {told}.")
+            description = _describe(history, rows[reader])
+            reasons.append(f"#{_row(history, rows[number])} got no answer, but it happened: {description}.")
             numbers.add(number := reader)
     numbers |= {precedence.sources.get(number, INITIAL) for number in numbers} - {INITIAL}
     reasons = list(dict.fromkeys(reasons))
-    if len(reasons) > SENTENCES_MAX:
-        reasons[SENTENCES_MAX:] = [f"{len(reasons) - SENTENCES_MAX} more steps of this kind complete the proof."]
+    if len(reasons) > MAX_SENTENCES:
+        reasons[MAX_SENTENCES:] = [f"{len(reasons) - MAX_SENTENCES} more steps of this kind complete the proof."]
     return _anomaly(history, [head, *reasons], (rows[number] for number in numbers), "cycle")
 
 
 def _reason(history: History, rows: Sequence[int], edge: Edge, premise: Sequence[Edge]) -> str:
     """Return why the first operation of an edge precedes the second."""
     first, second, via = (f"#{_row(history, rows[number])}" for number in (edge.first, edge.second, edge.via))
-    one, other = _told(history, rows[edge.first]), _told(history, rows[edge.second])
+    one, other = _describe(history, rows[edge.first]), _describe(history, rows[edge.second])
     chain = " → ".join(
         f"#{_row(history, rows[number])}"
         for number in [*(each.first for each in premise), *(each.second for each in premise[-1:])]
@@ -88,7 +88,7 @@ def search_anomaly(history: History, accesses: Accesses, steps: Steps) -> Anomal
     because = [
         f"No single order of {len(few.all):,} operations keeps each client's own order and explains all answers."
     ]
-    if len(few.all) <= LISTED_MAX * 2:
+    if len(few.all) <= MAX_LISTED * 2:
         for program in few.programs:
             rows = [few.all[number].row for number in program]
             because.append(f"p{history[rows[0]].process} {', then '.join(_deed(history, row) for row in rows)}.")
@@ -141,7 +141,7 @@ def _dead_end(history: History, accesses: Accesses, order: Sequence[int]) -> lis
         waiting = next((accesses.all[number] for number in program if number not in order), None)
         if waiting is not None and waiting.certain:
             held = plain(history.table[writes[waiting.key]]) if waiting.key in writes else "the initial one"
-            sentences.append(f"{_told(history, waiting.row)}, which cannot come next: the value is {held}.")
+            sentences.append(f"{_describe(history, waiting.row)}, which cannot come next: the value is {held}.")
     return sentences
 
 
@@ -155,7 +155,7 @@ def _row(history: History, index: int) -> int:
     return int(history.columns.row[index])
 
 
-def _told(history: History, index: int) -> str:
+def _describe(history: History, index: int) -> str:
     return f"p{history.columns.process[index]} {_deed(history, index)}"
 
 

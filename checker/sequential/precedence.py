@@ -62,16 +62,16 @@ class Precedence:
             [each for each in program if accesses.all[each].certain or each in self.seen_by]
             for program in accesses.programs
         ]
-        self._place = {
+        self._position = {
             number: (program, at) for program, numbers in enumerate(happened) for at, number in enumerate(numbers)
         }
         self._programs = happened
-        self.edges: dict[int, list[Edge]] = {number: [] for number in self._place}
-        self.before: dict[int, list[int]] = {number: [] for number in self._place}
+        self.edges: dict[int, list[Edge]] = {number: [] for number in self._position}
+        self.before: dict[int, list[int]] = {number: [] for number in self._position}
         self._writes: dict[int, dict[int, list[int]]] = {}
-        """Key -> program -> the places of its writes to that key."""
+        """Key -> program -> the positions of its writes to that key."""
         self._readers: dict[int, list[int]] = {}
-        for number, (program, at) in self._place.items():
+        for number, (program, at) in self._position.items():
             if at:
                 self._add(Edge(happened[program][at - 1], number, "program"))
             if accesses.all[number].writes != NO:
@@ -81,9 +81,9 @@ class Precedence:
                 self._add(Edge(source, read, "reads"))
                 self._readers.setdefault(source, []).append(read)
                 continue
-            for program, places in self._writes.get(accesses.all[read].key, {}).items():
+            for program, positions in self._writes.get(accesses.all[read].key, {}).items():
                 steps.take(1)
-                if (write := happened[program][places[0]]) != read:
+                if (write := happened[program][positions[0]]) != read:
                     self._add(Edge(read, write, "overwritten"))
 
     def _find_sources(self) -> None:
@@ -109,8 +109,8 @@ class Precedence:
         round = 0
         while True:
             order = self._sorted()
-            if len(order) < len(self._place):
-                return self._cycle(set(self._place) - set(order))
+            if len(order) < len(self._position):
+                return self._cycle(set(self._position) - set(order))
             round += 1
             derived = {(edge.first, edge.second): edge for edge in self._derived(self._clocks(order), round)}
             if not derived:
@@ -140,7 +140,7 @@ class Precedence:
             own = clocks[number]
             for other in self.before[number]:
                 np.maximum(own, clocks[other], out=own)
-            program, at = self._place[number]
+            program, at = self._position[number]
             own[program] = at + 1
         return clocks
 
@@ -148,10 +148,10 @@ class Precedence:
         """Yield the edges that the rules force, and that the clocks do not show yet."""
 
         def is_new(first: int, second: int) -> bool:
-            program, at = self._place[first]
+            program, at = self._position[first]
             return bool(clocks.item(second, program) <= at)
 
-        for number in self._place:
+        for number in self._position:
             source, writes = self.sources.get(number, INITIAL), self.accesses.all[number].writes != NO
             for write in self._latest_writes(number, clocks) if writes or source != INITIAL else ():
                 if source != INITIAL and is_new(write, source):
@@ -164,10 +164,10 @@ class Precedence:
         """Yield each program's last other write to the key of an operation that precedes it."""
         programs = self._writes.get(self.accesses.all[number].key, {})
         self.steps.take(1 + len(programs) // 2)
-        clock, (own, place) = clocks[number].tolist(), self._place[number]
-        for program, places in programs.items():
-            if earlier := bisect_left(places, place if program == own else clock[program]):
-                yield self._programs[program][places[earlier - 1]]
+        clock, (own, position) = clocks[number].tolist(), self._position[number]
+        for program, positions in programs.items():
+            if earlier := bisect_left(positions, position if program == own else clock[program]):
+                yield self._programs[program][positions[earlier - 1]]
 
     def _cycle(self, left: set[int]) -> list[Edge]:
         """Return a short cycle among operations that each have a predecessor in `left`."""

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from capsize.checker.sequential.accesses import NEVER, NO, Accesses, Steps
 
 STATE_BYTES = 150
-"""A remembered state takes so many bytes, and 8 for each process and key."""
+"""A remembered state takes this many bytes, and 8 for each process and key."""
 
 
 @dataclass(frozen=True, slots=True)

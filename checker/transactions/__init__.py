@@ -46,7 +46,7 @@ def check_transactions(history: History, level: Level | None = None) -> Verdict:
     table = transactions_of(history)
     decided = Isolation(table, level or STRICT)
     strongest = [str(each) for each in LEVELS if decided.holds[each] and not _implied_by_another(each, decided)]
-    figures: dict[str, Any] = {
+    stats: dict[str, Any] = {
         "transactions": table.count,
         "micro_operations": len(table.key),
         "keys": len(table.keys),
@@ -74,7 +74,7 @@ def check_transactions(history: History, level: Level | None = None) -> Verdict:
     anomalies = (*_answered_otherwise(history, table), *_anomalies(history, decided, level))
     if finding.valid is False and anomalies:
         finding = Finding(False, (f"{anomalies[0].name}: {anomalies[0].because[0]}", *finding.because))
-    return Verdict(NAME, {Axis.SAFETY: finding}, anomalies, figures)
+    return Verdict(NAME, {Axis.SAFETY: finding}, anomalies, stats)
 
 
 def _why_open(decided: Isolation, level: Level) -> str:
@@ -103,7 +103,7 @@ class TransactionChecker:
     name: str = NAME
 
     def check(self, history: History, budget: Budget) -> Verdict:
-        """Judge `history`; see `check_transactions`."""
+        """Check `history`; see `check_transactions`."""
         del budget  # linear: nothing to spend
         return check_transactions(history, self.level)
 
@@ -129,10 +129,10 @@ def _anomalies(history: History, decided: Isolation, level: Level | None) -> lis
     weakest = [each for each in broken if all(decided.holds[below] is not False for below in each.weaker())]
     names = {each.name for each in broken}
     found = [
-        explainer.of_contradiction(name, place, other)
-        for name, places in decided.contradictions.items()
+        explainer.of_contradiction(name, position, other)
+        for name, positions in decided.contradictions.items()
         if names.intersection(REFUTED_BY[name]) and name != LOST_UPDATE
-        for place, other in places[:MAX_EACH]
+        for position, other in positions[:MAX_EACH]
     ]
     cycles = _cycles(explainer, decided, weakest)
     if list(cycles) == [NO_ORDER]:  # a cycle that refutes a stronger level says more
@@ -140,8 +140,8 @@ def _anomalies(history: History, decided: Isolation, level: Level | None) -> lis
     lost = decided.contradictions.get(LOST_UPDATE, []) if LOST_UPDATE not in cycles else []
     if lost and names.intersection(REFUTED_BY[LOST_UPDATE]):
         blocks = decided.versions.block
-        places = [tuple(int(np.flatnonzero(blocks == block)[0]) for block in pair) for pair in lost[:MAX_EACH]]
-        found += [explainer.of_contradiction(LOST_UPDATE, place, other) for place, other in places]
+        positions = [tuple(int(np.flatnonzero(blocks == block)[0]) for block in pair) for pair in lost[:MAX_EACH]]
+        found += [explainer.of_contradiction(LOST_UPDATE, position, other) for position, other in positions]
     if found or len(cycles) > 1:
         cycles.pop(NO_ORDER, None)
     return [*found, *cycles.values()]

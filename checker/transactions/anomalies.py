@@ -113,16 +113,16 @@ class Explainer:
         because = (HEADLINES[NO_ORDER], f"Every order of the writes to {where} breaks {level}.")
         return Anomaly(NO_ORDER, because, tuple(self.operation(one) for one in transactions))
 
-    def of_contradiction(self, name: str, place: int, other: int) -> Anomaly:
+    def of_contradiction(self, name: str, position: int, other: int) -> Anomaly:
         """Return the anomaly that two micro-operations prove, or one by itself."""
         table = self._table
-        transactions = list(dict.fromkeys(int(table.owner[at]) for at in (place, other)))
-        key = table.keys[int(table.key[place])]
-        because = [HEADLINES[name], f"{self._did(place, other)}."]
-        if other != place:
-            because.append(f"{self._did(other, place)}{self._outcome(int(table.owner[other]))}.")
+        transactions = list(dict.fromkeys(int(table.owner[at]) for at in (position, other)))
+        key = table.keys[int(table.key[position])]
+        because = [HEADLINES[name], f"{self._did(position, other)}."]
+        if other != position:
+            because.append(f"{self._did(other, position)}{self._outcome(int(table.owner[other]))}.")
         if name == v.GARBAGE:
-            because += self._of_another_type(place)
+            because += self._of_another_type(position)
         if name in (v.ABORTED, v.DIRTY):
             from capsize.checker.explain.anomalies.sources import recorded_as_certain
 
@@ -166,25 +166,25 @@ class Explainer:
         operation = self.operation(transaction)
         return operation.result if isinstance(operation.result, tuple) else operation.value
 
-    def _part(self, place: int) -> tuple[str, Value, Value]:
-        owner = int(self._table.owner[place])
-        f, key, value = self._micro(owner)[place - int(self._table.first[owner])]
+    def _part(self, position: int) -> tuple[str, Value, Value]:
+        owner = int(self._table.owner[position])
+        f, key, value = self._micro(owner)[position - int(self._table.first[owner])]
         return f, key, value
 
-    def _did(self, place: int, other: int) -> str:
-        owner = int(self._table.owner[place])
-        f, key, value = self._part(place)
+    def _did(self, position: int, other: int) -> str:
+        owner = int(self._table.owner[position])
+        f, key, value = self._part(position)
         if f in READS:
             its_f, _, its_value = self._part(other)
-            shown = where_it_differs(value, its_value) if its_f in READS and other != place else _short(value)
+            shown = where_it_differs(value, its_value) if its_f in READS and other != position else _short(value)
             return f"{self.number(owner)} read {_key(key)} as {shown}"
         done = "appended {} to {}" if f == "append" else "wrote {} to {}"
         return f"{self.number(owner)} {done.format(plain(value), _key(key))}"
 
-    def _of_another_type(self, place: int) -> Iterator[str]:
+    def _of_another_type(self, position: int) -> Iterator[str]:
         """Yield a hint if the value that was read differs from a written one only in its type."""
-        table, key = self._table, int(self._table.key[place])
-        shown = self._part(place)[2]
+        table, key = self._table, int(self._table.key[position])
+        shown = self._part(position)[2]
         writes = np.flatnonzero(table.writes & (table.key == key)).tolist()
         written = {plain(value): value for _, _, value in map(self._part, writes)}
         for value in shown if isinstance(shown, tuple) and key in table.chain else (shown,):

@@ -95,8 +95,8 @@ class Isolation:
             if missed:
                 reader = int(versions.reader[number])
                 span = slice(int(table.first[reader]), int(table.first[reader + 1]))
-                place = int(table.first[reader]) + int(np.flatnonzero(table.key[span] == key)[0])
-                found.append((place, int(np.flatnonzero(versions.block == missed[0])[0])))
+                position = int(table.first[reader]) + int(np.flatnonzero(table.key[span] == key)[0])
+                found.append((position, int(np.flatnonzero(versions.block == missed[0])[0])))
         return found
 
     def _acknowledged(self, block: int) -> bool:

@@ -102,7 +102,7 @@ def successors_of(versions: Versions) -> Successors:
 
 
 def _open(versions: Versions, after: Ints, first: Ints, heads: Ints) -> Iterator[Open]:
-    """Yield each key with versions that have no known place."""
+    """Yield each key with versions that have no known position."""
     if not len(heads):
         return
     by_key: dict[int, list[int]] = {}
@@ -137,7 +137,7 @@ class Readers:
         return slot[order], versions.reader[known][order]
 
     def of(self, versions: Ints, keys: Ints, most: Ints | None = None) -> tuple[Ints, Ints]:
-        """Return (place, reader) for each transaction that read versions[place]; -1 is the initial state of that key.
+        """Return (position, reader) for each reader of versions[position]; -1 is the initial state of that key.
 
         `most` limits the readers for each version.
         """
@@ -145,9 +145,9 @@ class Readers:
         wanted = np.where(versions >= 0, versions, len(self._versions.owner) + keys)
         begin, end = np.searchsorted(slots, wanted), np.searchsorted(slots, wanted, side="right")
         count = end - begin if most is None else np.minimum(end - begin, most)
-        place = np.repeat(np.arange(len(wanted)), count)
-        within = np.arange(len(place)) - np.repeat(np.cumsum(count) - count, count)
-        return place, readers[begin[place] + within]
+        position = np.repeat(np.arange(len(wanted)), count)
+        within = np.arange(len(position)) - np.repeat(np.cumsum(count) - count, count)
+        return position, readers[begin[position] + within]
 
 
 def data_edges(versions: Versions, order: Successors, readers: Readers) -> Edges:
@@ -174,9 +174,9 @@ def data_edges(versions: Versions, order: Successors, readers: Readers) -> Edges
         sizes = np.array([len(item.parts) for item in several])
         tails, keys = (np.repeat([getattr(item, name) for item in several], sizes) for name in ("tail", "key"))
         heads = owner[[part[0] for item in several for part in item.parts]]
-        place, reader = readers.of(tails, keys, MAX_PAIRS // np.repeat(sizes, sizes) + 1)
+        position, reader = readers.of(tails, keys, MAX_PAIRS // np.repeat(sizes, sizes) + 1)
         some = tails >= 0
-        parts.append(Edges.of(RW, reader, heads[place], keys[place]))
+        parts.append(Edges.of(RW, reader, heads[position], keys[position]))
         parts.append(Edges.of(WW, owner[tails[some]], heads[some], keys[some]))
     return Edges.joined(parts)
 
@@ -238,11 +238,11 @@ def key_time_edges(table: Transactions, committed: Flags) -> tuple[Edges, int]:
     along = key[done[1:]] == key[done[:-1]]
     # The last acknowledgement before a call, among those of its key.
     span = int(max(table.ret[user[done]].max(initial=0), table.call.max(initial=0))) + 1
-    place = np.searchsorted(key[done] * span + table.ret[user[done]], key * span + table.call[user]) - 1
-    some = (place >= 0) & (key[done[place]] == key) if len(done) else np.zeros(len(key), dtype=bool)
+    position = np.searchsorted(key[done] * span + table.ret[user[done]], key * span + table.call[user]) - 1
+    some = (position >= 0) & (key[done[position]] == key) if len(done) else np.zeros(len(key), dtype=bool)
     parts = [
         Edges.of(TIME, user[done], nodes, key[done]),
         Edges.of(TIME, nodes[:-1][along], nodes[1:][along], key[done[1:]][along]),
-        Edges.of(TIME, nodes[place[some]] if len(nodes) else nodes, user[some], key[some]),
+        Edges.of(TIME, nodes[position[some]] if len(nodes) else nodes, user[some], key[some]),
     ]
     return Edges.joined(parts), len(nodes)

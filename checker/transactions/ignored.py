@@ -1,4 +1,4 @@
-"""The cycle that a read of an old value closes: its reader knew of a write, but read what that write replaced."""
+"""Build the cycle of a stale read: the reader had observed a write, but read the version that it replaced."""
 
 from __future__ import annotations
 

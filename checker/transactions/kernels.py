@@ -22,7 +22,7 @@ def scan_transactions(
     is_list: Any,
     chain: Any,
     chain_at: Any,
-    place: Any,  # the longest reads, and where a write stands in its key's
+    position: Any,  # the longest reads, and where a write stands in its key's
     mark: Any,
     elements: Any,
     shown: Any,
@@ -60,7 +60,7 @@ def scan_transactions(
                 final[i] = True
                 newest[k] = i
                 own[k] += 1
-                if is_list[k] and 0 <= place[i] < most[k]:
+                if is_list[k] and 0 <= position[i] < most[k]:
                     wrong[i] = FUTURE
             elif succeeded[t]:
                 outside[i] = newest[k] < 0
@@ -95,7 +95,7 @@ def scan_transactions(
 def link_edges(source: Any, target: Any, heads: Any, targets: Any, edges: Any, degree: Any) -> None:
     """Sort edges by their source, so that those of node v are heads[v] to heads[v + 1], and count those to each node.
 
-    `heads` has two places more than there are nodes.
+    `heads` has two positions more than there are nodes.
     """
     for e in range(len(source)):
         heads[source[e] + 2] += 1
@@ -109,7 +109,7 @@ def link_edges(source: Any, target: Any, heads: Any, targets: Any, edges: Any, d
 
 
 def sort_nodes(heads: Any, targets: Any, degree: Any, order: Any) -> int:
-    """Sort the nodes topologically as far as possible (Kahn 1962), and return how many have a place."""
+    """Sort the nodes topologically as far as possible (Kahn 1962), and return how many have a position."""
     end = 0
     for v in range(len(degree)):
         if degree[v] == 0:
@@ -128,7 +128,7 @@ def sort_nodes(heads: Any, targets: Any, degree: Any, order: Any) -> int:
 
 
 def sort_near(heads: Any, targets: Any, wanted: Any, order: Any, state: Any, at: Any, stack: Any) -> int:
-    """Write the nodes to `order` as in `wanted`, but each after its targets, and return how many have a place.
+    """Write the nodes to `order` as in `wanted`, but each after its targets, and return how many have a position.
 
     Stops at the first cycle.
     """

@@ -1,4 +1,4 @@
-"""Levels that depend on what a reader knows of: monotonic-read-committed, read-atomic and causal.
+"""Levels that depend on the writes that a reader has observed: monotonic-read-committed, read-atomic and causal.
 
 Every write of a key that a reader knows of was committed before the write that it read (Biswas & Enea 2019). So a level
 holds if the transactions have an order of commits in which every read saw the newest write that its reader knew of.
@@ -116,11 +116,11 @@ class Commits:
             if self.clients != "strong":
                 return ignored
         known = self._newest_before(level)
-        seen, better = self._place(accesses.writer), self._place(known)
-        better = (known != accesses.writer) & (better > seen) & (better > self._place(ignored))
+        seen, better = self._position(accesses.writer), self._position(known)
+        better = (known != accesses.writer) & (better > seen) & (better > self._position(ignored))
         return np.where(better, known, ignored)
 
-    def _place(self, transactions: Ints) -> Ints:
+    def _position(self, transactions: Ints) -> Ints:
         return np.where(transactions >= 0, self.position[transactions], -1)
 
     @cached_property

@@ -1,4 +1,4 @@
-"""Finds reads that ignored a newer write of which their reader knew.
+"""Find reads that missed a newer write in their causal past.
 
 Comparing every reader with every earlier writer would be quadratic. AWDIT (Møldrup & Pavlogiannis, PLDI 2025) shows
 how few comparisons suffice: of two lists the shorter one is looked up in the other, and each transaction is visited

@@ -1,6 +1,6 @@
 """Loops that find reads of old values; compiled if the history is long enough.
 
-`position` is the place of each node in an assumed order. The predecessors of node v are sources[heads[v]] to
+`position` is the position of each node in an assumed order. The predecessors of node v are sources[heads[v]] to
 sources[heads[v + 1]]; reads and writes are sorted by node in the same way.
 """
 

@@ -25,7 +25,7 @@ from capsize.history.timeline import Timeline
 
 Ints = npt.NDArray[np.signedinteger[Any]]
 Flags = npt.NDArray[np.bool_]
-PLACE = np.int32
+POSITION = np.int32
 """The type of micro-operation numbers: 32 bits, because memory limits the speed with millions of them."""
 NEVER = 1 << 60
 """The return of a transaction that never returned."""
@@ -83,7 +83,7 @@ def transactions_of(history: History) -> Transactions:
     Raises HistoryError for an invalid micro-operation, and if clients wrote one value twice to a key: then a read does
     not show which of the two writes it saw.
     """
-    rows = np.flatnonzero(history.columns.f == _word(history, "txn"))
+    rows = np.flatnonzero(history.columns.f == _f_code(history, "txn"))
     try:
         return _transactions(history, rows)
     except HistoryError as error:
@@ -130,7 +130,7 @@ def _transactions(history: History, rows: Ints, otherwise: tuple[int, ...] = ())
     ret = columns.ret[rows]
     return reader.finish(
         first=np.concatenate([[0], np.cumsum(sizes)]),
-        owner=np.repeat(np.arange(len(parts), dtype=PLACE), sizes),
+        owner=np.repeat(np.arange(len(parts), dtype=POSITION), sizes),
         row=rows,
         process=columns.process[rows],
         call=columns.call[rows],
@@ -191,8 +191,8 @@ def _last_reads(history: History) -> int:
     return int(late[0]) if len(late) else NEVER
 
 
-def _word(history: History, word: str) -> int:
-    return history.words.index(word) if word in history.words else -1
+def _f_code(history: History, f: str) -> int:
+    return history.words.index(f) if f in history.words else -1
 
 
 class _Reader:
@@ -208,14 +208,14 @@ class _Reader:
         self.names: list[Value] = [first_names[key] for key in codes]
         self.values: tuple[Any, ...] = values
         self.kind = np.fromiter(map(_KINDS.__getitem__, words), dtype=np.int8, count=count)
-        self.key = np.fromiter(map(codes.__getitem__, same), dtype=PLACE, count=count)
+        self.key = np.fromiter(map(codes.__getitem__, same), dtype=POSITION, count=count)
         present = np.fromiter([value is not None for value in values], dtype=bool, count=count)
         self.shown = np.flatnonzero((self.kind == _READ) & succeeded & (present | answered)).tolist()
         """The reads whose answers are known."""
         writes = np.flatnonzero(self.kind)
         written = _all_same([*compress(values, self.kind.tolist())])
         self.written = dict(zip(zip(self.key[writes].tolist(), written, strict=True), writes.tolist(), strict=True))
-        """The place of the write of each key and value."""
+        """The position of the write of each key and value."""
 
     def finish(self, **columns: Any) -> Transactions:
         lists, registers = ({*self.key[self.kind == kind].tolist()} for kind in (_APPEND, _WRITE))
@@ -225,18 +225,18 @@ class _Reader:
             )
         of_shown, values = self.key[self.shown].tolist(), self.values
         lists |= {
-            code for code, place in zip(of_shown, self.shown, strict=True) if isinstance(values[place], tuple)
+            code for code, position in zip(of_shown, self.shown, strict=True) if isinstance(values[position], tuple)
         } - registers
         reads: dict[int, list[int]] = {}
-        seen = np.full(len(values), UNKNOWN, dtype=PLACE)
-        length = np.full(len(values), -1, dtype=PLACE)
-        for code, place in zip(of_shown, self.shown, strict=True):
+        seen = np.full(len(values), UNKNOWN, dtype=POSITION)
+        length = np.full(len(values), -1, dtype=POSITION)
+        for code, position in zip(of_shown, self.shown, strict=True):
             if code in lists:
-                reads.setdefault(code, []).append(place)
-            elif values[place] is None:
-                seen[place] = INITIAL
+                reads.setdefault(code, []).append(position)
+            elif values[position] is None:
+                seen[position] = INITIAL
             else:
-                seen[place] = self.written.get((code, _same(values[place])), FOREIGN)
+                seen[position] = self.written.get((code, _same(values[position])), FOREIGN)
         self._find_initial_values(seen, columns)
         chains, odd = dict[int, Ints](), dict[int, dict[int, list[int]]]()
         for code in sorted(lists):
@@ -259,35 +259,35 @@ class _Reader:
         and one of them was called before any write was acknowledged.
         """
         foreign: dict[int, list[int]] = {}
-        for place in np.flatnonzero(seen == FOREIGN).tolist():
-            foreign.setdefault(int(self.key[place]), []).append(place)
+        for position in np.flatnonzero(seen == FOREIGN).tolist():
+            foreign.setdefault(int(self.key[position]), []).append(position)
         if not foreign:
             return
         empty = {*self.key[seen == INITIAL].tolist()}
         owner, call, ret = (columns[name] for name in ("owner", "call", "ret"))
         acknowledged = (self.kind != _READ) & (columns["outcome"][owner] == OK)
-        for code, places in foreign.items():
-            earliest = call[owner[places]].min()
-            same = len({_same(self.values[place]) for place in places}) == 1
+        for code, positions in foreign.items():
+            earliest = call[owner[positions]].min()
+            same = len({_same(self.values[position]) for position in positions}) == 1
             first = ret[owner[acknowledged & (self.key == code)]].min(initial=NEVER)
             if same and code not in empty and earliest < first:
-                seen[places] = INITIAL
+                seen[positions] = INITIAL
 
     def _read_list(
         self, code: int, reads: list[int], seen: Ints, length: Ints, odd: dict[int, dict[int, list[int]]]
     ) -> Ints:
         """Compare every read of a list with the longest; only that and contradicting reads are processed in full."""
         values = self.values
-        longest = max(reads, key=lambda place: len(values[place] or ()), default=None)
+        longest = max(reads, key=lambda position: len(values[position] or ()), default=None)
         if longest is None:
-            return np.empty(0, dtype=PLACE)
+            return np.empty(0, dtype=POSITION)
         shown: tuple[Any, ...] = values[longest] or ()
         simple = {int, str}.issuperset(map(type, shown))
         bits = [at for at, element in enumerate(shown) if element in (0, 1)] if simple else []
         chain = self._writes_of(code, shown)
         common, contradicting = len(chain), {longest: chain}
-        for place in reads:
-            value: tuple[Any, ...] = values[place] or ()
+        for position in reads:
+            value: tuple[Any, ...] = values[position] or ()
             size = len(value)
             if simple and value == shown[:size] and all(type(value[at]) is int for at in bits if at < size):
                 agreed = size
@@ -295,18 +295,18 @@ class _Reader:
                 differ = (at for at in range(size) if typed(value[at]) != typed(shown[at]))
                 agreed = next(differ, size)
             if agreed == size:
-                length[place] = size
-                seen[place] = chain[size - 1] if size else INITIAL
+                length[position] = size
+                seen[position] = chain[size - 1] if size else INITIAL
             else:
-                contradicting[place] = self._writes_of(code, value)
+                contradicting[position] = self._writes_of(code, value)
                 common = min(common, agreed)
-        for place, writes in contradicting.items():
-            seen[place] = FOREIGN if FOREIGN in writes else writes[-1] if writes else INITIAL
+        for position, writes in contradicting.items():
+            seen[position] = FOREIGN if FOREIGN in writes else writes[-1] if writes else INITIAL
         if common < len(chain):  # beyond it the order is not known
-            length[[place for place in reads if length[place] > common]] = -1
+            length[[position for position in reads if length[position] > common]] = -1
         if len(contradicting) > 1 or len({*chain}) < len(chain):
             odd[code] = contradicting
-        return np.array(chain[:common], dtype=PLACE)
+        return np.array(chain[:common], dtype=POSITION)
 
     def _writes_of(self, code: int, shown: tuple[Any, ...]) -> list[int]:
         return [self.written.get((code, _same(element)), FOREIGN) for element in shown]

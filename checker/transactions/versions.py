@@ -15,7 +15,7 @@ import numpy.typing as npt
 from capsize.checker.linearizability.jit.compiled import worth_compiling
 from capsize.checker.linearizability.key_columns import distinct
 from capsize.checker.transactions import kernels
-from capsize.checker.transactions.table import FOREIGN, INITIAL, PLACE, Flags, Ints, Transactions
+from capsize.checker.transactions.table import FOREIGN, INITIAL, POSITION, Flags, Ints, Transactions
 from capsize.history.columns import FAIL, INFO, OK
 
 LOST_WRITE = "lost-write"
@@ -34,7 +34,7 @@ class Versions:
     after       per block the next one that reads showed, else -2; `first` per key the first one, else -2
     line        pairs of blocks that reads showed in this order; more than `after` if reads showed a block in pieces
     base        per block the version that its transaction had read before it wrote, else -2
-    end         per key the last block whose place is known, or -1
+    end         per key the last block whose position is known, or -1
     reader, saw, of   per read of another transaction's write: the reading transaction, the version, the key
     contradictions    name -> pairs of micro-operations: one that is wrong in any order, and the one that it contradicts
     """
@@ -62,12 +62,12 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
     for code, chain in table.chain.items():
         chain_at[code + 1] = len(chain)
     chain_at = np.cumsum(chain_at)
-    flat = np.full(int(chain_at[-1]), FOREIGN, dtype=PLACE)
+    flat = np.full(int(chain_at[-1]), FOREIGN, dtype=POSITION)
     for code, chain in table.chain.items():
         flat[chain_at[code] : chain_at[code + 1]] = chain
     known = flat >= 0
-    place = np.full(size, -1, dtype=np.int32)
-    place[flat[known]] = (np.arange(len(flat)) - np.repeat(chain_at[:-1], np.diff(chain_at)))[known]
+    position = np.full(size, -1, dtype=np.int32)
+    position[flat[known]] = (np.arange(len(flat)) - np.repeat(chain_at[:-1], np.diff(chain_at)))[known]
     is_list = np.zeros(keys, dtype=bool)
     is_list[list(table.chain)] = True
 
@@ -88,7 +88,7 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
         is_list,
         flat,
         chain_at,
-        place,
+        position,
         *of_key,
         previous,
         outside,
@@ -124,7 +124,7 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
     at = np.flatnonzero(kept)
     new[at[1:]] = (chained[at[1:]] != chained[at[:-1]]) | (of_chain[at[1:]] != of_chain[at[:-1]])
     line, line_key = chained[new], of_chain[new]
-    before = np.concatenate([[0], np.cumsum(new)])  # how many blocks begin before a place
+    before = np.concatenate([[0], np.cumsum(new)])  # how many blocks begin before a position
     key_at = before[chain_at]
     after, first = np.full(len(owner), -2, dtype=np.int64), np.full(keys, -2, dtype=np.int64)
     joined = line_key[1:] == line_key[:-1]
@@ -134,7 +134,7 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
     end = np.full(keys, -1, dtype=np.int64)
     end[some] = line[key_at[some + 1] - 1]
     # a transaction that wrote more than reads showed wrote the rest after everything that they showed
-    cut = np.flatnonzero(is_list[table.key] & (place < 0) & (block >= 0))
+    cut = np.flatnonzero(is_list[table.key] & (position < 0) & (block >= 0))
     cut = cut[np.isin(block[cut], line) & (end[table.key[cut]] != block[cut])]
     behind = np.concatenate([line[:-1][joined], end[table.key[cut]]]), np.concatenate([line[1:][joined], block[cut]])
 
@@ -166,19 +166,19 @@ def versions_of(table: Transactions, *, certain: bool = False) -> Versions:
         table.owner[reads],
         saw,
         table.key[reads],
-        _contradictions(table, answered, final, place, previous, wrong),
+        _contradictions(table, answered, final, position, previous, wrong),
     )
 
 
 def _contradictions(
-    table: Transactions, answered: Flags, final: Flags, place: Ints, previous: Ints, wrong: npt.NDArray[np.int8]
+    table: Transactions, answered: Flags, final: Flags, position: Ints, previous: Ints, wrong: npt.NDArray[np.int8]
 ) -> dict[str, list[tuple[int, int]]]:
     """Return the contradictions that are wrong in any order of the versions."""
     found: dict[str, list[tuple[int, int]]] = {}
 
-    def add(name: str, places: Ints, others: Ints | None = None) -> None:
-        if len(places):
-            pairs = zip(places.tolist(), (places if others is None else others).tolist(), strict=True)
+    def add(name: str, positions: Ints, others: Ints | None = None) -> None:
+        if len(positions):
+            pairs = zip(positions.tolist(), (positions if others is None else others).tolist(), strict=True)
             found.setdefault(name, []).extend(pairs)
 
     failed = (table.outcome == FAIL)[table.owner]
@@ -190,8 +190,8 @@ def _contradictions(
     add(INTERMEDIATE, written[part], by[part])
     for code, name in ((kernels.FUTURE, FUTURE), (kernels.FUZZY, FUZZY), (kernels.INTERNAL, INTERNAL)):
         add(name, np.flatnonzero(wrong == code))
-    later = np.flatnonzero((place >= 0) & (previous >= 0) & ~failed)
-    apart = (place[previous[later]] < 0) | (place[previous[later]] > place[later])
+    later = np.flatnonzero((position >= 0) & (previous >= 0) & ~failed)
+    apart = (position[previous[later]] < 0) | (position[previous[later]] > position[later])
     add(ORDERS, later[apart], previous[later[apart]])  # a second append is there without the first one
     for shown in table.odd.values():
         longest, *others = shown
@@ -200,7 +200,7 @@ def _contradictions(
             real = [write for write in writes if write != FOREIGN]
             if len({*real}) < len(real):
                 add(DUPLICATE, np.array([read]))
-    undone = (place >= 0) & failed
+    undone = (position >= 0) & failed
     for code in distinct(table.key[undone]).tolist():
         chain = table.chain[code]
         strange = chain == FOREIGN

@@ -32,12 +32,12 @@ def weak_edges(versions: Versions, order: Successors, readers: Readers) -> Edges
     lists = np.zeros(len(versions.end), dtype=bool)
     lists[list(versions.table.chain)] = True
     registers = based[~lists[key[based]]]
-    place, reader = readers.of(base[registers], key[registers])
+    position, reader = readers.of(base[registers], key[registers])
     return Edges.joined(
         [
             data_edges(versions, order, readers),
             Edges.of(WW, owner[base[based]], owner[based], key[based]),
-            Edges.of(RW, reader, owner[registers][place], key[registers][place]),
+            Edges.of(RW, reader, owner[registers][position], key[registers][position]),
         ]
     )
 

@@ -15,7 +15,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
 
-BITS_MAX = 1 << 28
+MAX_BITS = 1 << 28
 """The distance of possible sums up to which each is known: 32 MB."""
 NOT_MARKED = "not marked"
 """The value of `meta.final` if the recording did not mark the final reads.
@@ -26,7 +26,7 @@ Then it is unknown whether changes had time to spread: one without an answer may
 
 def last_reads(history: History) -> dict[str, Operation]:
     """Return the last final read of each node, or of each process if the recording names no nodes."""
-    return {_place(op): op for op in history if op.f == "read" and op.outcome == "ok" and op.meta.get("final")}
+    return {_replica(op): op for op in history if op.f == "read" and op.outcome == "ok" and op.meta.get("final")}
 
 
 def everything_arrives(history: History) -> Iterator[Anomaly]:
@@ -44,7 +44,7 @@ def everything_arrives(history: History) -> Iterator[Anomaly]:
     for op in history:
         if op.f != "read" or op.outcome != "ok":
             continue
-        where, elements = _place(op), _elements(op)
+        where, elements = _replica(op), _elements(op)
         texts = {typed(element): plain(element) for element in elements}
         for element, times in Counter(map(typed, elements)).items():
             first = known.setdefault(element, op)
@@ -77,7 +77,7 @@ def everything_arrives(history: History) -> Iterator[Anomaly]:
             (
                 f"{node} lacks {len(missing):,} of {len(known):,} elements in the end, the first of "
                 f"them {plain(lost)}.",
-                f"{_place(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
+                f"{_replica(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
             ),
             (first, read),
         )
@@ -96,7 +96,7 @@ def everything_is_counted(history: History) -> Iterator[Anomaly]:
             sure += delta
         else:
             unsure[delta] += 1
-    possible = Sums(BITS_MAX)
+    possible = Sums(MAX_BITS)
     for delta, times in unsure.items():
         possible.add(delta, times)
     reads = last_reads(history)
@@ -137,7 +137,7 @@ def _in_order(before: Operation, after: Operation) -> bool:
     return before.ret is not None and before.ret < after.call
 
 
-def _place(op: Operation) -> str:
+def _replica(op: Operation) -> str:
     return f"process {op.process}" if op.node is None else op.node
 
 

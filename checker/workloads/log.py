@@ -44,7 +44,7 @@ def _never_shown(log: Sequence[Operation]) -> Iterator[Anomaly]:
 
 
 def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
-    """Judge one log. `poll` and `read` return pairs of offset and message; `meta.from` is their first offset."""
+    """Check one log. `poll` and `read` return pairs of offset and message; `meta.from` is their first offset."""
     sent = {op.value: op for op in log if op.f == "send"}
     polls = [(op, _pairs(op)) for op in log if op.f in ("poll", "read") and op.outcome == "ok"]
     known: dict[Any, tuple[Value, Operation]] = {}
@@ -58,10 +58,10 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
         other, first = known.setdefault(offset, (message, op))
         if other != message:
             yield Anomaly("reused-offset", (f"Offset {offset} holds both {other!r} and {message!r}.",), (first, op))
-        place, first = offsets.setdefault(message, (offset, op))
-        if place != offset:
+        first_offset, first = offsets.setdefault(message, (offset, op))
+        if first_offset != offset:
             yield Anomaly(
-                "duplicate-element", (f"{message!r} is at offset {place} and at offset {offset}.",), (first, op)
+                "duplicate-element", (f"{message!r} is at offset {first_offset} and at offset {offset}.",), (first, op)
             )
         if message not in sent:
             yield Anomaly("garbage-read", (f"{op.node} shows {message!r}, but no client ever sent it.",), (op,))

@@ -1,4 +1,4 @@
-"""Answers that come from an older state than the one that clients already knew.
+"""Find responses with an older revision than clients had already seen.
 
     older-revision   an answer names an older revision of its key than one that ended before the request
 

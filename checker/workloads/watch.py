@@ -1,4 +1,4 @@
-"""Changes with revisions: a watch must show every change once, whole and in order.
+"""Check watches: a watch must deliver every change exactly once, complete and in order.
 
 A watch names its first revision (`meta.from`) and the one from which its client continues (`meta.next`), so it claims
 to have shown every revision between the two. Acknowledged writes and all watches together show the real revisions.
@@ -78,7 +78,7 @@ class _Log:
         newest, before = start - 1, set[int]()
         for revision, changes in _changes(watch):
             if revision in before:
-                reason = f"got revision {revision} twice, the second time as {_words(changes)}."
+                reason = f"got revision {revision} twice, the second time as {_listed(changes)}."
                 yield Anomaly("duplicate-event", (f"Client {_client(watch)} {reason}",), (watch,))
                 continue
             if revision <= newest:
@@ -98,7 +98,7 @@ class _Log:
     def _revision(self, revision: int, changes: Changes, watch: Operation) -> Iterator[Anomaly]:
         writer: Operation | None = None
         for key, value in changes.items():
-            shown = f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_words({key: value})}."
+            shown = f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_listed({key: value})}."
             if anomaly := self._never_written(key, value, shown, watch):
                 yield anomaly
                 return
@@ -107,9 +107,9 @@ class _Log:
             yield Anomaly(
                 "fractured-read",
                 (
-                    f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_words(changes)}.",
+                    f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_listed(changes)}.",
                     f"The whole write of {_client(writer)}, called at {at(writer.call_ns)}, was: "
-                    f"{_words(changes_of(writer))}.",
+                    f"{_listed(changes_of(writer))}.",
                 ),
                 (writer, watch),
             )
@@ -136,8 +136,8 @@ class _Log:
             yield Anomaly(
                 "diverged-reads",
                 (
-                    f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: {_words(other)}.",
-                    f"{_client(source)} learned at {_until(source)} that it is: {_words(changes)}.",
+                    f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: {_listed(other)}.",
+                    f"{_client(source)} learned at {_until(source)} that it is: {_listed(changes)}.",
                 ),
                 self._witness({**other, **changes}, first, source),
             )
@@ -147,7 +147,7 @@ class _Log:
                 yield Anomaly(
                     "duplicate-event",
                     (
-                        f"Client {_client(writer)} wrote once, at {at(writer.call_ns)}: {_words(changes)}.",
+                        f"Client {_client(writer)} wrote once, at {at(writer.call_ns)}: {_listed(changes)}.",
                         f"That is revision {place} for {_client(first)}, but "
                         f"revision {revision} for {_client(source)}.",
                     ),
@@ -173,7 +173,7 @@ class _Log:
                 (
                     f"Client {_client(watch)} watched "
                     f"revisions {start} to {end - 1} until {_until(watch)}, but did not "
-                    f"get {which} {missing[0]}: {_words(changes)}.",
+                    f"get {which} {missing[0]}: {_listed(changes)}.",
                     f"{_client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
                     f"watch{'es' if others > 1 else ''} got it.",
                 ),
@@ -190,7 +190,7 @@ class _Log:
         for read in reads:
             key, value, at_revision = read.key, read.result, read.meta.get("at")
             assert isinstance(at_revision, int)
-            shown = f"Client {_client(read)} read revision {at_revision} at {_until(read)}: {_words({key: value})}."
+            shown = f"Client {_client(read)} read revision {at_revision} at {_until(read)}: {_listed({key: value})}."
             if value is not None and (anomaly := self._never_written(key, value, shown, read)):
                 yield anomaly
                 continue
@@ -210,7 +210,7 @@ class _Log:
                     (
                         shown,
                         f"Revision {before[-1]} had changed that, as {_client(first)} learned at {_until(first)}: "
-                        f"{_words(changes)}.",
+                        f"{_listed(changes)}.",
                     ),
                     self._witness({**changes, **({} if value is None else {key: value})}, first, read),
                 )
@@ -269,6 +269,6 @@ def _until(op: Operation) -> str:
     return at(op.return_ns or 0)
 
 
-def _words(changes: Changes) -> str:
+def _listed(changes: Changes) -> str:
     parts = (f"key {key} is {'deleted' if value is None else value}" for key, value in changes.items())
     return ", ".join(parts)

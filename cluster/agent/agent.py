@@ -67,7 +67,7 @@ class Agent:
         self.files = Files(os.path.join(self.root, "run"))
 
     def active_faults(self) -> list[str]:
-        """Return the faults that are active on this node, in words for people."""
+        """Return the faults that are active on this node, as readable text."""
         faults = {
             "a stopped process": self.process.state().state in ("T", "t"),
             "a paused disk": self.disk.frozen and not self.disk.slowed,
@@ -218,9 +218,9 @@ class Agent:
         """Replace the plain folder by a disk of the `kind` "ext4" or "fuse"; see `Disk.create`."""
         name = f"capsize-{self.label}-{self.node}"
         if kind == "fuse":
-            self.disk = FuseDisk(self.disk.place, self.process, self.root, name)
+            self.disk = FuseDisk(self.disk.mount_point, self.process, self.root, name)
         else:
-            self.disk = Ext4Disk(self.disk.place, self.process, os.path.join(self.root, f"{name}.img"))
+            self.disk = Ext4Disk(self.disk.mount_point, self.process, os.path.join(self.root, f"{name}.img"))
         return self.disk.create()
 
     @request(within_s=30.0)
@@ -229,7 +229,7 @@ class Agent:
             raise RequestError("the process still runs; stop it before its data is wiped")
         if self.disk.frozen:
             raise RequestError("the disk is frozen; thaw it before it is wiped")
-        empty(os.path.join(self.disk.place, "data"))
+        empty(os.path.join(self.disk.mount_point, "data"))
         self.disk.settle()
 
     def stopped_data(self) -> tuple[str, str]:
@@ -238,7 +238,7 @@ class Agent:
             raise RequestError("the process still runs; stop it before its files are changed")
         if self.disk.frozen or self.disk.dead:
             raise RequestError("the disk is frozen or dead; heal it before its files are changed")
-        return os.path.join(self.disk.place, "data"), os.path.join(self.root, "run", "kept")
+        return os.path.join(self.disk.mount_point, "data"), os.path.join(self.root, "run", "kept")
 
     @request("disk", within_s=40.0)
     def damage(self, how: str, *, pattern: str = "", seed: int = 0, traces: Sequence[str] = ()) -> Damage:

@@ -33,7 +33,7 @@ class Clock:
     has another name, and the C library's own one is used.
     """
 
-    PLACES = ("/usr/lib/*/faketime", "/usr/lib/faketime", "/usr/lib64/faketime", "/usr/local/lib/faketime")
+    LIBRARY_FOLDERS = ("/usr/lib/*/faketime", "/usr/lib/faketime", "/usr/lib64/faketime", "/usr/local/lib/faketime")
 
     def __init__(self, folder: str) -> None:
         self.file = os.path.join(folder, "clock")
@@ -52,8 +52,8 @@ class Clock:
 
     def find(self) -> str:
         """Return the path of the library, installed here or uploaded by the controller; "" if there is none."""
-        for place in self.PLACES:
-            for path in sorted(glob.glob(os.path.join(place, "libfaketimeMT.so.1"))):
+        for folder in self.LIBRARY_FOLDERS:
+            for path in sorted(glob.glob(os.path.join(folder, "libfaketimeMT.so.1"))):
                 return path
         uploaded = self.copy + ".put"
         return uploaded if os.path.exists(uploaded) else ""

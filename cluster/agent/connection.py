@@ -81,7 +81,7 @@ class AgentConnection:
             try:
                 self._send(line)
             except OSError as error:
-                if self._again is not None:  # the line was not sent completely, so it was not carried out
+                if self._again is not None:  # the line was not sent completely, so it was not executed
                     self._open[number] = future, True, line
                     return future
                 self._open.pop(number, None)
@@ -96,8 +96,8 @@ class AgentConnection:
                 kept = {n: it for n, it in self._open.items() if again is not None and it[1]}
                 left = [future for number, (future, _, _) in self._open.items() if number not in kept]
                 self._open, self._parked = kept, [line for _, _, line in kept.values()]
-                words = self._crash_output()
-                gone = f"{self.name}: the agent is gone{reason}" + (f" ({words})" if words else "")
+                output = self._crash_output()
+                gone = f"{self.name}: the agent is gone{reason}" + (f" ({output})" if output else "")
                 if again is None:
                     self._gone = gone
             for future in left:

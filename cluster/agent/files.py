@@ -36,17 +36,17 @@ class Files:
 
     @request()
     def expect(self, path: str) -> tuple[int, bytes]:
-        """Return the port, and the word to begin with, at which the controller can send the content of a file next.
+        """Return the port, and the token to send first, at which the controller can send the content of a file next.
 
         The sender gets the number of bytes written.
         """
-        word = os.urandom(16)
+        token = os.urandom(16)
         listener = socket.socket()
         listener.settimeout(EXPECTED_S)
         listener.bind(("", 0))
         listener.listen(5)
-        threading.Thread(target=_receive, args=(listener, word, path), daemon=True).start()
-        return listener.getsockname()[1], word
+        threading.Thread(target=_receive, args=(listener, token, path), daemon=True).start()
+        return listener.getsockname()[1], token
 
     @request(within_s=60.0)
     def move(self, source: str, target: str, mode: int) -> None:
@@ -102,13 +102,13 @@ class Files:
         remove(path)
 
 
-def _receive(listener: socket.socket, word: bytes, path: str) -> None:
+def _receive(listener: socket.socket, token: bytes, path: str) -> None:
     with listener, contextlib.suppress(OSError):  # the controller then sends the file in parts
         while True:
             connection = listener.accept()[0]
             with connection, connection.makefile("rb") as content:
                 connection.settimeout(EXPECTED_S)
-                if content.read(len(word)) != word:
+                if content.read(len(token)) != token:
                     continue
                 with open(path, "wb") as file:
                     shutil.copyfileobj(content, file, 1 << 18)

@@ -18,7 +18,7 @@ TOOLS_ENV = {**os.environ, "PATH": os.environ.get("PATH", "") + ":/usr/sbin:/sbi
 
 
 class RequestError(Exception):
-    """The agent could not carry out a request; the controller gets this text."""
+    """The agent could not execute a request; the controller gets this text."""
 
 
 def run(argv: list[str], timeout_s: float = 10.0, feed: str = "") -> str:

@@ -1,4 +1,4 @@
-"""How capsize starts one of its own programs: the agent, and what the agent or the controller starts in turn."""
+"""Start one of capsize's own programs: the agent, or a helper process of the agent or the controller."""
 
 from __future__ import annotations
 

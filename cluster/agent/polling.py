@@ -1,4 +1,4 @@
-"""Repeats a look until its time is over."""
+"""Poll a condition until it holds or a timeout expires."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The system under test as the agent sees it: its main process and everything that one started."""
+"""The system under test as the agent sees it: its main process and all its descendants."""
 # ruff: noqa: PTH103, PTH105, PTH112, PTH120, PTH123 (paths are strings here)
 
 from __future__ import annotations

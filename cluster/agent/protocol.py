@@ -1,4 +1,4 @@
-"""How one process calls methods of another: the controller its agents and the proxy, an agent its helpers.
+"""Remote method calls: from the controller to its agents and the proxy, and from an agent to its helpers.
 
 A method with `@request` is offered, and no other. The caller writes `agent.disk.freeze()` on a `Remote`, which has the
 static type of the real object. The call and its answer are one JSON line each:
@@ -32,10 +32,10 @@ if TYPE_CHECKING:
 
 
 class Offer(NamedTuple):
-    """How a request is carried out."""
+    """How a request is executed."""
 
     lane: str = ""
-    """Requests of one lane are carried out one after the other; a request without a lane runs at once."""
+    """Requests of one lane are executed one after the other; a request without a lane runs at once."""
     within_s: float = 10.0
     """How long the controller waits for the answer."""
     waits: str = ""

@@ -1,4 +1,4 @@
-"""The agent's program: reads the controller's requests, has `Agent` carry them out, and sends the answers.
+"""The agent's program: reads the controller's requests, has `Agent` execute them, and sends the answers.
 
 Requests come on stdin, answers go to stdout (`protocol`). Requests about the process, the network and the disk each
 have a queue ("lane") and keep their order. All others run at once, so that a write that waits for a frozen disk never
@@ -9,8 +9,8 @@ The argument is a JSON object with `label`, `node` and `root`, and optionally:
     ends        at the end, kill the system, unmount the disk and remove the firewall chain: for hosts that stay
     removes     then remove the folder `root`, too
     private     keep mounts in the agent's own mount namespace (root only)
-    deadman_s   end if no request came for so long
-    waits_s     after a lost connection, heal and wait so long for `--attach ROOT`; the system keeps running
+    deadman_s   end if no request came for this long
+    waits_s     after a lost connection, heal and wait this long for `--attach ROOT`; the system keeps running
 
 The agent ends when stdin ends or the controller is silent for too long. It then heals every fault.
 """
@@ -35,7 +35,7 @@ from capsize.cluster.agent.protocol import Offer, execute, from_line, offers_of,
 
 
 class Server:
-    """Carries out each request in its lane and answers over the controller's newest connection."""
+    """Executes each request in its lane and answers over the controller's newest connection."""
 
     def __init__(self, agent: Agent, answers: BinaryIO, *, deadman_s: float = 0.0, waits_s: float = 0.0) -> None:
         self.agent = agent
@@ -61,7 +61,7 @@ class Server:
         self.agent.quit()
 
     def take(self, line: bytes) -> bool:
-        """Begin to carry out a request; return whether it was the last one."""
+        """Begin to execute a request; return whether it was the last one."""
         self.last_request_at = time.monotonic()
         if not line.strip():
             return False

@@ -206,9 +206,9 @@ def has_agent(root: str) -> bool:
 def remove_root(root: str) -> None:
     """Remove a folder with nodes; first unmount FUSE disks below it whose processes were killed."""
     with contextlib.suppress(OSError, RequestError), open("/proc/self/mounts") as file:  # Linux only
-        for place, kind in [line.split(" ")[1:3] for line in file]:
-            if kind == "fuse.capsize" and place.replace("\\040", " ").startswith(f"{root}/"):
-                run(command("disk.mount", "--unmount", place.replace("\\040", " ")))
+        for mount_point, kind in [line.split(" ")[1:3] for line in file]:
+            if kind == "fuse.capsize" and mount_point.replace("\\040", " ").startswith(f"{root}/"):
+                run(command("disk.mount", "--unmount", mount_point.replace("\\040", " ")))
     shutil.rmtree(root, ignore_errors=True)
 
 
@@ -233,13 +233,13 @@ def programs() -> list[tuple[int, tuple[str, str]]]:
         if not entry.isdigit() or not runs(int(entry)):
             continue
         with contextlib.suppress(OSError), open(f"/proc/{entry}/cmdline", "rb") as file:
-            words = file.read().decode(errors="replace").split("\0")
-            if "--attach" in words:  # only forwards a connection, and ends with it
+            arguments = file.read().decode(errors="replace").split("\0")
+            if "--attach" in arguments:  # only forwards a connection, and ends with it
                 continue
-            if "python" not in os.path.basename(words[0]):  # such as an editor with this text
+            if "python" not in os.path.basename(arguments[0]):  # such as an editor with this text
                 continue
-            for word in words[:4]:
-                match = PROGRAM.search(word + " ")
+            for argument in arguments[:4]:
+                match = PROGRAM.search(argument + " ")
                 if match:
                     running.append((int(entry), (match["root"], match["module"])))
                     break
@@ -252,9 +252,9 @@ def labelled() -> list[tuple[int, str]]:
     for entry in os.listdir("/proc"):
         if entry.isdigit():
             with contextlib.suppress(OSError), open(f"/proc/{entry}/environ", "rb") as file:
-                for word in file.read().split(b"\0"):
-                    if word.startswith(b"CAPSIZE_RUN="):
-                        processes.append((int(entry), word.partition(b"=")[2].decode(errors="replace")))
+                for variable in file.read().split(b"\0"):
+                    if variable.startswith(b"CAPSIZE_RUN="):
+                        processes.append((int(entry), variable.partition(b"=")[2].decode(errors="replace")))
     return processes
 
 

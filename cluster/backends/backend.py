@@ -89,7 +89,7 @@ class Backend(ABC):
         if not possible and self.disk != "auto":
             raise BackendError(f"--disk {self.disk}: {self.name}: {why_not[self.disk]}")
         reasons = "; ".join(dict.fromkeys(filter(None, why_not.values())))
-        self.missing = {word: why for word, why in self.missing.items() if word not in ("disks", "power", "fuse")}
+        self.missing = {name: why for name, why in self.missing.items() if name not in ("disks", "power", "fuse")}
         self.disk = possible[0] if possible else "plain"
         if self.disk == "plain":
             self.miss("disks were switched off" if possible else reasons, "disks", "power", "fuse")
@@ -128,7 +128,7 @@ class Backend(ABC):
         return finish(manifest, thawed=thawed) if manifest is not None else ()
 
     def require_room(self, count: int) -> None:
-        """Raise UsageError if there cannot be so many nodes; it contacts no host."""
+        """Raise UsageError if the backend cannot create this many nodes; it contacts no host."""
         return
 
     @abstractmethod

@@ -38,7 +38,7 @@ log = logging.getLogger(__name__)
 ROUNDS = 5
 """How often to search for processes again: a killed one may have started another one before."""
 ENDED_WITHIN_S = 5.0
-LOOK_S = 0.1
+POLL_S = 0.1
 ANSWERS_WITHIN_S = 10
 REMOVED_WITHIN_S = 300
 """Removing a container took over a minute when a copied image was in it."""
@@ -114,7 +114,7 @@ class Sweep:
 
     def run(self) -> Cleaned:
         """Remove everything of the chosen runs."""
-        for device, label in () if self.thawed else self._loops():  # to look costs a new process for each disk
+        for device, label in () if self.thawed else self._loops():  # each check costs a new process for each disk
             if thaw(device):
                 self.cleaned.removed.append(f"freeze of the disk {device} of run {label}")
         for thing, problem in self.engine.remove(self.doomed, healed=self.healed):
@@ -296,7 +296,7 @@ class _Engine:
 
     def _remove_unused(self, network: _Thing, removals: Sequence[Future[str | None]]) -> str | None:
         """Remove a network as soon as no container uses it: Docker needs long for both, and a dead one uses none."""
-        while wait(removals, LOOK_S).not_done:
+        while wait(removals, POLL_S).not_done:
             if not (problem := self._remove(network)):
                 return problem
         return self._remove(network)

@@ -31,7 +31,7 @@ import psutil
 
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
-from capsize.cluster.agent.links.probes import send_word
+from capsize.cluster.agent.links.probes import send_token
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.cleanup import thaw_inside
@@ -156,7 +156,7 @@ class DockerBackend(Backend):
         if not has_address(str(ipaddress.IPv4Network(self._subnet)[GATEWAY_HOST])):
             return False
         try:
-            return self.nodes[0].hears(CONTROLLER, send_word, wait_s=1.0)
+            return self.nodes[0].hears(CONTROLLER, send_token, wait_s=1.0)
         except OSError:  # a firewall forbids it
             return False
 
@@ -227,7 +227,7 @@ class DockerBackend(Backend):
 
     def _addresses(self, names: Sequence[str]) -> dict[str, str]:
         subnet = ipaddress.IPv4Network(self._subnet)
-        return {name: str(subnet[FIRST_HOST + place]) for place, name in enumerate(names)}
+        return {name: str(subnet[FIRST_HOST + index]) for index, name in enumerate(names)}
 
     def _host(self, name: str, addresses: dict[str, str], image: str) -> DockerNode:
         api: Any = self._client.api

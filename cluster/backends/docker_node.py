@@ -56,13 +56,13 @@ class DockerNode(Node):
             self.relay.note_leaks([source])
         super().upload(source, target, mode=mode)
 
-    def _for_node(self, words: Sequence[str]) -> Sequence[str]:
+    def _for_node(self, arguments: Sequence[str]) -> Sequence[str]:
         """Replace what `reach` has returned for the controller by the addresses that work on a node."""
         if self.relay is None:
-            return words
-        translated = [self.relay.for_nodes(word.encode(errors="surrogateescape")) for word in words]
+            return arguments
+        translated = [self.relay.for_nodes(argument.encode(errors="surrogateescape")) for argument in arguments]
         self.relay.note_leaks(translated)
-        return [word.decode(errors="surrogateescape") for word in translated]
+        return [argument.decode(errors="surrogateescape") for argument in translated]
 
     # -- faults that the relay must see ----------------------------------------------------------------------------
     def kill(self, *, wait_s: float = 5.0, between: tuple[int, int] | None = None) -> bool:
@@ -87,11 +87,11 @@ class DockerNode(Node):
     def _write_file(self, path: str, data: bytes) -> bool:
         if len(data) < LARGE_BYTES or self.relay is not None:  # the relay is no faster than the agent
             return False
-        port, word = self.agent.files.expect(path)
+        port, argument = self.agent.files.expect(path)
         try:
             with socket.create_connection((self.address, port), CONNECTED_WITHIN_S) as connection:
                 connection.settimeout(SENT_WITHIN_S)
-                connection.sendall(word)
+                connection.sendall(argument)
                 connection.sendall(data)
                 connection.shutdown(socket.SHUT_WR)
                 return connection.recv(20) == str(len(data)).encode()

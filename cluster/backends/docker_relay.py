@@ -41,7 +41,7 @@ HALF_CLOSED_S = 60.0
 
 
 class FarProcess(Protocol):
-    """Stdin and stdout of the process that runs `agent/relay.py`."""
+    """Stdin and stdout of the process that runs `agent/links/relay.py`."""
 
     def send(self, data: bytes) -> None: ...
     def output(self) -> Iterator[bytes]: ...
@@ -153,7 +153,7 @@ class Relay:
             check.result()
 
     def for_nodes(self, text: bytes) -> bytes:
-        """Return a command's word or a configuration file with the nodes' addresses in place of the loopback ports."""
+        """Return an argument or a configuration file with the nodes' addresses in place of the loopback ports."""
         targets = {port.address[1]: port.target for port in self._ports.values()}
 
         def replace(match: re.Match[bytes]) -> bytes:
@@ -163,7 +163,7 @@ class Relay:
         return LOOPBACK_ADDRESS.sub(replace, text)
 
     def note_leaks(self, words: Sequence[bytes]) -> None:
-        """Add to `leaked` the ports that these words for a node name apart from their host."""
+        """Add to `leaked` the ports that these arguments for a node name apart from their host."""
         text = b" ".join(words)
         if LOOPBACK.encode() in text:
             numbers = {int(number) for number in re.findall(rb"(?<![\w.])\d{5}(?![\w.])", text)}

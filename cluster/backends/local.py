@@ -29,7 +29,7 @@ from capsize.cluster.agent.clock import Clock
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.limits import ControlGroup
-from capsize.cluster.agent.links.probes import send_word
+from capsize.cluster.agent.links.probes import send_token
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
 from capsize.cluster.disk import sync_calls
@@ -86,7 +86,7 @@ class LocalNode(Node):
     def stand_before(self, path: str, at: str | tuple[str, int]) -> None:
         """Let the proxy listen at `at`, a file or an address, and forward to the server's Unix socket `path`.
 
-        For a server that advertises the address on which it listens, if that address can mean different places.
+        For a server that advertises the address on which it listens, if that address can mean different hosts.
         """
         self.proxy.open(self.name, path, at)
 
@@ -138,7 +138,7 @@ class LocalNode(Node):
         self.proxy.cut_controller(self.name, shut)
 
     def clients_shut_out(self) -> bool:
-        return not self.hears(CONTROLLER, send_word)
+        return not self.hears(CONTROLLER, send_token)
 
     def _probe_address(self, sender: str) -> tuple[str, int]:
         return HOST, self.proxy.open_datagrams(sender, self.name, super()._probe_address(sender))
@@ -328,13 +328,13 @@ def why_no_fuse() -> str:
         return "data disks need Linux; use the docker backend"
     if reason := sync_calls.why_not():
         return f"FUSE disks are impossible here (sync() and syncfs() cannot be intercepted: {reason})"
-    with tempfile.TemporaryDirectory(prefix="capsize-disk-") as place:
+    with tempfile.TemporaryDirectory(prefix="capsize-disk-") as path:
         try:
-            os.close(open_kernel(place, "capsize-tries"))
+            os.close(open_kernel(path, "capsize-tries"))
         except (OSError, subprocess.SubprocessError) as error:
             return f"FUSE disks are impossible here ({error})"
         finally:
-            unmount(place)
+            unmount(path)
     return ""
 
 
@@ -342,7 +342,7 @@ def _why_no_clock() -> str:
     """Return why clocks cannot be shifted here; "" if they can."""
     if not sys.platform.startswith("linux"):
         return "shifted clocks need Linux; use the docker backend"
-    if not any(list(Path("/").glob(f"{place[1:]}/libfaketimeMT.so.1")) for place in Clock.PLACES):
+    if not any(list(Path("/").glob(f"{path[1:]}/libfaketimeMT.so.1")) for path in Clock.LIBRARY_FOLDERS):
         return "shifted clocks need libfaketime, which is not installed (Debian: apt-get install libfaketime)"
     return ""
 

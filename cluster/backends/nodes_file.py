@@ -11,7 +11,7 @@ from capsize.history.store import read_given
 
 LINE = re.compile(r"^(?:(?P<user>[^@\s]+)@)?(?P<host>\[[0-9A-Fa-f:]+\]|[^@:\s\[\]]+)(?::(?P<port>\d{1,5}))?$")
 
-LABEL_MAX = 63
+MAX_LABEL = 63
 """The longest part of a host name between two dots (RFC 1035)."""
 
 
@@ -31,7 +31,7 @@ class Host:
         Host(host='10.0.0.1', user='root', port=2222)
         """
         match = LINE.match(text)
-        if match is None or max(map(len, match["host"].split("."))) > LABEL_MAX:
+        if match is None or max(map(len, match["host"].split("."))) > MAX_LABEL:
             prefix = f"{where}: " if where else ""
             raise UsageError(f"{prefix}{text[:80]!r} is not a host; use [user@]host[:port], e.g. root@10.0.0.1:22")
         return cls(match["host"].strip("[]"), match["user"], int(match["port"]) if match["port"] else None)

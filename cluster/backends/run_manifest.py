@@ -23,7 +23,7 @@ from typing import Any
 from capsize.cluster.agent.process_table import boot_id, stat_of
 from capsize.errors import BackendError
 
-PID_DIGITS_MAX = 9
+MAX_PID_DIGITS = 9
 
 
 def runtime_dir() -> Path:
@@ -32,7 +32,7 @@ def runtime_dir() -> Path:
     Raises BackendError if there is none, because clean-up would trust what other users write there.
     """
     refused: list[str] = []
-    for folder in _places():
+    for folder in _manifest_folders():
         if not os.access(folder.parent, os.W_OK):
             continue
         with contextlib.suppress(OSError):  # for instance a file with this name
@@ -47,7 +47,7 @@ def runtime_dir() -> Path:
     )
 
 
-def _places() -> Iterator[Path]:
+def _manifest_folders() -> Iterator[Path]:
     """Yield the possible folders for manifests, the best first."""
     user = os.geteuid()
     if given := os.environ.get("XDG_RUNTIME_DIR"):
@@ -107,7 +107,7 @@ class ProcessIdentity:
     def parse(cls, text: object) -> ProcessIdentity | None:
         """Parse the result of `str`; return None for any other value."""
         parts = text.split("/") if isinstance(text, str) else []
-        if len(parts) != 4 or not (parts[0].isascii() and parts[0].isdecimal() and len(parts[0]) <= PID_DIGITS_MAX):
+        if len(parts) != 4 or not (parts[0].isascii() and parts[0].isdecimal() and len(parts[0]) <= MAX_PID_DIGITS):
             return None
         return cls(int(parts[0]), parts[1], parts[2], parts[3])
 
@@ -221,7 +221,7 @@ def temporary_folder(purpose: str, parent: Path | None = None) -> Generator[Path
 def run_manifests() -> list[RunManifest]:
     """Return all readable manifests of this user on this machine."""
     manifests: list[RunManifest] = []
-    folders = [folder for folder in dict.fromkeys(_places()) if ours_alone(folder)]
+    folders = [folder for folder in dict.fromkeys(_manifest_folders()) if ours_alone(folder)]
     for path in [path for folder in folders for path in sorted(folder.glob("*.json"))]:
         try:
             manifests.append(RunManifest.load(path))

@@ -45,9 +45,9 @@ from capsize.errors import BackendError, UsageError
 log = logging.getLogger(__name__)
 
 DEADMAN_S = 60.0
-"""The agent considers its controller dead after so much silence."""
+"""The agent considers its controller dead after this much silence."""
 SILENT_S = 15.0
-"""The controller considers a connection lost if it gets no answer to its pings for so long."""
+"""The controller considers a connection lost if it gets no answer to its pings for this long."""
 WAITS_S = 20.0
 """How long the agent waits for a new connection after it has lost one and healed all faults."""
 

@@ -6,5 +6,5 @@ volume         the files, and their unsynced changes       crash  what a power f
 unsynced       notes files that stay unsynced
 sync_calls     intercepts sync() and syncfs()
 
-The other kind of disk, ext4, is in `agent/ext4_disk`.
+The other kind of disk, ext4, is in `agent/disks/ext4.py`.
 """

@@ -1,4 +1,4 @@
-"""Draws the state of a disk after a power failure, from all states that are allowed after the last syncs.
+"""Samples the state of a disk after a power failure, from all states that are allowed after the last syncs.
 
 `MODES` says which states are possible; docs/disks.md has the rules and their sources. The outcome for a file depends on
 the seed and its path only, not on other files.
@@ -151,10 +151,10 @@ def lose_contents(volume: Volume, inode: Inode, mode: str, rng: random.Random, n
 def reached(change: Change, mode: str, chance: float, rng: random.Random) -> Parts:
     """Return the parts of a write that reached the disk: all, none, or some sectors."""
     start, end = change.offset, change.offset + change.length
-    drawn, torn = rng.random(), rng.random() < 0.25
+    sample, torn = rng.random(), rng.random() < 0.25
     if not change.length or change.durable:
         return [(start, end)] if change.length else []
-    if mode == "strict" or change.lost or drawn >= chance:
+    if mode == "strict" or change.lost or sample >= chance:
         return []
     if not torn:
         return [(start, end)]

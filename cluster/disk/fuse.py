@@ -45,23 +45,23 @@ MS_NOSUID, MS_NODEV, MS_NOATIME, MNT_DETACH = 2, 4, 1024, 2
 
 
 # -- mounting ----------------------------------------------------------------------------------------------------
-def open_kernel(place: str, source: str) -> int:
-    """Mount at `place` and return the connection to the kernel. Users other than root need `fusermount3`."""
+def open_kernel(mount_point: str, source: str) -> int:
+    """Mount at `mount_point` and return the connection to the kernel. Users other than root need `fusermount3`."""
     if os.geteuid() == 0:
-        return mount_as_root(place, source)
+        return mount_as_root(mount_point, source)
     os.close(os.open("/dev/fuse", os.O_RDWR | os.O_CLOEXEC))
     if not fusermount():
         raise OSError(errno.ENOENT, "fusermount3 is not installed; Debian: apt-get install fuse3")
-    return mount_as_user(place, source)
+    return mount_as_user(mount_point, source)
 
 
-def mount_as_root(place: str, source: str) -> int:
+def mount_as_root(mount_point: str, source: str) -> int:
     """Mount with the system call; return the connection to the kernel."""
     kernel = os.open("/dev/fuse", os.O_RDWR | os.O_CLOEXEC)
     options = f"fd={kernel},rootmode=40000,user_id=0,group_id=0,allow_other,default_permissions"
     flags = ctypes.c_ulong(MS_NOSUID | MS_NODEV | MS_NOATIME)
     try:
-        libc("mount", source.encode(), os.fsencode(place), b"fuse.capsize", flags, options.encode())
+        libc("mount", source.encode(), os.fsencode(mount_point), b"fuse.capsize", flags, options.encode())
     except OSError:
         os.close(kernel)
         raise
@@ -73,12 +73,12 @@ def fusermount() -> str:
     return shutil.which("fusermount3") or shutil.which("fusermount") or ""
 
 
-def mount_as_user(place: str, source: str) -> int:
+def mount_as_user(mount_point: str, source: str) -> int:
     """Mount with `fusermount3`; return the connection to the kernel, which it sends over a socket."""
     receiver, sender = socket.socketpair()
     with receiver, sender:
         done = subprocess.run(
-            [fusermount(), "-o", f"fsname={source},subtype=capsize,default_permissions", "--", place],
+            [fusermount(), "-o", f"fsname={source},subtype=capsize,default_permissions", "--", mount_point],
             env={**os.environ, "_FUSE_COMMFD": str(sender.fileno())},
             pass_fds=[sender.fileno()],
             stdin=subprocess.DEVNULL,
@@ -96,10 +96,10 @@ def mount_as_user(place: str, source: str) -> int:
     return numbers[0]
 
 
-def unmount(place: str) -> None:
+def unmount(mount_point: str) -> None:
     """Unmount, even if processes still use it; do nothing if it is not mounted."""
     if os.geteuid() == 0:
         with contextlib.suppress(OSError):
-            libc("umount2", os.fsencode(place), MNT_DETACH)
+            libc("umount2", os.fsencode(mount_point), MNT_DETACH)
     elif fusermount():
-        subprocess.run([fusermount(), "-u", "-z", "--", place], capture_output=True, timeout=10, check=False)
+        subprocess.run([fusermount(), "-u", "-z", "--", mount_point], capture_output=True, timeout=10, check=False)

@@ -89,11 +89,11 @@ def why_not() -> str:
     return "".join(problems)
 
 
-def listen(number: int, place: str, sync: Callable[[], int]) -> None:
+def listen(number: int, mount_point: str, sync: Callable[[], int]) -> None:
     """Handle the intercepted calls of the descriptor `number` until it is closed.
 
     `sync` syncs the disk and returns an error number, or 0. The kernel itself handles `syncfs` for file systems other
-    than the one mounted at `place`.
+    than the one mounted at `mount_point`.
     """
     numbers = {(machine, syncfs) for machine, _, syncfs in CALLS[os.uname().machine]}
     while True:
@@ -106,7 +106,7 @@ def listen(number: int, place: str, sync: Callable[[], int]) -> None:
             return
         call, pid, _, which, machine, _, first, *_ = CALL.unpack(buffer)
         syncfs = (machine, which) in numbers
-        if syncfs and elsewhere(pid, first, place):
+        if syncfs and elsewhere(pid, first, mount_point):
             answer = ANSWER.pack(call, 0, 0, CONTINUE)
         else:
             failed = sync()
@@ -115,9 +115,9 @@ def listen(number: int, place: str, sync: Callable[[], int]) -> None:
             fcntl.ioctl(number, SEND, answer)
 
 
-def elsewhere(pid: int, descriptor: int, place: str) -> bool:
+def elsewhere(pid: int, descriptor: int, mount_point: str) -> bool:
     """Return whether an open file of a process is certainly on another file system."""
     try:
-        return os.stat(f"/proc/{pid}/fd/{descriptor}").st_dev != os.stat(place).st_dev  # noqa: PTH116 (it is text)
+        return os.stat(f"/proc/{pid}/fd/{descriptor}").st_dev != os.stat(mount_point).st_dev  # noqa: PTH116 (it is text)
     except OSError:
         return False

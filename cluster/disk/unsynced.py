@@ -1,4 +1,4 @@
-"""Notes files whose changes stay unsynced for seconds although the system goes on.
+"""Logs files whose changes stay unsynced for seconds while the system keeps running.
 
 That is fine for most files. An adapter names those that its system must sync at once (`System.synced_files`).
 """
@@ -17,7 +17,7 @@ OVERDUE_NS = 2 * 10**9
 
 
 class UnsyncedFiles:
-    """Call `look` about once a second; each file is noted once for each change that stays unsynced."""
+    """Call `poll` about once a second; each file is noted once for each change that stays unsynced."""
 
     def __init__(self, volume: Volume, log: Any) -> None:
         self.volume = volume
@@ -27,10 +27,10 @@ class UnsyncedFiles:
         self.noted: dict[int, int] = {}
         """Inode -> the newest change that was noted."""
         self.due: dict[int, int] = {}
-        """Inode -> the change that was overdue at the last look. A system that was paused syncs it until the next."""
+        """Inode -> the change that was overdue at the last poll. A system that was paused syncs it until the next."""
 
-    def look(self, now_ns: int, *, stalled: bool) -> None:
-        """Log each overdue change that was already overdue at the last look; none while the disk is `stalled`."""
+    def poll(self, now_ns: int, *, stalled: bool) -> None:
+        """Log each overdue change that was already overdue at the last poll; none while the disk is `stalled`."""
         due: dict[int, int] = {}
         for number, inode in {} if stalled else self.volume.inodes.items():
             noted_ns = self.noted.get(number, 0)

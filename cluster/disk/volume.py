@@ -160,7 +160,7 @@ class Volume:
         self.orphans: dict[int, Inode] = {}
 
     # -- host files ------------------------------------------------------------------------------------------
-    def place(self, inode: Inode) -> str:
+    def path_of(self, inode: Inode) -> str:
         return os.path.join(self.store, str(inode.number))
 
     def open(self, inode: Inode) -> int:
@@ -170,7 +170,7 @@ class Volume:
                 for other in self.opened:
                     self.close(other)
                 self.opened.clear()
-            inode.fd = os.open(self.place(inode), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            inode.fd = os.open(self.path_of(inode), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             self.opened.append(inode)
         return inode.fd
 
@@ -416,8 +416,8 @@ class Volume:
         if inode.fd >= 0:
             self.close(inode)
             self.opened.remove(inode)
-        if stat.S_ISREG(inode.mode) and os.path.exists(self.place(inode)):
-            os.unlink(self.place(inode))
+        if stat.S_ISREG(inode.mode) and os.path.exists(self.path_of(inode)):
+            os.unlink(self.path_of(inode))
 
 
 def extents(fd: int, start: int, end: int) -> list[tuple[int, int]]:

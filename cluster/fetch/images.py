@@ -59,9 +59,9 @@ def _image(client: Any, name: str) -> Any:
 
 def _candidates(config: dict[str, Any], member: str) -> list[str]:
     """Return the paths at which an image with this configuration may have the program `member`."""
-    words: list[str] = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
+    arguments: list[str] = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
     folder = config.get("WorkingDir") or "/"
-    started = [posixpath.join(folder, word) for word in words if word.endswith(f"/{member}")]
+    started = [posixpath.join(folder, argument) for argument in arguments if argument.endswith(f"/{member}")]
     variables: list[str] = config.get("Env") or []
     path = next((pair.removeprefix("PATH=") for pair in variables if pair.startswith("PATH=")), USUAL_PATH)
     folders = [*path.split(":"), "/"]
@@ -99,8 +99,8 @@ class ContainerApt:
         """Fetch the lists of packages."""
         self._run(["apt-get", *self._options, "-o", "Acquire::Languages=none", "update", "--error-on=any"], what)
 
-    def query(self, *words: str) -> str:
-        return self._run(["apt-cache", *self._options, *words], None)
+    def query(self, *arguments: str) -> str:
+        return self._run(["apt-cache", *self._options, *arguments], None)
 
     def download(self, packages: Sequence[str], folder: Path, what: str) -> None:
         script = 'rm -rf /tmp/debs && mkdir -m 777 /tmp/debs && cd /tmp/debs && "$@"'

@@ -114,8 +114,8 @@ def from_place(place: str, member: str) -> Path:
         return find_member(path, member, place)
     if not is_archive(path):
         return path
-    stamp = f"{path.stat().st_mtime_ns:x}-{path.stat().st_size:x}"
-    folder = once(f"path/{path.name}-{stamp}", lambda work: unpack_file(path, work))
+    fingerprint = f"{path.stat().st_mtime_ns:x}-{path.stat().st_size:x}"
+    folder = once(f"path/{path.name}-{fingerprint}", lambda work: unpack_file(path, work))
     return find_member(folder, member, place)
 
 

@@ -85,9 +85,9 @@ def first_of(what: str, sources: Sequence[Source]) -> Program:
     raise FetchError(what, "; ".join(reasons), f". Check the release's number, the network and {MIRROR}")
 
 
-def own_program(place: str, member: str) -> Program:
+def own_program(location: str, member: str) -> Program:
     """Return the program at a path, a URL or docker://IMAGE."""
-    return Program(from_place(place, member), _described(place))
+    return Program(from_place(location, member), _described(location))
 
 
 def fetched(path: Path, version: str, package: str) -> Program:
@@ -97,12 +97,12 @@ def fetched(path: Path, version: str, package: str) -> Program:
     return Program(path, _described(version))
 
 
-def _described(place: str) -> str:
-    if is_url(place):
-        return without_secrets(place)
-    if place.lower().startswith(IMAGE):
-        return place
-    return str(Path(place).expanduser().absolute())
+def _described(location: str) -> str:
+    if is_url(location):
+        return without_secrets(location)
+    if location.lower().startswith(IMAGE):
+        return location
+    return str(Path(location).expanduser().absolute())
 
 
 @dataclass(frozen=True, slots=True)

@@ -172,8 +172,8 @@ def from_maven(*artifacts: str) -> Path:
     def gather(work: Path) -> None:
         what = f"{first} of Maven"
         ask = [sys.executable, "-m", "jgo", "--quiet", "--ignore-config", "--resolver=python", "--links=copy"]
-        places = [f"--repo-cache={work / 'repository'}", f"--cache-dir={work / 'cache'}"]
-        fetch([*ask, *places, "info", "envdir", "+".join(artifacts)], what, env={"PYTHONPATH": str(_jgo())})
+        cache_flags = [f"--repo-cache={work / 'repository'}", f"--cache-dir={work / 'cache'}"]
+        fetch([*ask, *cache_flags, "info", "envdir", "+".join(artifacts)], what, env={"PYTHONPATH": str(_jgo())})
         for jar in (work / "cache" / "envs").rglob("*.jar"):
             jar.rename(work / jar.name)
         for name in ("repository", "cache"):

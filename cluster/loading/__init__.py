@@ -1,7 +1,9 @@
-"""Finds, checks and wraps the adapter that `--system` names.
+"""Find, check and wrap the adapter that `--system` names.
 
-find      installed systems, classes and TOML files   check      what is wrong with an adapter's class
-guard     errors and hangs of an adapter's hooks       toml_file  reads a TOML file; `described` runs such systems
-declarations  the attributes and hooks of `System` as TOML keys and requests; `requested_hooks` sends those
-containers  copies existing containers; `enter` starts their server on a node
+find            the entry: `load` and `make`           installed        installed systems and `module:Class`
+check           lists the problems of a class          guard            errors and hangs of an adapter's hooks
+toml_file       reads a TOML file                      declarative      runs the system that such a file describes
+declarations    `System` as TOML keys and requests     requested_hooks  sends those requests to the user's client
+builtin_client  a built-in client for a user's server  containers       copies existing containers
+entrypoint      starts a copied container's server
 """

@@ -34,7 +34,7 @@ OF_OWN_CLIENTS: Mapping[str, frozenset[str]] = {
 }
 """System -> its hooks that only understand the data of capsize's own clients."""
 OF_OWN_SERVERS = frozenset({"forgets", "set_up_cluster"})
-"""Hooks that depend on how the known system's adapter configures its servers. All others are borrowed."""
+"""Hooks that depend on how the known system's adapter configures its servers. All others are reused."""
 
 
 @runtime_checkable
@@ -65,7 +65,7 @@ def facts_of(client: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any
     facts["left_out"] = {**LEFT_OUT, **known.left_out}
     if has_program(client):
         return facts
-    facts |= {word: getattr(known, word) for word in ("has", "isolation", "workloads")}
+    facts |= {name: getattr(known, name) for name in ("has", "isolation", "workloads")}
     return facts | {"lacks": known.lacks | own["lacks"], "options": {**known.options, **own["options"]}}
 
 

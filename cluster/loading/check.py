@@ -88,7 +88,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
         return problems
     drawn: Any = cls.drawn
     if not isinstance(drawn, Mapping) or not all(name in options and values for name, values in drawn.items()):
-        problems.append(f"drawn is {brief(drawn)}; expected a dict: one of its options -> the values that hunts draw")
+        problems.append(f"drawn is {brief(drawn)}; expected a dict: one of its options -> the values that hunts choose")
     try:
         inspect.signature(cls).bind(**dict.fromkeys(options, ""))
     except TypeError as error:
@@ -99,7 +99,7 @@ def _attribute_problems(cls: type[System]) -> list[str]:
 def _pattern_problems(cls: type[System]) -> list[str]:
     """Return the attributes' regular expressions that do not compile."""
     patterns = {
-        "moments": cls.moments if _are_words(cls.moments, tuple, list) else (),
+        "moments": cls.moments if _are_names(cls.moments, tuple, list) else (),
         "alarms": cls.alarms if _is_texts_by_name(cls.alarms) else (),
         "states": [state.seen for state in cls.states.values()] if _are_states(cls.states) else (),
     }
@@ -121,26 +121,26 @@ def _is_texts_by_name(value: object) -> bool:
     return isinstance(value, Mapping) and all(isinstance(k, str) and isinstance(v, str) for k, v in value.items())
 
 
-def _are_words(value: Any, *kinds: type) -> bool:
+def _are_names(value: Any, *kinds: type) -> bool:
     if not isinstance(value, kinds):
         return False
     words: Any = value
-    return all(isinstance(word, str) and word for word in words)
+    return all(isinstance(name, str) and name for name in words)
 
 
 ATTRIBUTES: Mapping[str, tuple[str, Callable[[Any], bool]]] = {
     "name": ("a word, e.g. name = 'etcd'", lambda value: isinstance(value, str) and bool(value)),
-    "lacks": ("a set of operations, e.g. {'cas'}", lambda value: _are_words(value, set, frozenset)),
+    "lacks": ("a set of operations, e.g. {'cas'}", lambda value: _are_names(value, set, frozenset)),
     "node_count": (
         "a number of nodes, or 0 for any number",
         lambda value: type(value) is int and value >= 0,
     ),
-    "workloads": ("a tuple of workloads, e.g. ('register',)", lambda value: _are_words(value, tuple, list)),
+    "workloads": ("a tuple of workloads, e.g. ('register',)", lambda value: _are_names(value, tuple, list)),
     "unfair": ("a dict: what a fault does or needs -> why it is unfair", _is_texts_by_name),
     "left_out": ("a dict: optional hook -> why the adapter does not have it", _is_texts_by_name),
     "options": ("a dict: option name -> one line of description", _is_texts_by_name),
 }
-"""Attribute -> what it must be, in words and as a test."""
+"""Attribute -> what it must be, as text and as a test."""
 
 
 def _shown(signature: inspect.Signature) -> str:

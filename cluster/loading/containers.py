@@ -96,10 +96,10 @@ class ContainedSystem(DescribedSystem):
             raise AdapterError(f"{self.name}: copies of containers need --backend docker")
         node.upload(Path(entrypoint.__file__), f"{node.install_dir}/enter.py")
         container = self._container(node)
-        for number, place in enumerate(container.given):
+        for number, path in enumerate(container.given):
             folder = f"{node.install_dir}/given/{number}"
             node.run(["mkdir", "-p", folder])
-            with _copied(node.engine, container.name, place) as files:
+            with _copied(node.engine, container.name, path) as files:
                 node.engine.put_archive(node.container, folder, files)
 
     def command(self, node: Node) -> Command:
@@ -113,13 +113,13 @@ class ContainedSystem(DescribedSystem):
         etc = {"hosts": "\n".join(hosts) + "\n", "hostname": f"{container.hostname}\n"}
         if container.resolver:
             etc["resolv.conf"] = container.resolver
-        mounts: dict[str, dict[str, str]] = {place: {"options": options} for place, options in container.tmpfs.items()}
-        for begins, places in {"image": container.volumes, "empty": container.shared}.items():
-            mounts |= {place: {"source": f"{node.data_dir}{place}", "begins": begins} for place in places}
+        mounts: dict[str, dict[str, str]] = {path: {"options": options} for path, options in container.tmpfs.items()}
+        for begins, paths in {"image": container.volumes, "empty": container.shared}.items():
+            mounts |= {path: {"source": f"{node.data_dir}{path}", "begins": begins} for path in paths}
         if data := self._data(container):
             mounts[data] = {"source": f"{node.data_dir}{data}", "begins": "empty"}
-        for number, place in enumerate(container.given):
-            mounts[place] = {"copy": f"{node.install_dir}/given/{number}"}
+        for number, path in enumerate(container.given):
+            mounts[path] = {"copy": f"{node.install_dir}/given/{number}"}
         command = self.started(node, Command(container.argv, env=container.env))
         given = {
             "root": files_of(container.image),
@@ -154,10 +154,10 @@ class ContainedSystem(DescribedSystem):
     def _data(self, container: Container) -> str:
         """Return the folder with the server's data if it is known, and in no volume; else ""."""
         folder = self.data_folder(Command(container.argv, env=container.env))
-        place = posixpath.normpath(posixpath.join(container.cwd, folder))
+        path = posixpath.normpath(posixpath.join(container.cwd, folder))
         mounted = (*container.volumes, *container.shared, *container.given, *container.tmpfs)
-        inside = any(posixpath.commonpath([place, each]) == each for each in mounted)
-        return place if folder and not inside else ""
+        inside = any(posixpath.commonpath([path, each]) == each for each in mounted)
+        return path if folder and not inside else ""
 
     def _container(self, node: Node) -> Container:
         if len(self.nodes) != len(self.containers):
@@ -182,18 +182,16 @@ def _configuration(client: Any, name: str) -> Container:
     words = [*(config["Entrypoint"] or ()), *(config["Cmd"] or ()), *(config["Env"] or ())]
     volumes, shared, given, tmpfs = set[str](), set[str](), set[str](), dict(host.get("Tmpfs") or {})
     for mount in facts["Mounts"]:
-        place = mount["Destination"].rstrip("/")
+        path = mount["Destination"].rstrip("/")
         if mount["Type"] == "tmpfs":
-            tmpfs.setdefault(place, "")
-        elif not mount["RW"] or (mount["Type"] == "bind" and _is_configuration(client, name, place, words)):
-            given.add(place)
+            tmpfs.setdefault(path, "")
+        elif not mount["RW"] or (mount["Type"] == "bind" and _is_configuration(client, name, path, words)):
+            given.add(path)
         else:
-            (shared if mount["Type"] == "bind" else volumes).add(place)
+            (shared if mount["Type"] == "bind" else volumes).add(path)
     if shared:
-        places = ", ".join(sorted(shared))
-        log.warning(
-            "%s: %s starts empty in copies, because it may be data; mount configuration read-only", name, places
-        )
+        paths = ", ".join(sorted(shared))
+        log.warning("%s: %s starts empty in copies, because it may be data; mount configuration read-only", name, paths)
     ulimits = host.get("Ulimits") or ()
     return Container(
         name=name,
@@ -237,10 +235,10 @@ def _resolver(host: Any) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _is_configuration(client: Any, container: str, place: str, words: Sequence[str]) -> bool:
-    """Return whether `place` is a file, or a folder with a file that the command or the environment names."""
-    named = re.findall(rf"{re.escape(place)}/[\w./-]+", " ".join(words))
-    return any(_is_file(client, container, path) for path in (place, *named))
+def _is_configuration(client: Any, container: str, folder: str, words: Sequence[str]) -> bool:
+    """Return whether `folder` is a file, or a folder with a file that the command or the environment names."""
+    named = re.findall(rf"{re.escape(folder)}/[\w./-]+", " ".join(words))
+    return any(_is_file(client, container, path) for path in (folder, *named))
 
 
 def _is_file(client: Any, container: str, path: str) -> bool:
@@ -253,14 +251,14 @@ def _is_file(client: Any, container: str, path: str) -> bool:
 
 
 @contextlib.contextmanager
-def _copied(api: Any, container: str, place: str) -> Generator[IO[bytes], None, None]:
+def _copied(api: Any, container: str, path: str) -> Generator[IO[bytes], None, None]:
     """Provide an archive of a file or folder of a container."""
     try:
-        parts, facts = api.get_archive(container, place)
+        parts, facts = api.get_archive(container, path)
         if facts.get("linkTarget"):
             parts, _ = api.get_archive(container, facts["linkTarget"])
     except docker.errors.APIError as error:
-        raise AdapterError(f"{container}: cannot copy {place}: {error.explanation}") from None
+        raise AdapterError(f"{container}: cannot copy {path}: {error.explanation}") from None
     with tempfile.TemporaryFile() as file:
         for part in parts:
             file.write(part)

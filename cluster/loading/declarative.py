@@ -95,18 +95,18 @@ class DescribedSystem(System):
         peers = {name: arguments for name, arguments in members.items() if name != node.name}
         values |= {"members": ",".join(chain(*members.values())), "peers": ",".join(chain(*peers.values()))}
         words = [*node_table["command"], *node_table.get("joining" if node.name in self._joined else "founding", [])]
-        argv = [fill(word, values) for word in words]
-        if not any("{peers}" in word or "{members}" in word for word in self._all_words()):
+        argv = [fill(argument, values) for argument in words]
+        if not any("{peers}" in argument or "{members}" in argument for argument in self._all_arguments()):
             argv += chain(*peers.values())
         env = {str(name): fill(str(value), values) for name, value in node_table.get("env", {}).items()}
         cwd = fill(node_table["cwd"], values) if "cwd" in node_table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(node_table.get("log", "node.log"))))
         return command.as_service() if node_table.get("service") else command
 
-    def _all_words(self) -> list[str]:
-        """Return the words of every form of the server's command."""
+    def _all_arguments(self) -> list[str]:
+        """Return the arguments of every form of the server's command."""
         node_table = self.description["node"]
-        return [str(word) for key in ("command", "founding", "joining") for word in node_table.get(key, [])]
+        return [str(argument) for key in ("command", "founding", "joining") for argument in node_table.get(key, [])]
 
     def add_joining_member(self, through: Node, node: Node) -> None:
         """Request `add_member`. capsize adds a node that is down only after wiping it, so that one joins as new."""
@@ -124,7 +124,7 @@ class DescribedSystem(System):
 
     def _peer_arguments(self, peer: Node, node: Node, values: Mapping[str, str]) -> list[str]:
         """Return the arguments for `node` that `each_peer` makes from `peer`, which may be `node` itself."""
-        command = " ".join(self._all_words())
+        command = " ".join(self._all_arguments())
         peer_values: dict[str, str] = {}
         for port in self._ports():
             # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
@@ -132,7 +132,7 @@ class DescribedSystem(System):
             peer_values[f"peer.{port}"] = values[f"listen.{port}"] if itself else self._peer_address(peer, port)
         number = str(self.nodes.index(peer) + 1)
         peer_values |= {"peer.name": peer.name, "peer.number": number}
-        return [fill(word, {**values, **peer_values}) for word in self.description["node"].get("each_peer", [])]
+        return [fill(argument, {**values, **peer_values}) for argument in self.description["node"].get("each_peer", [])]
 
     def _peer_address(self, peer: Node, port: str) -> str:
         """Return the address at which other nodes reach `port` of `peer`."""
@@ -164,8 +164,8 @@ class DescribedSystem(System):
     def _proxied_ports(self) -> list[str]:
         """Return the ports for which the servers get an address of the proxy."""
         node_table = self.description["node"]
-        words = [*self._all_words(), *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
-        used = set(PLACEHOLDER.findall(" ".join(map(str, words))))
+        arguments = [*self._all_arguments(), *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
+        used = set(PLACEHOLDER.findall(" ".join(map(str, arguments))))
         ports = [port for port in self._ports() if port not in self.direct_ports]
         return [port for port in ports if self.same_ports or used & {f"peer.{port}", f"reach.{port}"}]
 
@@ -188,15 +188,15 @@ class DescribedSystem(System):
         program = ProgramClient(argv, cwd=self.folder, env={"CAPSIZE_NODES": self._addresses(), **more_env})
         return PooledClient(self._programs, program) if self.description["client"].get("reconnects") else program
 
-    def _on_controller(self, words: list[str], node: Node) -> list[str]:
+    def _on_controller(self, arguments: list[str], node: Node) -> list[str]:
         """Return a command for this machine that talks to `node`, with its placeholders filled."""
         values = {f"reach.{port}": address_text(self._client_address(node, port)) for port in self._ports()}
         values |= self._option_values() | {"name": node.name, "python": sys.executable}
-        if any("{members}" in str(word) for word in words):
+        if any("{members}" in str(argument) for argument in arguments):
             itself = next(peer for peer in self.nodes if peer.name == node.name)  # `node` may be a copy
             on_node = self._values(itself)
             values["members"] = ",".join(chain(*(self._peer_arguments(peer, itself, on_node) for peer in self.nodes)))
-        return [fill(word, values) for word in words]
+        return [fill(argument, values) for argument in arguments]
 
     def _addresses(self) -> str:
         """Return the addresses of all nodes as JSON: `reach` for clients, `peer` for other nodes."""
@@ -275,20 +275,20 @@ def _why_not_preloaded(program: str, built_ns: int) -> str:
 
 
 def options_of(table: Mapping[str, Any]) -> dict[str, list[str]]:
-    """Return the values of each option: the default first, then the others that hunts may draw."""
+    """Return the values of each option: the default first, then the others that hunts may choose."""
     return {
         name: [str(item) for item in value] if isinstance(value, list) else [str(value)]
         for name, value in table.get("options", {}).items()
     }
 
 
-def fill(word: object, values: Mapping[str, str]) -> str:
-    """Replace the placeholders in `word`.
+def fill(argument: object, values: Mapping[str, str]) -> str:
+    """Replace the placeholders in `argument`.
 
     >>> fill("--peer={peer.name}@{peer.raft}", {"peer.name": "n2", "peer.raft": "127.0.0.1:7001"})
     '--peer=n2@127.0.0.1:7001'
     """
-    return PLACEHOLDER.sub(lambda match: values[match.group(1)], str(word))
+    return PLACEHOLDER.sub(lambda match: values[match.group(1)], str(argument))
 
 
 def address_text(address: tuple[str, int]) -> str:

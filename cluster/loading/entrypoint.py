@@ -25,9 +25,9 @@ def main() -> None:
     root = given["root"]
     if given["read_only"]:  # a separate mount can become read-only after the others are mounted in it
         mount("--bind", root, root)
-    for place in ("/proc", "/dev", "/sys"):
-        os.makedirs(root + place, exist_ok=True)
-        mount("--rbind", place, root + place)
+    for path in ("/proc", "/dev", "/sys"):
+        os.makedirs(root + path, exist_ok=True)
+        mount("--rbind", path, root + path)
     user = User(root, given["user"], given["groups"])
     for target, source in sorted(given["mounts"].items()):  # sorted: outer folders first
         mount_given(source, within(root, target), user)

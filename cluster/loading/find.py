@@ -16,30 +16,30 @@ from capsize.errors import AdapterError, CapsizeError, in_words, no_such
 __all__ = ["load", "load_system", "make", "system_words"]
 
 
-def load(word: str) -> type[System]:
-    """Return the adapter class that `word` names, after checking it.
+def load(name: str) -> type[System]:
+    """Return the adapter class that `name` names, after checking it.
 
     Raises UsageError for an unknown name, AdapterError with a list of the adapter's problems.
     """
-    if word.lower().endswith(".toml"):
+    if name.lower().endswith(".toml"):
         from capsize.cluster.loading import toml_file
 
-        return toml_file.load(Path(word).expanduser())
-    return load_checked(word)
+        return toml_file.load(Path(name).expanduser())
+    return load_checked(name)
 
 
-def make(word: str, options: Mapping[str, str]) -> System:
-    """Return a new adapter of the system `word` with these options and wrapped hooks.
+def make(name: str, options: Mapping[str, str]) -> System:
+    """Return a new adapter of the system `name` with these options and wrapped hooks.
 
     Raises UsageError for an unknown option, AdapterError if the adapter rejects the options.
     """
-    cls = load(word)
+    cls = load(name)
     for option in options:
         if option not in cls.options:
-            raise no_such(f"option of {word}", option, cls.options, flag="--opt", listing="systems")
+            raise no_such(f"option of {name}", option, cls.options, flag="--opt", listing="systems")
     try:
         return guard(cls(**options))
     except CapsizeError:
         raise
     except Exception as error:  # the adapter's own code may raise anything
-        raise AdapterError(f"the adapter {word} rejected its options: {in_words(error)}") from error
+        raise AdapterError(f"the adapter {name} rejected its options: {in_words(error)}") from error

@@ -31,7 +31,7 @@ def _is(kind: type) -> Callable[[object], bool]:
 
 
 def _texts(result: object) -> bool:
-    return isinstance(result, tuple | list) and all(isinstance(word, str) for word in result)
+    return isinstance(result, tuple | list) and all(isinstance(argument, str) for argument in result)
 
 
 def _lines(result: object) -> bool:
@@ -66,7 +66,7 @@ RETURNS: Mapping[str, tuple[str, Callable[[object], bool]]] = {
     "release": ('a release, such as "3.6.17"', _is(str)),
     "unchecked": ("a dict: check -> why it did not run", _lines),
 }
-"""What a hook must return, in words and as a test."""
+"""What a hook must return, as text and as a test."""
 
 
 def guard(system: S) -> S:

@@ -20,22 +20,22 @@ def system_words() -> Mapping[str, str]:
     return {point.name: point.value for point in sorted(entry_points(group=SYSTEMS_GROUP), key=lambda p: p.name)}
 
 
-def load_system(word: str) -> Callable[..., object]:
+def load_system(name: str) -> Callable[..., object]:
     """Return the class of an installed system, or of `module:Class` (the working directory is searched, too).
 
     Raises UsageError for an unknown name, AdapterError if the adapter cannot be imported.
     """
-    words = system_words()
-    if word not in words and ":" not in word:
-        raise no_such("system", word, words, flag="--system", listing="systems")
-    return load_class(words.get(word, word), flag="--system", what="adapter", here=word not in words)
+    installed = system_words()
+    if name not in installed and ":" not in name:
+        raise no_such("system", name, installed, flag="--system", listing="systems")
+    return load_class(installed.get(name, name), flag="--system", what="adapter", here=name not in installed)
 
 
-def load_checked(word: str) -> type[System]:
+def load_checked(name: str) -> type[System]:
     """Return the class like `load_system`, after checking it. Raises AdapterError with a list of its problems."""
-    cls: object = load_system(word)
+    cls: object = load_system(name)
     problems = validate(cls)
     if problems or not (isinstance(cls, type) and issubclass(cls, System)):
         count = "1 problem" if len(problems) == 1 else f"{len(problems)} problems"
-        raise AdapterError(f"the adapter {word} has {count}: {'; '.join(problems)} (see docs/hooks.md)")
+        raise AdapterError(f"the adapter {name} has {count}: {'; '.join(problems)} (see docs/hooks.md)")
     return cls

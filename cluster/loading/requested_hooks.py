@@ -1,4 +1,4 @@
-"""Optional hooks as requests to a client: {"f": "remove_member", "value": "n3"}. `declarations` says how they look."""
+"""Optional hooks as requests to a client: {"f": "remove_member", "value": "n3"}. `declarations` defines their form."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@
     status = true                               # and every other optional hook that the client answers
 
     [options]
-    snapshots = ["1000", "20"]                  # the first value is the default; hunts draw one
+    snapshots = ["1000", "20"]                  # the first value is the default; hunts choose one
 
 `declarations` derives the keys for attributes and hooks from `System`. docs/hooks.md has the full reference.
 """

@@ -13,8 +13,8 @@ from capsize.cluster.network.shortcut import forwards
 
 RESENT_S = 0.2
 """The delay of lost data: after this time, TCP sends it again (Linux's minimum retransmission timeout)."""
-HELD_BYTES_MAX = 1 << 20
-"""With so much unsent data, a side stops reading from its sender."""
+MAX_HELD_BYTES = 1 << 20
+"""With this much unsent data, a side stops reading from its sender."""
 PACKET_BYTES = 4096
 """A link with a limited rate passes a stream in parts of this size."""
 READ_BYTES = 1 << 16
@@ -93,7 +93,7 @@ class Side(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
-        self.transport.set_write_buffer_limits(high=HELD_BYTES_MAX)
+        self.transport.set_write_buffer_limits(high=MAX_HELD_BYTES)
         self.flow.sides.add(self)
         self.descriptor = transport.get_extra_info("socket").fileno()
         forwards[self.descriptor] = self.forward
@@ -107,7 +107,7 @@ class Side(asyncio.Protocol):
             self.pass_on()
         if self.transport is None or self.transport.is_closing():
             return
-        wanted = passes and self.other is not None and not self.other.full and self.travelling_bytes < HELD_BYTES_MAX
+        wanted = passes and self.other is not None and not self.other.full and self.travelling_bytes < MAX_HELD_BYTES
         if wanted and not self.reading:
             self.transport.resume_reading()
         elif not wanted and self.reading:

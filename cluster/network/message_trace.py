@@ -12,7 +12,7 @@ import os
 import time
 from typing import Any
 
-SIZE_MAX = 1 << 30
+MAX_SIZE = 1 << 30
 """The maximum size of a trace; later events are not logged."""
 REPLY = ("res", "resp", "response", "reply", "result", "ack", "ok")
 """Suffixes of the types of answers."""
@@ -118,5 +118,5 @@ class MessageTrace:
             return
         data = "".join(self._lines).encode()
         self._lines = []
-        if self._size < SIZE_MAX:
+        if self._size < MAX_SIZE:
             self._size += os.write(self._file, data)

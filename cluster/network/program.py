@@ -8,7 +8,7 @@ import os
 import sys
 
 PIPE_BYTES = 1 << 20
-SHOWN_MAX = 120
+MAX_SHOWN = 120
 """How much of a wrong line an error shows."""
 
 
@@ -53,5 +53,5 @@ class Program:
 
     def unfinished_line(self) -> str:
         """Describe the incomplete line, for an error."""
-        beginning = b"".join(self.unfinished)[:SHOWN_MAX].decode(errors="replace")
+        beginning = b"".join(self.unfinished)[:MAX_SHOWN].decode(errors="replace")
         return f"{self.unfinished_bytes:,} bytes without a newline, beginning with {beginning!r}"

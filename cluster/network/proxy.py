@@ -36,14 +36,14 @@ if TYPE_CHECKING:  # imported for the first Maelstrom program only
 
 MAX_FILES_ON_MACOS = 10_240
 """macOS has no hard limit of open files, but rejects a soft limit above this one."""
-Place = tuple[str, int] | str
+Endpoint = tuple[str, int] | str
 """The address of a socket: (host, port), or the path of a Unix socket."""
 
 
 class Listener:
     """A listening socket that forwards to `target`, a socket of node `to`."""
 
-    def __init__(self, proxy: Proxy, to: str, target: Place, at: Place) -> None:
+    def __init__(self, proxy: Proxy, to: str, target: Endpoint, at: Endpoint) -> None:
         self.proxy = proxy
         self.to = to
         self.target = target
@@ -158,7 +158,7 @@ class Proxy:
         self.host = host
         self.flows: dict[tuple[str, str], Flow] = {}
         self.callers = Callers(controller=os.getppid())
-        self.listeners: dict[tuple[Place, Place], Listener] = {}
+        self.listeners: dict[tuple[Endpoint, Endpoint], Listener] = {}
         self.datagrams: dict[tuple[str, str, int], Datagrams] = {}
         self.router: Router | None = None
 
@@ -166,14 +166,14 @@ class Proxy:
         return self.flows.setdefault((frm, to), Flow(frm, to))
 
     @request()
-    def open(self, to: str, target: Place, at: Place = "") -> Place:
+    def open(self, to: str, target: Endpoint, at: Endpoint = "") -> Endpoint:
         """Return the address that forwards to `target` of node `to`; open it, at `at` or any port, if necessary."""
         ends = target, at or (self.host, 0)
         if any(listener == target for _, listener in self.listeners):  # the target is an address of the proxy already
             return target
         if ends not in self.listeners:
             self.listeners[ends] = Listener(self, to, *ends)
-        address: Place = self.listeners[ends].listening.getsockname()
+        address: Endpoint = self.listeners[ends].listening.getsockname()
         return address
 
     @request()

@@ -81,13 +81,13 @@ def apply(contents: Changes, body: dict[str, Any], *, may_create: bool = True) -
 
 
 class LinearizableMap:
-    """One map that carries out requests one after the other."""
+    """One map that executes requests one after the other."""
 
     def __init__(self) -> None:
         self.contents: Changes = {}
 
     def answer(self, node: str, body: dict[str, Any]) -> Answer:
-        """Carry out a request."""
+        """Execute a request."""
         answer, changes = apply(self.contents, body)
         self.contents |= changes
         return answer
@@ -96,12 +96,12 @@ class LinearizableMap:
 class SequentialMap:
     """A map with one order of changes. A node may meet an old state, but none older than it has met before.
 
-    As in Maelstrom, a request that would change an old state is carried out on the newest one. Any other meets a state
+    As in Maelstrom, a request that would change an old state is executed on the newest one. Any other meets a state
     before the newest, unless its node has already met the newest: waiting does not help, only a change does.
     """
 
-    def __init__(self, draw: random.Random) -> None:
-        self.draw = draw
+    def __init__(self, rng: random.Random) -> None:
+        self.rng = rng
         self.newest: Changes = {}
         self.undo: deque[Changes] = deque(maxlen=STATES - 1)
         """The values that the last changes replaced, the newest first."""
@@ -110,10 +110,10 @@ class SequentialMap:
         """Node -> the number of changes in the state that it has met."""
 
     def answer(self, node: str, body: dict[str, Any]) -> Answer:
-        """Carry out a request, on an old state if it changes nothing there."""
+        """Execute a request, on an old state if it changes nothing there."""
         at = max(self.met.get(node, 0), self.count - len(self.undo))
         if at < self.count:
-            at = self.draw.randrange(at, self.count)
+            at = self.rng.randrange(at, self.count)
         key = key_of(body)
         value = self.newest.get(key, ABSENT)
         for replaced in itertools.islice(self.undo, self.count - at):
@@ -167,13 +167,13 @@ class Replica:
 class LastWriteWins:
     """Replicas that learn each other's changes by chance; for each key, the last write wins."""
 
-    def __init__(self, draw: random.Random) -> None:
-        self.draw = draw
+    def __init__(self, rng: random.Random) -> None:
+        self.rng = rng
         self.replicas = [Replica() for _ in range(REPLICAS)]
 
     def answer(self, node: str, body: dict[str, Any]) -> Answer:
-        """Let one replica learn from another one, and carry out a request at any."""
-        source, learner, asked = (self.draw.randrange(REPLICAS) for _ in range(3))
+        """Let one replica learn from another one, and execute a request at any."""
+        source, learner, asked = (self.rng.randrange(REPLICAS) for _ in range(3))
         self.replicas[learner].merge(source, self.replicas[source])
         replica = self.replicas[asked]
         key = key_of(body)

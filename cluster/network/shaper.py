@@ -67,21 +67,21 @@ class LossyLink:
         self.corrupt = corrupt
         self.duplicate = duplicate
         self.rate = rate_kbit * 125.0 if rate_kbit else None
-        self.draw = random.Random(seed)
+        self.rng = random.Random(seed)
         self.last_due = 0.0
         self.line_free = 0.0
 
     def lost(self) -> bool:
-        return self.draw.random() < self.loss
+        return self.rng.random() < self.loss
 
     def corrupted(self) -> bool:
-        return self.draw.random() < self.corrupt
+        return self.rng.random() < self.corrupt
 
     def doubled(self) -> bool:
-        return self.draw.random() < self.duplicate
+        return self.rng.random() < self.duplicate
 
     def overflows(self, now: float) -> bool:
-        """Return whether so many packets wait for the link that the next one is dropped."""
+        """Return whether the link's queue is full, so that the next packet is dropped."""
         return self.rate is not None and self.line_free - now > LINE_S
 
     def due(self, now: float, size: int) -> float:
@@ -89,9 +89,9 @@ class LossyLink:
         if self.rate is not None:
             self.line_free = max(self.line_free, now) + size / self.rate
             now = self.line_free
-        if self.draw.random() < self.reorder:
+        if self.rng.random() < self.reorder:
             return now
-        due = now + max(0.0, self.delay_s + self.draw.uniform(-self.jitter_s, self.jitter_s))
+        due = now + max(0.0, self.delay_s + self.rng.uniform(-self.jitter_s, self.jitter_s))
         self.last_due = max(self.last_due, due)
         return self.last_due
 
@@ -158,7 +158,7 @@ class PacketQueue:
             at += max(4, (size + 3) & ~3)
         return number, packet
 
-    def judge(self, number: int, verdict: int, packet: bytes | None = None) -> None:
+    def set_verdict(self, number: int, verdict: int, packet: bytes | None = None) -> None:
         """Accept or drop a packet; `packet` replaces its bytes."""
         body = attribute(VERDICT_HDR, struct.pack(">II", verdict, number))
         if packet is not None:
@@ -166,13 +166,13 @@ class PacketQueue:
         self.send(MSG_VERDICT, body)
 
 
-def flipped(packet: bytes, draw: random.Random) -> bytes:
+def flipped(packet: bytes, rng: random.Random) -> bytes:
     """Return the packet with one inverted bit after its IP header."""
     header = (packet[0] & 15) * 4
     if len(packet) <= header:
         return packet
-    at = draw.randrange(header, len(packet))
-    return packet[:at] + bytes([packet[at] ^ (1 << draw.randrange(8))]) + packet[at + 1 :]
+    at = rng.randrange(header, len(packet))
+    return packet[:at] + bytes([packet[at] ^ (1 << rng.randrange(8))]) + packet[at + 1 :]
 
 
 class Shaper:
@@ -197,17 +197,17 @@ class Shaper:
     def take(self, number: int, packet: bytes, now: float) -> None:
         shape = self.shapes.get(packet[12:16])
         if shape is None:
-            self.queue.judge(number, ACCEPT)
+            self.queue.set_verdict(number, ACCEPT)
         elif shape.lost() or shape.overflows(now):
-            self.queue.judge(number, DROP)
+            self.queue.set_verdict(number, DROP)
         else:
-            changed = flipped(packet, shape.draw) if shape.corrupted() else None
+            changed = flipped(packet, shape.rng) if shape.corrupted() else None
             copy = packet if shape.doubled() else None
             self.count += 1
             heapq.heappush(self.waiting, (shape.due(now, len(packet)), self.count, number, changed, copy))
 
     def release(self, number: int, changed: bytes | None, copy: bytes | None) -> None:
-        self.queue.judge(number, ACCEPT, changed)
+        self.queue.set_verdict(number, ACCEPT, changed)
         if copy is not None:
             with contextlib.suppress(OSError):  # a duplicate may get lost
                 self.again.sendto(copy, (socket.inet_ntoa(copy[16:20]), 0))

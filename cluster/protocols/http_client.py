@@ -37,7 +37,7 @@ class HttpClient:
     """A connection that stays open between requests; `timeout_s` is the limit for each whole request.
 
     `headers` and `login` (name, password) are sent with every request. At most `redirects` redirects are followed, over
-    new connections; use 0 for a server that may redirect after it has carried out a request.
+    new connections; use 0 for a server that may redirect after it has executed a request.
     """
 
     _loads: Callable[[bytearray], Any] = staticmethod(json.loads)
@@ -90,12 +90,12 @@ class HttpClient:
         if not answer.keeps_alive:
             self.close()
         if answer.status in REDIRECTS and (location := answer.headers.get(b"location")) and self.redirects > 0:
-            place = urlsplit(urljoin("http://{}:{}{}".format(*self.address, path), location.decode("latin-1")))
+            url = urlsplit(urljoin("http://{}:{}{}".format(*self.address, path), location.decode("latin-1")))
             left_s = max(0.001, self.timeout_s - (time.monotonic() - began))
-            there = place.hostname or "", place.port or 80
+            there = url.hostname or "", url.port or 80
             other = HttpClient(there, timeout_s=left_s, headers=self._headers, redirects=self.redirects - 1)
             try:
-                return other.exchange(method, place._replace(scheme="", netloc="").geturl(), body)
+                return other.exchange(method, url._replace(scheme="", netloc="").geturl(), body)
             finally:
                 other.close()
         try:

@@ -27,7 +27,7 @@ from capsize.cluster.protocols.stream import Stream
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Reply, freeze
 
-LINE_MAX = 1 << 24
+MAX_LINE = 1 << 24
 
 
 class NotKnown(Exception):
@@ -237,7 +237,7 @@ class ProgramClient(LineClient):
             if not part:
                 raise ConnectionResetError(f"the client program ended{self._crash_output()}")
             self._buffer += part
-            if len(self._buffer) > LINE_MAX:
+            if len(self._buffer) > MAX_LINE:
                 raise NotKnown("an answer of more than 16 MB")
         line, _, self._buffer = self._buffer.partition(b"\n")
         return line

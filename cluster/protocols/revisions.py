@@ -47,7 +47,7 @@ def nothing_written_yet() -> Generator[None]:
 
 
 def change(store: RevisionStore, op: Invocation) -> Reply:
-    """Carry out append, incr or cas with a read and a conditional write.
+    """Execute append, incr or cas with a read and a conditional write.
 
     Raises DefiniteError if other clients changed the key each time. A cas with a wrong expected value only reads, and
     returns False.
@@ -66,7 +66,7 @@ def change(store: RevisionStore, op: Invocation) -> Reply:
 
 
 def create(store: RevisionStore, op: Invocation) -> Reply:
-    """Carry out a cas that expects no value: write without a read, so that the store itself must refuse existing keys.
+    """Execute a cas that expects no value: write without a read, so that the store itself must refuse existing keys.
 
     Revision 0 must mean to `write_if` that the key never existed. A key that was deleted has a revision, but no value.
     """
@@ -97,7 +97,7 @@ class TransactionStore(Protocol):
 
 
 def execute(store: TransactionStore, op: Invocation) -> Reply:
-    """Carry out a transaction: read all its keys, then write if none of them has changed."""
+    """Execute a transaction: read all its keys, then write if none of them has changed."""
     assert isinstance(op.value, tuple)
     operations: list[Any] = list(op.value)
     keys = list(dict.fromkeys(key for _, key, _ in operations))

@@ -1,7 +1,7 @@
 """A TCP connection for clients of any protocol with lines, JSON values or frames; every wait has a limit.
 
 Its errors have the right meaning for `Client.invoke`. A refused connection raises DefiniteError, because nothing was
-sent. A timeout or a closed connection raises another error, because the request may have been carried out.
+sent. A timeout or a closed connection raises another error, because the request may have been executed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Any
 
 from capsize.errors import AdapterError, DefiniteError
 
-ANSWER_MAX = 1 << 26
+MAX_ANSWER = 1 << 26
 POLL_S = 0.05
 
 
@@ -83,7 +83,7 @@ class Stream:
         if not part:
             raise ConnectionResetError("the server closed the connection")
         self._rest += part
-        if len(self._rest) > ANSWER_MAX:
+        if len(self._rest) > MAX_ANSWER:
             raise ValueError("an answer of more than 64 MB")
 
 

@@ -1,4 +1,4 @@
-"""Adapters: one module for each system under test, some with a `…_client` module.
+"""Adapters: one module for each system under test, some with a `…_client` module. etcd and NATS have packages.
 
-To write your own, read `etcd` first, then docs/plug-in.md.
+To write your own, read docs/plug-in.md, then a small adapter such as `antietcd`.
 """

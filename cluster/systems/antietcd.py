@@ -26,7 +26,7 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
 
 NOT_STARTED = ("Quorum not available", "Not leader", "Leader is unavailable", "Server is stopping")
-"""Errors with status 502 or 503 from a node that neither carried out the request nor passed it on.
+"""Errors with status 502 or 503 from a node that neither executed the request nor passed it on.
 
 After other errors the write may have happened: "timeout" means that the leader did not answer in time, "Replication
 failed, please retry request" that some followers have the write. Status 4xx and 501 reject the whole request.

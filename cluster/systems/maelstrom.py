@@ -64,7 +64,7 @@ class Maelstrom(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.words = [_absolute(word) for word in shlex.split(str(options.get("bin", "")))]
+        self.argv = [_absolute(argument) for argument in shlex.split(str(options.get("bin", "")))]
         self.isolation = str(options.get("isolation", "strict-serializable"))
         self.routes: dict[str, tuple[str, tuple[str, int]]] = {}
         """Node -> the socket for its program, and the address for its clients."""
@@ -78,12 +78,12 @@ class Maelstrom(System):
 
     def prepare(self) -> None:
         """Check that `bin` names a program."""
-        if not self.words:
+        if not self.argv:
             raise UsageError("--bin is missing: the program to test, e.g. --bin ./my-raft or --bin 'python3 raft.py'")
-        if shutil.which(self.words[0]) is None:
-            exists = Path(self.words[0]).exists()
+        if shutil.which(self.argv[0]) is None:
+            exists = Path(self.argv[0]).exists()
             problem = "the file is not executable (chmod +x)" if exists else "there is no such program"
-            raise UsageError(f"--bin {shlex.join(self.words)}: {problem}")
+            raise UsageError(f"--bin {shlex.join(self.argv)}: {problem}")
 
     def refuses(self, backend: str) -> Mapping[str, str]:
         return {"clients": "clients connect through the router, which cannot cut them off"}
@@ -99,7 +99,7 @@ class Maelstrom(System):
 
     def command(self, node: Node) -> Command:
         path, _ = self.routes[node.name]
-        return Command((node.python, "-IS", attach.__file__, path, node.name, *self.words), cwd=node.data_dir)
+        return Command((node.python, "-IS", attach.__file__, path, node.name, *self.argv), cwd=node.data_dir)
 
     def status(self, node: Node) -> NodeStatus:
         role, term = self._states(node)[node.name]
@@ -143,6 +143,6 @@ class Maelstrom(System):
         return MaelstromClient(address, node.name, workload, topology)
 
 
-def _absolute(word: str) -> str:
-    path = Path(word).expanduser()
-    return str(path.absolute()) if path.exists() else word
+def _absolute(argument: str) -> str:
+    path = Path(argument).expanduser()
+    return str(path.absolute()) if path.exists() else argument

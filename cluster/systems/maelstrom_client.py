@@ -18,9 +18,9 @@ from capsize.history.operation import Invocation, Reply, Value, freeze
 DEFINITE_CODES = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
 NOT_SUPPORTED, NO_SUCH_KEY, PRECONDITION_FAILED = 10, 20, 22
 NO_KEY = "no such key"
-SHOWN_MAX = 200
-POLLS_MAX = 1000
-"""A read of a whole log gives up after so many answers."""
+MAX_SHOWN = 200
+MAX_POLLS = 1000
+"""A read of a whole log gives up after this many answers."""
 
 REQUESTS: Mapping[str, Mapping[str, tuple[str, str]]] = {
     "echo": {"echo": ("echo", "echo")},
@@ -133,7 +133,7 @@ class MaelstromClient(Client):
         answer = self.invoke(Invocation(word, 0, READY_ARGUMENTS.get(word)))
         expected = RESULTS.get(self.workload)
         if expected and answer.result is not None and not isinstance(answer.result, expected):
-            raise UnexpectedAnswer(f"it answered {word} with {json.dumps(answer.result)[:SHOWN_MAX]}")
+            raise UnexpectedAnswer(f"it answered {word} with {json.dumps(answer.result)[:MAX_SHOWN]}")
         return answer
 
     def _supports(self, workload: str) -> bool:
@@ -186,7 +186,7 @@ class MaelstromClient(Client):
     def unexpected(self, kind: str, answer: Any, expected: str) -> UnexpectedAnswer:
         """Return an error with the answer and the expected one."""
         return UnexpectedAnswer(
-            f"{self.node} answered {kind} with {json.dumps(answer)[:SHOWN_MAX]}; expected {expected}"
+            f"{self.node} answered {kind} with {json.dumps(answer)[:MAX_SHOWN]}; expected {expected}"
         )
 
 
@@ -244,10 +244,10 @@ class LogClient(MaelstromClient):
     def _whole(self, key: str) -> Reply:
         """Read a log from its beginning until a poll returns nothing new."""
         whole: list[tuple[int, Any]] = []
-        for _ in range(POLLS_MAX):
+        for _ in range(MAX_POLLS):
             start = whole[-1][0] + 1 if whole else 0
             answer, pairs = self._poll(key, start)
             whole += pairs
             if not pairs or pairs[-1][0] < start:
                 return Reply(freeze(whole), {"served_by": answer["served_by"], "from": 0})
-        raise Indefinite(f"{self.node} answered {POLLS_MAX} polls of log {key} and still returned new entries")
+        raise Indefinite(f"{self.node} answered {MAX_POLLS} polls of log {key} and still returned new entries")

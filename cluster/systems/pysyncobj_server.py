@@ -36,7 +36,7 @@ def replicated_map(config: dict[str, Any]) -> Any:
     from pysyncobj.config import SERIALIZER_STATE  # type: ignore # pyright: ignore
     from pysyncobj.node import TCPNode  # type: ignore # pyright: ignore
 
-    where: dict[str, tuple[str, int]] = {name + PORT: tuple(place) for name, place in config["peers"].items()}
+    where: dict[str, tuple[str, int]] = {name + PORT: tuple(address) for name, address in config["peers"].items()}
 
     class NamedNode(TCPNode):  # type: ignore
         @property
@@ -106,7 +106,7 @@ class Snapshots:
     """The failpoints: kills or stops the process at an exact step of saving a snapshot."""
 
     def __init__(self, serializer: Any, saved: int) -> None:
-        self.look, self.saved = serializer.checkSerializing, saved
+        self.poll, self.saved = serializer.checkSerializing, saved
         self.cut = False
         self.armed: dict[str, tuple[int, int]] = {}
         serializer.checkSerializing = self.check
@@ -115,21 +115,21 @@ class Snapshots:
         """Replaces a method that the library calls at each tick. It truncates the log when this reports a snapshot."""
         if self.cut:
             self.reach("after_compact")
-        state = self.look()
+        state = self.poll()
         self.cut = state[0] == self.saved
         if self.cut:
             self.reach("after_snapshot")
         return state
 
-    def arm(self, place: str, action: str) -> None:
+    def arm(self, address: str, action: str) -> None:
         """Set the action for a failpoint: `crash@2` acts when it is reached for the second time from now."""
         what, _, count = action.partition("@")
-        self.armed = {place: (ACTIONS[what], int(count or 1))} if what in ACTIONS else {}
+        self.armed = {address: (ACTIONS[what], int(count or 1))} if what in ACTIONS else {}
 
-    def reach(self, place: str) -> None:
-        number, left = self.armed.pop(place, (0, 0))
+    def reach(self, address: str) -> None:
+        number, left = self.armed.pop(address, (0, 0))
         if left > 1:
-            self.armed[place] = number, left - 1
+            self.armed[address] = number, left - 1
         elif left:
             os.kill(os.getpid(), number)
 

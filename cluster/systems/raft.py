@@ -1,4 +1,4 @@
-"""The adapter for capsize's own reference Raft (`raft/`). It shows what a system can offer that is built for tests.
+"""The adapter for capsize's own reference Raft (`raft/`). It shows what a system built for testing can offer.
 
 `install` uploads the source, `command` runs it with the node's Python, and `ReferenceClient` sends the operations.
 Beyond that, the server has event traces, membership changes, snapshots on request, and failpoints.
@@ -30,7 +30,7 @@ BOOTS_PER_INCARNATION = 10_000
 """More than the boots of a node between two wipes. A wiped node counts on from here, so it reuses no message id."""
 
 ACTIONS = {"crash": "kill", "pause": "stop", "error": "error", "off": ""}
-"""Action at a failpoint -> the server's own word for it."""
+"""Action at a failpoint -> the server's own name for it."""
 
 FAILPOINTS = {
     "before_append": "before entries are written to the log and sent",
@@ -60,7 +60,7 @@ READS = frozenset({"get", "read"})
 
 
 class ReferenceRaft(System):
-    """All of Raft as the paper describes it, optionally with planted bugs (mutants)."""
+    """All of Raft as the paper describes it, optionally with injected bugs (mutants)."""
 
     name = "raft"
     durable = True
@@ -127,7 +127,7 @@ class ReferenceRaft(System):
         every = [self.settings, *self.own_settings.values()]
         self.survives_partial_partitions = all(node["pre_vote"] and node["check_quorum"] for node in every)
         self.survives_stalled_disks = all(0 < node["disk_stall_ms"] <= 1000 * self.election_s for node in every)
-        self.weather = ROUGH_NETWORK if choice(options, "weather", ("calm", "rough")) == "rough" else None
+        self.network_conditions = ROUGH_NETWORK if choice(options, "weather", ("calm", "rough")) == "rough" else None
         self.retries = number(options, "retries", 0, least=0, most=10)
         if not 0 < self.settings["heartbeat_ms"] < int(low):
             raise UsageError(f"--opt heartbeat_ms: must be less than the election timeout, {low} ms")
@@ -162,7 +162,7 @@ class ReferenceRaft(System):
             "trace": f"{node.log_dir}/{TRACE}" if self.trace else None,
             "fsync": self.fsync,
             "mutants": self.mutants,
-            "weather": self.weather,
+            "weather": self.network_conditions,
             "first_election_ms": FIRST_ELECTION_MS,
             **self.own_settings.get(node.name, self.settings),
         }

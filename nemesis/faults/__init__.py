@@ -1,4 +1,7 @@
-"""Finds faults by their words, or a user's fault by `module:Class`. Each module here holds one family of faults."""
+"""Find faults by name, or a user's fault by `module:Class`. Each module here holds one family of faults.
+
+A new family needs its module and a line in `FAMILIES`. `scenarios/` has the faults that consist of several steps.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from inspect import signature
 from random import Random
 from typing import Any, get_args
 
-from capsize.class_loader import load_class, unknown_word
+from capsize.class_loader import load_class, unknown_name
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.system import OPTIONAL
 from capsize.errors import AdapterError, UsageError, no_such
@@ -46,22 +49,22 @@ for _family in FAMILIES:
 FAULTS: Mapping[str, type[Fault]] = Fault.known
 
 
-def choose(words: Iterable[str], *, flag: str = "--faults") -> tuple[type[Fault], ...]:
-    """Return the faults called `words`; see `fault_names`.
+def choose(given: Iterable[str], *, flag: str = "--faults") -> tuple[type[Fault], ...]:
+    """Return the faults called `given`; see `fault_names`.
 
-    Raises UsageError with the nearest known word, AdapterError for a module that cannot be imported.
+    Raises UsageError with the nearest known name, AdapterError for a module that cannot be imported.
     """
-    return tuple(find(name, flag=flag) for name in fault_names(words, flag=flag))
+    return tuple(find(name, flag=flag) for name in fault_names(given, flag=flag))
 
 
-def fault_names(words: Iterable[str], *, flag: str = "--faults") -> tuple[str, ...]:
-    """Return the full names of the faults `words`, each once, in the given order; "none" alone means no faults.
+def fault_names(given: Iterable[str], *, flag: str = "--faults") -> tuple[str, ...]:
+    """Return the full names of the faults `given`, each once, in the given order; "none" alone means no faults.
 
     >>> fault_names(["pause", " kill ", "kill", ""]), fault_names(["none"])
     (('pause-process', 'kill'), ())
     """
-    longer = {fault.short: word for word, fault in FAULTS.items() if fault.short}
-    names = tuple(dict.fromkeys(longer.get(word.strip(), word.strip()) for word in words if word.strip()))
+    longer = {fault.short: name for name, fault in FAULTS.items() if fault.short}
+    names = tuple(dict.fromkeys(longer.get(name.strip(), name.strip()) for name in given if name.strip()))
     if names == ("none",):
         return ()
     if "none" in names:
@@ -71,28 +74,28 @@ def fault_names(words: Iterable[str], *, flag: str = "--faults") -> tuple[str, .
     return names
 
 
-def find(word: str, *, flag: str = "") -> type[Fault]:
-    """Return the fault called `word`, or written as `module:Class` (also from the working directory)."""
-    if word in FAULTS:
-        return FAULTS[word]
-    if ":" not in word:
-        if word[:1].isupper():
+def find(name: str, *, flag: str = "") -> type[Fault]:
+    """Return the fault called `name`, or written as `module:Class` (also from the working directory)."""
+    if name in FAULTS:
+        return FAULTS[name]
+    if ":" not in name:
+        if name[:1].isupper():
             where = flag or "fault"
-            raise UsageError(f"{where}: unknown fault {word!r}; expected module:{word} for a fault of your own")
-        raise unknown_word("fault", word, FAULTS, flag=flag, listing="faults")
-    fault = load_class(word, flag=flag or "fault", what="fault")
+            raise UsageError(f"{where}: unknown fault {name!r}; expected module:{name} for a fault of your own")
+        raise unknown_name("fault", name, FAULTS, flag=flag, listing="faults")
+    fault = load_class(name, flag=flag or "fault", what="fault")
     if not (isinstance(fault, type) and issubclass(fault, Fault)):
         raise UsageError(
-            f"{flag or 'fault'}: {word} is not a subclass of capsize.nemesis.NodeFault (docs/extending.md)"
+            f"{flag or 'fault'}: {name} is not a subclass of capsize.nemesis.NodeFault (docs/extending.md)"
         )
     problems = validate(fault)
     if problems:
-        raise AdapterError(f"the fault {word} cannot be used: {'; '.join(problems)} (docs/extending.md)")
+        raise AdapterError(f"the fault {name} cannot be used: {'; '.join(problems)} (docs/extending.md)")
     return fault
 
 
 def validate(fault: type[Fault]) -> list[str]:
-    """Return all mistakes in a user's fault class, each in one sentence.
+    """Return all problems of a user's fault class, each in one sentence.
 
     >>> from capsize.nemesis import NodeFault
     >>> class Forgetful(NodeFault):
@@ -112,29 +115,29 @@ def validate(fault: type[Fault]) -> list[str]:
         near = get_close_matches(name, missing, n=1, cutoff=0.8)
         problems += [f"{name} is never called; did you mean {near[0]}?"] if near else []
     known = {"needs": CAPABILITIES, "hooks": OPTIONAL, "does": get_args(Harm), "hits": SYMBOLS}
-    for name, words in known.items():
+    for name, accepted in known.items():
         given: Any = getattr(fault, name)
         if isinstance(given, str) or not isinstance(given, Iterable | None):
             problems.append(f"{name} is {given!r}; expected a tuple or a set, e.g. {(given,)!r}")
             continue
-        wrong = [] if name == "hits" else [word for word in given or () if word not in words]
-        problems += [f"{name} names {word!r}; expected some of {', '.join(words)}" for word in wrong]
+        wrong = [] if name == "hits" else [value for value in given or () if value not in accepted]
+        problems += [f"{name} names {value!r}; expected some of {', '.join(accepted)}" for value in wrong]
     return problems
 
 
 def fault_from_json(data: object) -> Fault:
-    """Return the fault in JSON data. Raises UsageError with the mistake.
+    """Return the fault in JSON data. Raises UsageError with the problem.
 
     >>> fault_from_json({"fault": "kill", "target": "leader"})
     Kill(target='leader')
     """
     if not isinstance(data, dict) or not isinstance(data.get("fault"), str):
         raise UsageError(f"a fault is an object with the key 'fault'; got {data!r}")
-    word = data["fault"]
-    cls = find(word)
+    name = data["fault"]
+    cls = find(name)
     example = cls.draw(Random(0), 0)
     if type(example) is not cls:
-        raise UsageError(f"{word} works with --faults only; in a schedule, write {example.to_json()}")
+        raise UsageError(f"{name} works with --faults only; in a schedule, write {example.to_json()}")
     accepted = {item.name for item in fields(cls)}
     defaults = {item.name: item.default for item in fields(cls)}
     given: dict[str, Any] = {}
@@ -142,13 +145,13 @@ def fault_from_json(data: object) -> Fault:
         if key == "fault":
             continue
         if key not in accepted:
-            raise no_such(f"field of the fault {word}", str(key), accepted)
+            raise no_such(f"field of the fault {name}", str(key), accepted)
         given[key] = tuple(value) if isinstance(value, list) else value
         if key != "target" and not _fits(given[key], defaults[key]):
-            raise UsageError(f"{key} of the fault {word} is {value!r}; expected something like {defaults[key]!r}")
+            raise UsageError(f"{key} of the fault {name} is {value!r}; expected something like {defaults[key]!r}")
     target = given.get("target", "one")
     if not isinstance(target, str) and not (isinstance(target, tuple) and all(isinstance(n, str) for n in target)):
-        raise UsageError(f"the target of {word} is {target!r}; expected node names or one of {', '.join(SYMBOLS)}")
+        raise UsageError(f"the target of {name} is {target!r}; expected node names or one of {', '.join(SYMBOLS)}")
     return cls(**given)
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, look_until
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, probe_until
 
 REPORTED_WITHIN_S = 3.0
 
@@ -80,7 +80,7 @@ class TransferLeadership(AdminRequest):
         old = plan.targets[0]
         gave_up = False
 
-        def look() -> Probe:
+        def observe() -> Probe:
             nonlocal gave_up
             leader, term = active.admin.leader()
             status = active.admin.statuses().get(old)
@@ -88,7 +88,7 @@ class TransferLeadership(AdminRequest):
             seen = {"leader": leader, "term": term, "old_leader_is": status.role if status is not None else None}
             return Probe(leader not in (None, old), seen)
 
-        probe = look_until(look, REPORTED_WITHIN_S)
+        probe = probe_until(observe, REPORTED_WITHIN_S)
         return Probe(probe.holds or gave_up, probe.seen)
 
 
@@ -128,11 +128,11 @@ class TakeSnapshot(AdminRequest):
         """Probe whether at least one log now begins later; if no node reports that, the accepted request must do."""
         before = {name: active.notes(SnapshotNotes).bases.get(name) for name in plan.targets}
 
-        def look() -> Probe:
+        def observe() -> Probe:
             statuses = active.admin.statuses()
             after = {name: statuses[name].base_index if name in statuses else None for name in plan.targets}
             unknown = all(base is None for base in (*before.values(), *after.values()))
             later = any((after[name] or 0) > (before[name] or 0) for name in plan.targets)
             return Probe(unknown or later, {"base_before": before, "base_after": after, "verified": later})
 
-        return look_until(look, REPORTED_WITHIN_S)
+        return probe_until(observe, REPORTED_WITHIN_S)

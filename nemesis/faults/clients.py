@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, State
-from capsize.nemesis.fault import Plan, Probe, StateFault, look_at_each
+from capsize.nemesis.fault import Plan, Probe, StateFault, probe_each
 
 PROBE_WAIT_S = 2.0
 
@@ -37,17 +37,17 @@ class CutClients(StateFault):
     phase = 0.3
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return _look(plan.targets, active, expected=True)
+        return _probe(plan.targets, active, expected=True)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return _look([name for name in plan.targets if not active.held(self.state, name)], active, expected=False)
+        return _probe([name for name in plan.targets if not active.held(self.state, name)], active, expected=False)
 
 
-def _look(names: Sequence[str], active: ActiveFaults, *, expected: bool) -> Probe:
+def _probe(names: Sequence[str], active: ActiveFaults, *, expected: bool) -> Probe:
     """Probe each node: try to connect to it from this machine."""
 
-    def look(name: str) -> tuple[bool, Any]:
+    def observe(name: str) -> tuple[bool, Any]:
         shut = active.node(name).clients_shut_out()
         return shut is expected, "dropped" if shut else "let through"
 
-    return look_at_each(names, active, look, PROBE_WAIT_S)
+    return probe_each(names, active, observe, PROBE_WAIT_S)

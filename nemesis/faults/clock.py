@@ -17,7 +17,7 @@ from capsize.cluster.agent.results import ClockReading
 from capsize.cluster.node import Node
 from capsize.errors import Declined, UsageError
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_at_each
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, probe_each
 from capsize.nemesis.target import Target
 
 PROBE_WAIT_S = 5.0
@@ -66,11 +66,11 @@ class ClockFault(StateFault):
         return Probe(all("down" in readings[name] for name in wrong), readings)
 
     @abstractmethod
-    def set(self, node: Node, place: int, count: int) -> None:
-        """Set the clock of the target at index `place` of `count`."""
+    def set(self, node: Node, index: int, count: int) -> None:
+        """Set the clock of the target at index `index` of `count`."""
 
     @abstractmethod
-    def shows(self, seen: ClockReading, place: int, count: int) -> bool:
+    def shows(self, seen: ClockReading, index: int, count: int) -> bool:
         """Return whether a reading shows what `set` did."""
 
     def is_right(self, seen: ClockReading) -> bool:
@@ -95,14 +95,14 @@ class SkewClock(ClockFault):
     def draw(cls, rng: random.Random, nth: int) -> Fault:
         return cls(rng.choice(cls.hits), round(rng.uniform(0.3, 1.0), 3))
 
-    def _offset(self, place: int, count: int) -> float:
-        return self.offset_s * (1.0 if count == 1 else 1.0 - 2.0 * place / (count - 1))
+    def _offset(self, index: int, count: int) -> float:
+        return self.offset_s * (1.0 if count == 1 else 1.0 - 2.0 * index / (count - 1))
 
-    def set(self, node: Node, place: int, count: int) -> None:
-        node.agent.clock.set(offset_s=self._offset(place, count))
+    def set(self, node: Node, index: int, count: int) -> None:
+        node.agent.clock.set(offset_s=self._offset(index, count))
 
-    def shows(self, seen: ClockReading, place: int, count: int) -> bool:
-        return abs(seen.offset_s - self._offset(place, count)) < OFF_S
+    def shows(self, seen: ClockReading, index: int, count: int) -> bool:
+        return abs(seen.offset_s - self._offset(index, count)) < OFF_S
 
 
 @dataclass(frozen=True)
@@ -123,10 +123,10 @@ class JumpClock(ClockFault):
         target = rng.choice(cls.hits)
         return cls(target, float(rng.choice((5, 60, 3600, 86400))), rng.random() < 0.5)
 
-    def set(self, node: Node, place: int, count: int) -> None:
+    def set(self, node: Node, index: int, count: int) -> None:
         node.agent.clock.set(offset_s=-self.offset_s if self.backwards else self.offset_s)
 
-    def shows(self, seen: ClockReading, place: int, count: int) -> bool:
+    def shows(self, seen: ClockReading, index: int, count: int) -> bool:
         return abs(seen.offset_s - (-self.offset_s if self.backwards else self.offset_s)) < OFF_S
 
 
@@ -152,10 +152,10 @@ class StrobeClock(ClockFault):
         if self.period_ms < 5:
             raise UsageError(f"period_ms of the fault clock-strobe is {self.period_ms!r}; expected 5 or more")
 
-    def set(self, node: Node, place: int, count: int) -> None:
+    def set(self, node: Node, index: int, count: int) -> None:
         node.agent.clock.strobe(self.offset_s, self.period_ms / 1000)
 
-    def shows(self, seen: ClockReading, place: int, count: int) -> bool:
+    def shows(self, seen: ClockReading, index: int, count: int) -> bool:
         return seen.steps >= 1
 
 
@@ -171,7 +171,7 @@ class RateClock(ClockFault):
     word = "clock-rate"
     phase = 0.86
     rates: ClassVar[tuple[float, ...]] = (0.5, 1.5, 3.0)
-    """Possible speeds; each fault draws one."""
+    """Possible speeds; each fault picks one."""
 
     @classmethod
     def draw(cls, rng: random.Random, nth: int) -> Fault:
@@ -181,10 +181,10 @@ class RateClock(ClockFault):
         if not 0.05 <= self.rate <= 20:
             raise UsageError(f"rate of the fault {self.word} is {self.rate!r}; expected 0.05 to 20")
 
-    def set(self, node: Node, place: int, count: int) -> None:
+    def set(self, node: Node, index: int, count: int) -> None:
         node.agent.clock.set(rate=self.rate)
 
-    def shows(self, seen: ClockReading, place: int, count: int) -> bool:
+    def shows(self, seen: ClockReading, index: int, count: int) -> bool:
         return abs(seen.rate - self.rate) < max(RATE_OFF, 0.15 * self.rate)
 
 
@@ -223,4 +223,4 @@ def _read(
             "preloaded": seen.preloaded,
         }
 
-    return wrong, dict(look_at_each(names, active, read, wait_s, every_s=0.1).seen)
+    return wrong, dict(probe_each(names, active, read, wait_s, every_s=0.1).seen)

@@ -30,7 +30,7 @@ from capsize.errors import BackendError, Declined
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault
 from capsize.nemesis.faults.partition import around
-from capsize.nemesis.faults.process import look_gone, look_running, wait_settled
+from capsize.nemesis.faults.process import probe_gone, probe_running, wait_settled
 
 REACTION_S = 1.5
 """How long a node may take to refuse its damaged file."""
@@ -85,7 +85,7 @@ class DamageFile(StateFault):
         if isinstance(plan, Skip):
             return plan
         targets = plan.targets
-        if self.destroys and self.target in ANY:  # as many as were drawn, but chosen from the minority
+        if self.destroys and self.target in ANY:  # as many as were chosen, but chosen from the minority
             targets = situation.nodes
         free = [name for name in targets if not active.excused(name) and not active.busy_disk(name)]
         if not free:
@@ -100,7 +100,7 @@ class DamageFile(StateFault):
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         damages = active.notes(DamageNotes).last
 
-        def strike(node: Node) -> None:
+        def damage_node(node: Node) -> None:
             damages.pop(node.name, None)
             if not node.kill():
                 raise BackendError(f"{node.name}: SIGKILL did not end the process")
@@ -108,7 +108,7 @@ class DamageFile(StateFault):
             damages[node.name] = node.agent.damage(self.how, pattern=self.file, seed=number, traces=traces)
             active.start(node)
 
-        errors = active.hold(self.state, number, plan.targets, strike)
+        errors = active.hold(self.state, number, plan.targets, damage_node)
         empty = {name: error for name, error in errors.items() if NO_FILE in error}
         if len(empty) == len(plan.targets):
             raise Declined("; ".join(empty.values()))
@@ -117,7 +117,7 @@ class DamageFile(StateFault):
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         deadline = time.monotonic() + REACTION_S
         active.on_each(plan.targets, lambda name: wait_settled(active, name))
-        seen = look_gone(plan.targets, active, wait_s=max(0.0, deadline - time.monotonic()))
+        seen = probe_gone(plan.targets, active, wait_s=max(0.0, deadline - time.monotonic()))
         damaged: dict[str, Any] = {}
         for name in plan.targets:
             done = active.notes(DamageNotes).last.get(name)
@@ -132,7 +132,7 @@ class DamageFile(StateFault):
         return Probe(len(damaged) == len(plan.targets), damaged)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look_running(plan.targets, active, wait_s=HEAL_WAIT_S)
+        return probe_running(plan.targets, active, wait_s=HEAL_WAIT_S)
 
 
 def _of_the_minority(names: Sequence[str], active: ActiveFaults, rng: random.Random, most: int) -> list[str]:

@@ -14,14 +14,14 @@ from typing import Any, ClassVar
 from capsize.cluster.agent.results import DiskProbe, PowerCut
 from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, look_at_each, preset
-from capsize.nemesis.faults.process import look_gone, look_running
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, preset, probe_each
+from capsize.nemesis.faults.process import probe_gone, probe_running
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint
 
 HEAL_WAIT_S = 5.0
 """The first fsync after a heal writes everything that was waiting."""
-STRIKE_WAIT_S = 2.0
+EFFECT_WAIT_S = 2.0
 WRITE_S = 0.2
 """A write that takes longer counts as blocked."""
 SLOW_FROM_MS = 30.0
@@ -95,7 +95,7 @@ class DiskFault(StateFault):
         disk = _writes(free, active, lambda met: met.outcome == "done", within_s=HEAL_WAIT_S)
         if "ends" not in (self.does or ()):
             return disk
-        runs = look_running(plan.targets, active, wait_s=0.5)
+        runs = probe_running(plan.targets, active, wait_s=0.5)
         return Probe(disk.holds and runs.holds, {**disk.seen, "processes": dict(runs.seen)})
 
 
@@ -199,7 +199,7 @@ class FailFsync(DiskFault):
             count = active.node(name).disk.failed_fsyncs()
             return count > 0, {"failed": count}
 
-        return look_at_each(plan.targets, active, failed, STRIKE_WAIT_S)
+        return probe_each(plan.targets, active, failed, EFFECT_WAIT_S)
 
 
 @dataclass(frozen=True)
@@ -253,7 +253,7 @@ class PowerLoss(DiskFault):
     phase = 0.15
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        gone = look_gone(plan.targets, active)
+        gone = probe_gone(plan.targets, active)
         cuts = {name: active.notes(PowerNotes).cuts.get(name, PowerCut(())) for name in plan.targets}
         cut = all({"disk-cut", "killed", "unmounted"} <= set(met.steps) for met in cuts.values())
         steps = {name: list(met.steps) for name, met in cuts.items()}
@@ -262,7 +262,7 @@ class PowerLoss(DiskFault):
         return Probe(gone.holds and cut, {**seen, "lost": lost} if lost else seen)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look_running(plan.targets, active, wait_s=HEAL_WAIT_S)
+        return probe_running(plan.targets, active, wait_s=HEAL_WAIT_S)
 
 
 @dataclass(frozen=True)
@@ -329,7 +329,7 @@ def _crawls(met: DiskProbe) -> bool:
 
 
 def _writes(
-    names: Sequence[str], active: ActiveFaults, good: Callable[[DiskProbe], bool], *, within_s: float = STRIKE_WAIT_S
+    names: Sequence[str], active: ActiveFaults, good: Callable[[DiskProbe], bool], *, within_s: float = EFFECT_WAIT_S
 ) -> Probe:
     """Write and fsync a new file on each of these disks, until the outcome is `good`; return the outcomes.
 
@@ -342,4 +342,4 @@ def _writes(
         seen: dict[str, Any] = {"fsync": met.outcome, "ms": round(met.elapsed_ms, 1)}
         return good(met), seen | ({"said": met.error} if met.error else {})
 
-    return look_at_each(names, active, write, within_s)
+    return probe_each(names, active, write, within_s)

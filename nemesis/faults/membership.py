@@ -21,8 +21,8 @@ from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.admin import MemberRefused
-from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_until, preset
-from capsize.nemesis.faults.process import look, look_gone
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_until
+from capsize.nemesis.faults.process import probe_gone, probe_processes
 
 REPORTED_WITHIN_S = 3.0
 READMITTED_WITHIN_S = 10.0
@@ -174,13 +174,13 @@ class RemoveMember(StateFault):
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         """Probe whether a node no longer lists them as voters. The reply to the request proved that it is committed."""
 
-        def look() -> Probe:
+        def observe() -> Probe:
             accounts = active.admin.accounts()
             removed = [name for name in plan.targets if any(name not in voters for voters in accounts.values())]
             voters = min(accounts.values(), key=len, default=())
             return Probe(bool(removed), {"voters": list(voters), "removed": removed})
 
-        return look_until(look, REPORTED_WITHIN_S)
+        return probe_until(observe, REPORTED_WITHIN_S)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         """Add them again, one after the other, and start those that are down."""
@@ -195,11 +195,11 @@ class RemoveMember(StateFault):
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         """Probe whether the leader lists all of them as voters."""
 
-        def look() -> Probe:
+        def observe() -> Probe:
             voters = active.admin.voters() or ()
             return Probe(all(name in voters for name in plan.targets), {"voters": list(voters)})
 
-        return look_until(look, REPORTED_WITHIN_S)
+        return probe_until(observe, REPORTED_WITHIN_S)
 
 
 preset("shrink", "Remove a minority of the members, add them back later", RemoveMember("minority"), phase=0.48)
@@ -227,7 +227,7 @@ class WipeAndRejoin(RemoveMember):
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         out = super().probe(plan, active)
-        gone = look_gone(plan.targets, active)
+        gone = probe_gone(plan.targets, active)
         nodes = [active.node(name) for name in plan.targets]
         files = {node.name: node.run(["ls", "-A", node.data_dir]).out.split() for node in nodes}
         emptied = not any(files.values())
@@ -240,5 +240,5 @@ class WipeAndRejoin(RemoveMember):
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         out = super().heal_probe(plan, active)
-        up = look(plan.targets, active, lambda state: state.alive, wait_s=2.0)
+        up = probe_processes(plan.targets, active, lambda state: state.alive, wait_s=2.0)
         return Probe(out.holds and up.holds, {**out.seen, "processes": dict(up.seen)})

@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, look_until
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, probe_until
 from capsize.nemesis.faults.shaping import Shaping
 
 OFTEN = 0.05
@@ -56,11 +56,11 @@ class Messages(Shaping):
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         """Wait until a message was affected."""
 
-        def look() -> Probe:
+        def observe() -> Probe:
             hurt = {kind: hurt for kind, (_, hurt) in active.admin.shape_messages().items() if hurt}
             return Probe(bool(hurt), {"hurt": hurt})
 
-        return look_until(look, PROBE_WAIT_S)
+        return probe_until(observe, PROBE_WAIT_S)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         active.admin.shape_messages({})

@@ -22,12 +22,12 @@ from typing import Any
 
 from capsize.errors import no_such
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, look_at_each, preset
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, preset, probe_each
 from capsize.nemesis.state.connectivity import Cuts, drops
 from capsize.nemesis.target import no_match
 
 SHAPES = ("isolate", "halves", "ring", "bridge", "minority", "random", "mute", "deaf")
-DRAWN = ("halves", "ring", "bridge", "minority", "random")
+RANDOM_SHAPES = ("halves", "ring", "bridge", "minority", "random")
 """Shapes that ignore the target, because they involve all nodes."""
 ONE_WAY = ("random", "mute", "deaf")
 """Shapes that cut a link in one direction only."""
@@ -79,9 +79,9 @@ class Partition(Fault):
     def cuts(self, situation: Situation, rng: random.Random) -> tuple[tuple[str, ...], Cuts]:
         """Return the nodes to hit now, and the links to cut."""
         nodes = situation.nodes
-        if self.shape in DRAWN:
-            draw = {"halves": halves, "ring": ring, "bridge": bridge, "minority": minority, "random": scattered}
-            return nodes, draw[self.shape](nodes, rng)
+        if self.shape in RANDOM_SHAPES:
+            generators = {"halves": halves, "ring": ring, "bridge": bridge, "minority": minority, "random": scattered}
+            return nodes, generators[self.shape](nodes, rng)
         targets = situation.resolve(self.target, rng)
         rest = [name for name in nodes if name not in targets]
         cuts: dict[str, frozenset[str]] = {}
@@ -160,8 +160,8 @@ def ring(nodes: Sequence[str], rng: random.Random) -> Cuts:
     count = len(order)
     reach = (count // 2 + 1) // 2
     cuts: dict[str, frozenset[str]] = {}
-    for place, name in enumerate(order):
-        near = {order[(place + step) % count] for step in range(-reach, reach + 1)}
+    for index, name in enumerate(order):
+        near = {order[(index + step) % count] for step in range(-reach, reach + 1)}
         cuts[name] = frozenset(order) - near
     return cuts
 
@@ -273,8 +273,8 @@ def _other_order(names: Sequence[str]) -> tuple[str, ...]:
     >>> _other_order(("n1", "n2", "n3"))
     ('n3', 'n1', 'n2')
     """
-    drawn = random.Random(",".join(names)).sample(list(names), len(names))
-    return tuple(drawn if drawn != list(names) else reversed(drawn))
+    shuffled = random.Random(",".join(names)).sample(list(names), len(names))
+    return tuple(shuffled if shuffled != list(names) else reversed(shuffled))
 
 
 def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
@@ -284,7 +284,7 @@ def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
     because these may drop the probe, too.
     """
 
-    def look(receiver: str) -> tuple[bool, Any]:
+    def observe(receiver: str) -> tuple[bool, Any]:
         """Return the senders whose links to `receiver` are not as expected."""
         node = active.node(receiver)
         senders = [name for name in sorted(plan.cuts[receiver]) if expected or not active.links.cut_now(receiver, name)]
@@ -294,7 +294,7 @@ def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
         return not wrong, wrong
 
     within_s = PROBE_WAIT_S if expected else OPEN_WAIT_S
-    probe = look_at_each([name for name, cut in plan.cuts.items() if cut], active, look, within_s)
+    probe = probe_each([name for name, cut in plan.cuts.items() if cut], active, observe, within_s)
     if probe.holds:
         return Probe(True, {"dropped" if expected else "open": drops(plan.cuts)})
     wrong = {receiver: senders for receiver, senders in probe.seen.items() if senders}

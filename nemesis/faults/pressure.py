@@ -16,7 +16,7 @@ from capsize.cluster.agent.results import Limits
 from capsize.cluster.node import Node
 from capsize.errors import UsageError
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, probe_each
 
 PROBE_WAIT_S = 3.0
 PAGE_BYTES = 1 << 16
@@ -66,7 +66,7 @@ class Pressure(StateFault):
         return active.hold(self.state, number, plan.targets, order)
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return self._look(plan.targets, active, limited=True)
+        return self._probe(plan.targets, active, limited=True)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = super().heal(number, plan, active)
@@ -74,7 +74,7 @@ class Pressure(StateFault):
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         free = [name for name in plan.targets if not active.held(self.state, name)]
-        return self._look(free, active, limited=False)
+        return self._probe(free, active, limited=False)
 
     @abstractmethod
     def wanted(self, node: Node) -> float:
@@ -88,8 +88,8 @@ class Pressure(StateFault):
         """Return what a process really gets, with "too_much" if that exceeds the limit."""
         return {}
 
-    def _look(self, names: Sequence[str], active: ActiveFaults, *, limited: bool) -> Probe:
-        def look(name: str) -> tuple[bool, Any]:
+    def _probe(self, names: Sequence[str], active: ActiveFaults, *, limited: bool) -> Probe:
+        def observe(name: str) -> tuple[bool, Any]:
             node = active.node(name)
             shown = self.shown(node.agent.limits.read())
             wanted = active.notes(Limited).limits.get((self.state, name))
@@ -101,7 +101,7 @@ class Pressure(StateFault):
             good = not obtained.get("too_much")
             return good, {"limit": shown, "as_it_should": good} | obtained
 
-        return look_at_each(names, active, look, PROBE_WAIT_S, every_s=0.05)
+        return probe_each(names, active, observe, PROBE_WAIT_S, every_s=0.05)
 
 
 @dataclass(frozen=True)

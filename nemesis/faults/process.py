@@ -12,7 +12,7 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, State
-from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, look_at_each, preset
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_each
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint, Trigger
 
@@ -42,24 +42,28 @@ def wait_settled(active: ActiveFaults, name: str) -> None:
     wait_until(lambda: not node.process().alive or not has_status or name in active.admin.statuses(0.3), SETTLED_S)
 
 
-def look(names: Iterable[str], active: ActiveFaults, good: Callable[[ProcessState], bool], *, wait_s: float) -> Probe:
+def probe_processes(
+    names: Iterable[str], active: ActiveFaults, good: Callable[[ProcessState], bool], *, wait_s: float
+) -> Probe:
     """Poll the processes of these nodes until each was `good` once, for at most `wait_s`."""
 
     def read(name: str) -> tuple[bool, Any]:
         state = active.node(name).process()
         return good(state), {"alive": state.alive, "pid": state.pid, "state": state.state}
 
-    return look_at_each(names, active, read, wait_s)
+    return probe_each(names, active, read, wait_s)
 
 
-def look_gone(names: Iterable[str], active: ActiveFaults, *, wait_s: float = 1.0) -> Probe:
+def probe_gone(names: Iterable[str], active: ActiveFaults, *, wait_s: float = 1.0) -> Probe:
     """Probe whether the processes of these nodes have ended."""
-    return look(names, active, lambda state: not state.alive, wait_s=wait_s)
+    return probe_processes(names, active, lambda state: not state.alive, wait_s=wait_s)
 
 
-def look_running(names: Iterable[str], active: ActiveFaults, *, wait_s: float) -> Probe:
+def probe_running(names: Iterable[str], active: ActiveFaults, *, wait_s: float) -> Probe:
     """Probe whether the processes of these nodes run, except those that another fault keeps down."""
-    return look([name for name in names if not active.excused(name)], active, lambda state: state.alive, wait_s=wait_s)
+    return probe_processes(
+        [name for name in names if not active.excused(name)], active, lambda state: state.alive, wait_s=wait_s
+    )
 
 
 @dataclass(frozen=True)
@@ -89,10 +93,10 @@ class Kill(StateFault):
         return plan
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look_gone(plan.targets, active)
+        return probe_gone(plan.targets, active)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look_running(plan.targets, active, wait_s=5.0)
+        return probe_running(plan.targets, active, wait_s=5.0)
 
 
 preset("kill-leader", "Kill the leader with SIGKILL, then restart it", Kill("leader"), phase=0.0)
@@ -124,8 +128,10 @@ class CrashInWrite(Kill):
 
     @classmethod
     def when(cls, rng: random.Random, nth: int) -> Trigger:
-        place = rng.choice(("before_append", "after_append", "after_fsync", "before_send", "before_reply"))
-        return Failpoint(place=place, node=rng.choice(("leader", "leader", "follower")), nth=rng.choice((1, 1, 2, 5)))
+        failpoint = rng.choice(("before_append", "after_append", "after_fsync", "before_send", "before_reply"))
+        return Failpoint(
+            place=failpoint, node=rng.choice(("leader", "leader", "follower")), nth=rng.choice((1, 1, 2, 5))
+        )
 
 
 @dataclass(frozen=True)
@@ -152,9 +158,11 @@ class PauseProcess(StateFault):
         return plan
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return look(plan.targets, active, lambda state: state.alive and state.state in ("T", "t"), wait_s=1.0)
+        return probe_processes(
+            plan.targets, active, lambda state: state.alive and state.state in ("T", "t"), wait_s=1.0
+        )
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         free = [name for name in plan.targets if not active.held("paused", name) and not active.excused(name)]
         # A server that ended by itself is no longer paused; another checker reports its end.
-        return look(free, active, lambda state: state.state not in ("T", "t"), wait_s=2.0)
+        return probe_processes(free, active, lambda state: state.state not in ("T", "t"), wait_s=2.0)

@@ -17,7 +17,7 @@ from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait
-from capsize.nemesis.faults.process import Kill, look_running, wait_settled
+from capsize.nemesis.faults.process import Kill, probe_running, wait_settled
 from capsize.nemesis.trigger import ANSWER_S
 
 UP_WITHIN_S = 10.0
@@ -141,16 +141,16 @@ class KillInOrder(Kill):
         elif self.order == "reverse":
             targets = targets[::-1]
         elif not isinstance(self.order, str):
-            targets = tuple(sorted(targets, key=lambda name: self._place(name)))
+            targets = tuple(sorted(targets, key=lambda name: self._rank(name)))
         return Plan(targets)
 
-    def _place(self, name: str) -> int:
+    def _rank(self, name: str) -> int:
         return self.order.index(name) if name in self.order else len(self.order)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors: Errors = {}
-        for place, name in enumerate(plan.targets):
-            if place:
+        for index, name in enumerate(plan.targets):
+            if index:
                 time.sleep(self.gap_s)
             errors |= active.release(self.state, number, [name])
         return errors
@@ -245,7 +245,7 @@ def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, gra
 
 def _restarted(names: Sequence[str], active: ActiveFaults) -> Probe:
     """Probe whether these nodes run again, as new processes."""
-    probe = look_running(names, active, wait_s=UP_WITHIN_S)
+    probe = probe_running(names, active, wait_s=UP_WITHIN_S)
     before = {name: active.notes(StopNotes).pid_before.get(name) for name in probe.seen}
     same = [name for name, pid in before.items() if pid is not None and probe.seen[name].get("pid") == pid]
     return Probe(probe.holds and not same, {**probe.seen, "pid_before": before})

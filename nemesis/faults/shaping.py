@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import Declined, UsageError, no_such
 from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, look_at_each, preset
+from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, preset, probe_each
 from capsize.nemesis.target import no_match
 
 DIRECTIONS = ("in", "out", "both")
@@ -114,7 +114,7 @@ class Shaping(Fault):
         links = self._named_links(plan, active)
         count, gap_ms, wait_ms = self._series()
 
-        def look(name: str) -> tuple[bool, Any]:
+        def observe(name: str) -> tuple[bool, Any]:
             receiver, sender = links[name]
             if active.links.cut_now(receiver, sender):
                 return False, {"cut": "by another fault"}
@@ -126,7 +126,7 @@ class Shaping(Fault):
             lacks = self._lacks(met)
             return not lacks, {"as_it_should": not lacks} | _summary(met) | ({"lacks": lacks} if lacks else {})
 
-        seen = look_at_each(links, active, look, PROBE_WAIT_S, every_s=0.1).seen
+        seen = probe_each(links, active, observe, PROBE_WAIT_S, every_s=0.1).seen
         covered = [name for name in seen if "cut" in seen[name]]
         if len(covered) == len(seen):
             raise Declined(f"other faults kept every link of {', '.join(plan.targets)} cut")
@@ -139,7 +139,7 @@ class Shaping(Fault):
         links = self._named_links(plan, active)
         slowest_ms = max(QUICK_MS, self.delay_ms / 2)
 
-        def look(name: str) -> tuple[bool, Any]:
+        def observe(name: str) -> tuple[bool, Any]:
             receiver, sender = links[name]
             if _held(active, receiver, sender):
                 return True, None
@@ -149,7 +149,7 @@ class Shaping(Fault):
                 return True, None
             return False, _summary(met)
 
-        probe = look_at_each(links, active, look, HEAL_WAIT_S)
+        probe = probe_each(links, active, observe, HEAL_WAIT_S)
         wrong = {name: seen for name, seen in probe.seen.items() if seen}
         return Probe(probe.holds, {"clean": sorted(set(links) - set(wrong)), **wrong})
 
@@ -190,7 +190,7 @@ class Shaping(Fault):
         return lacks
 
 
-for _word, _says, _phase, _ranges in (
+for _name, _description, _phase, _ranges in (
     ("delay", "Delay packets to or from a node, often the leader, by 20 to 150 ms", 0.06, {"delay_ms": (20, 150)}),
     ("jitter", "Delay packets by varying amounts", 0.12, {"delay_ms": (40, 80), "jitter_ms": (20, 40)}),
     ("loss", "Drop 5 to 40 % of the packets", 0.22, {"loss": (0.05, 0.4)}),
@@ -199,7 +199,7 @@ for _word, _says, _phase, _ranges in (
     ("corrupt", "Flip single bits in packets", 0.46, {"corrupt": (0.05, 0.3)}),
     ("rate", "Limit the bandwidth to 100 to 1,000 kbit/s", 0.52, {"rate_kbit": (100, 1000)}),
 ):
-    preset(_word, _says, of=Shaping, phase=_phase, ranges=_ranges)
+    preset(_name, _description, of=Shaping, phase=_phase, ranges=_ranges)
 
 
 def _held(active: ActiveFaults, receiver: str, sender: str) -> bool:

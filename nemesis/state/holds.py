@@ -84,8 +84,8 @@ class Holds:
         self, name: str, matches: Callable[[StateRules], bool], fault: int | None = None, but: Collection[str] = ()
     ) -> str:
         with self._lock:
-            words = (word for word, rules in self._rules.items() if matches(rules) and word not in but)
-            return next((word for word in words if self._holders(word, name) - {fault}), "")
+            states = (state for state, rules in self._rules.items() if matches(rules) and state not in but)
+            return next((state for state in states if self._holders(state, name) - {fault}), "")
 
     def _holders(self, state: str, name: str) -> set[int]:
         return self._faults.setdefault((state, name), set())

@@ -10,7 +10,7 @@ from capsize.nemesis.state.links import Links
 
 
 class Quorum:
-    """Counts what faults take from a cluster, also those that have chosen their targets but not struck yet."""
+    """Counts what faults take from a cluster, also those that have chosen their targets but are not injected yet."""
 
     def __init__(self, names: Sequence[str], links: Links, impaired: Callable[[str], bool]) -> None:
         self._names = names
@@ -31,7 +31,7 @@ class Quorum:
         return connectivity(self._names, cuts, down, voters=voters)
 
     def reserve(self, fault: int, names: Iterable[str], cuts: Cuts) -> None:
-        """Count these nodes and links as lost until `unreserve`: `fault` will strike them, perhaps repeatedly."""
+        """Count these nodes and links as lost until `unreserve`: `fault` will hit them, perhaps repeatedly."""
         with self._lock:
             self._reserved[fault] = (frozenset(names), cuts)
 

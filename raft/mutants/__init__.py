@@ -1,4 +1,4 @@
-"""Mutants: planted bugs, each of which overrides one small method of the correct code.
+"""Mutants: injected bugs, each of which overrides one small method of the correct code.
 
 `core_class(names)` returns a core with these bugs, `storage_class` a storage, `state_machine_class` a state machine.
 Mutants that override different methods can be combined.
@@ -38,7 +38,7 @@ class UnknownMutant(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """A planted bug: what it does wrong, which rules that breaks, and the class that contains it."""
+    """An injected bug: what it does wrong, which invariants that violates, and the class that contains it."""
 
     name: str
     deviation: str

@@ -1,4 +1,4 @@
-"""Bugs that harm no data, but keep a working majority, or one of its servers, from serving."""
+"""Liveness mutants: they harm no data, but keep a working majority, or one of its servers, from serving."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from ..log import Entry, json_text
 from .files import Files
 
 HEADER = struct.Struct(">III")
-RECORD_MAX = 1 << 28
+MAX_RECORD = 1 << 28
 SEGMENT_BYTES = 4 << 20
 
 
@@ -61,7 +61,7 @@ def record_at(content: bytes, offset: int) -> tuple[Entry, int] | None:
         return None
     length, checksum, synced = HEADER.unpack_from(content, offset)
     end = offset + HEADER.size + length
-    if not 0 < length <= RECORD_MAX or end > len(content):
+    if not 0 < length <= MAX_RECORD or end > len(content):
         return None
     payload = content[offset + HEADER.size : end]
     if zlib.crc32(payload, length ^ synced) != checksum:

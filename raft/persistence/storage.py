@@ -4,7 +4,7 @@
     log/*.seg          see `segments`
     snapshot-<index>-<term>.snap    CRC and JSON; replaced like meta
 
-`Storage` is the interface; the simulator has its own implementation. Writes are carried out in order. When `execute`
+`Storage` is the interface; the simulator has its own implementation. Writes are executed in order. When `execute`
 returns, all of them are durable. If it raises, the state of the disk is unknown, and the node must stop.
 """
 
@@ -31,7 +31,7 @@ class Storage(Protocol):
         ...
 
     def execute(self, writes: Sequence[Write]) -> None:
-        """Carry out these writes in order; they are durable on return. Raises OSError."""
+        """Execute these writes in order; they are durable on return. Raises OSError."""
         ...
 
 
@@ -117,7 +117,7 @@ class DiskStorage:
 
     # -- writes --------------------------------------------------------------------------------------------------
     def execute(self, writes: Sequence[Write]) -> None:
-        """Carry out a batch. The log is synced at the end, and before each change of metadata or snapshot."""
+        """Execute a batch. The log is synced at the end, and before each change of metadata or snapshot."""
         reach = self.failpoints.reach
         for write in writes:
             if isinstance(write, AppendLog):

@@ -1,1 +1,1 @@
-"""What runs the core as a server: sockets, the disk's thread, its configuration file, its trace, and a client."""
+"""Run the core as a server: sockets, the disk's thread, the configuration file, the trace file, and a client."""

@@ -70,7 +70,7 @@ class RaftClient:
 
     # -- requests --------------------------------------------------------------------------------------------
     def invoke(self, f: str, key: Any = None, value: Any = None, *, seq: int | None = None) -> tuple[Any, Meta]:
-        """Carry out one request; return its result and the node's evidence (served_by, term, log_index).
+        """Execute one request; return its result and the node's evidence (served_by, term, log_index).
 
         f: get · put · delete · cas (value [old, new]) · append · incr. `seq` repeats an earlier request.
         Raises NotDone, Unknown, TimeoutError, ConnectionError.
@@ -99,9 +99,9 @@ class RaftClient:
         if answer["outcome"] != "ok":
             raise (NotDone if answer["outcome"] == "fail" else Unknown)(answer["error"])
 
-    def failpoint(self, place: str, action: str) -> None:
-        """Arm a failpoint of the node. Raises NotDone if there is no such place or action."""
-        answer = self._ask({"do": "failpoint", "place": place, "action": action})
+    def failpoint(self, name: str, action: str) -> None:
+        """Arm a failpoint of the node. Raises NotDone if there is no such failpoint or action."""
+        answer = self._ask({"do": "failpoint", "place": name, "action": action})
         if answer["outcome"] != "ok":
             raise NotDone(answer["error"])
 

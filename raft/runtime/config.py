@@ -1,4 +1,4 @@
-"""The configuration file of a node, in JSON. Every mistake raises a one-line error that names the key."""
+"""The configuration file of a node, in JSON. Every wrong value raises a one-line error that names the key."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Config:
     seed: int | None = None
     """Seed of the election timeouts; default: random."""
     settings: Settings = field(default_factory=Settings)
-    weather: NetworkConditions | None = None
+    network_conditions: NetworkConditions | None = None
     """For tests: how the network treats this node's messages."""
 
 
@@ -102,7 +102,7 @@ def parse_config(raw: Mapping[str, Any], *, where: str = "config") -> Config:
         boots_before=read.whole("boots_before", 0) or 0,
         seed=read.whole("seed", None),
         settings=settings,
-        weather=read.weather(),
+        network_conditions=read.network_conditions(),
     )
 
 
@@ -171,7 +171,7 @@ class _Reader:
             raise self.error(key, "names of letters, digits, '.', '_' and '-'", odd)
         return {name: self.address(f"{key}.{name}", address) for name, address in value.items()}
 
-    def weather(self) -> NetworkConditions | None:
+    def network_conditions(self) -> NetworkConditions | None:
         value: Any = self.raw.get("weather")
         if value is None:
             return None

@@ -14,7 +14,7 @@ log = logging.getLogger(__name__)
 
 
 class DiskThread:
-    """Carries out writes in order. All waiting writes share one fsync (group commit)."""
+    """Executes writes in order. All waiting writes share one fsync (group commit)."""
 
     def __init__(self, storage: Storage, report: Callable[[Persisted | WriteFailed], None]) -> None:
         self._storage = storage
@@ -51,7 +51,7 @@ class DiskThread:
                 return
 
     def _execute(self, batch: list[Write]) -> None:
-        """Carry out a batch and report the result. The core decides what an error means."""
+        """Execute a batch and report the result. The core decides what an error means."""
         try:
             if self._error is not None:
                 raise self._error

@@ -12,7 +12,7 @@ from typing import Any
 from ..log import json_text
 
 LENGTH = struct.Struct(">I")
-FRAME_MAX = 64 << 20
+MAX_FRAME = 64 << 20
 RECEIVE_BYTES = 64 << 10
 
 Frame = dict[str, Any]
@@ -87,7 +87,7 @@ class FrameProtocol(asyncio.BufferedProtocol):
         try:
             while len(buffer) - start >= LENGTH.size:
                 (length,) = LENGTH.unpack_from(buffer, start)
-                if length > FRAME_MAX:
+                if length > MAX_FRAME:
                     raise BadFrame(f"a frame of {length} bytes")
                 end = start + LENGTH.size + length
                 if len(buffer) < end:

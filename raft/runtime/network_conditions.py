@@ -32,23 +32,23 @@ class NetworkConditions:
 class RoughLinks:
     """Sends through unreliable links. `send` returns True for a lost message, too, as on a real network."""
 
-    def __init__(self, links: Sender, weather: NetworkConditions, rng: random.Random) -> None:
+    def __init__(self, links: Sender, conditions: NetworkConditions, rng: random.Random) -> None:
         self._links = links
-        self._weather = weather
+        self._conditions = conditions
         self._rng = rng
 
     def send(self, peer: str, frame: bytes) -> bool:
-        weather, rng = self._weather, self._rng
-        if rng.random() < weather.loss:
+        conditions, rng = self._conditions, self._rng
+        if rng.random() < conditions.loss:
             return True
-        doubled = rng.random() < weather.doubled
+        doubled = rng.random() < conditions.doubled
         if doubled:
             self._send_late(peer, frame)
-        if rng.random() < weather.late:
+        if rng.random() < conditions.late:
             self._send_late(peer, frame)
             return True
         return self._links.send(peer, frame) or doubled  # the duplicate may still arrive
 
     def _send_late(self, peer: str, frame: bytes) -> None:
-        delay_s = self._rng.uniform(*self._weather.late_ms) / 1000
+        delay_s = self._rng.uniform(*self._conditions.late_ms) / 1000
         asyncio.get_running_loop().call_later(delay_s, self._links.send, peer, frame)

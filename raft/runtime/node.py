@@ -1,7 +1,7 @@
-"""Runs the core with real sockets, disk and clock. All knowledge of Raft is in the core; the node carries out effects.
+"""Runs the core with real sockets, disk and clock. All knowledge of Raft is in the core; the node executes effects.
 
 Everything runs in one event loop, except for the disk, which has its own thread. The effects of one pass through the
-loop are carried out together: first the trace, then the writes, then messages and replies. So the trace shows every
+loop are executed together: first the trace, then the writes, then messages and replies. So the trace shows every
 event before another process can see its consequences.
 """
 
@@ -45,8 +45,8 @@ from .wire import decode, head, payload
 log = logging.getLogger(__name__)
 
 ADMIN = frozenset({"transfer", "add_learner", "add_voter", "remove", "snapshot"})
-REPLY_BYTES_MAX = 16 << 20
-TRACE_MAX = 200
+MAX_REPLY_BYTES = 16 << 20
+MAX_TRACE = 200
 
 
 class Node:
@@ -70,7 +70,11 @@ class Node:
         )
         self.recovered = recovered
         self.links = Links(config.node, config.peers)
-        self._way: Sender = RoughLinks(self.links, config.weather, random.Random()) if config.weather else self.links
+        self._way: Sender = (
+            RoughLinks(self.links, config.network_conditions, random.Random())
+            if config.network_conditions
+            else self.links
+        )
         self.confirmations = Confirmations()
         self._clients: dict[str, tuple[FrameProtocol, Any]] = {}
         self._requests = 0
@@ -83,7 +87,7 @@ class Node:
         self._ended: asyncio.Future[str | None] | None = None
         self._seen_role = ""
 
-    # -- life ----------------------------------------------------------------------------------------------
+    # -- start and stop ------------------------------------------------------------------------------------
     async def run(self) -> str | None:
         """Serve until the end; return the reason, None for a signal. Raises OSError if the node cannot listen."""
         loop = asyncio.get_running_loop()
@@ -149,7 +153,7 @@ class Node:
             return
         try:
             effects = self.core.step(event, time.monotonic_ns())
-        except Exception as error:  # a bug in the core: carry out no effect of this step
+        except Exception as error:  # a bug in the core: execute no effect of this step
             log.exception("%s: the core broke at %s", self.config.node, type(event).__name__)
             self._end(f"internal error: {error}")
             return
@@ -172,11 +176,11 @@ class Node:
             self._end(effects.stop)
 
     def _flush(self) -> None:
-        """Carry out the collected effects, in the order that `events` demands."""
+        """Execute the collected effects, in the order that `events` demands."""
         self._flush_due = False
         texts = self._encoded(self._sends) if self._sends else []
         if self.tracer is not None and (
-            self._writes or self._sends or self._replies or len(self.tracer.events) >= TRACE_MAX
+            self._writes or self._sends or self._replies or len(self.tracer.events) >= MAX_TRACE
         ):
             self.tracer.write()
         if self._writes:
@@ -226,7 +230,7 @@ class Node:
 
     def _answer(self, connection: FrameProtocol, content: dict[str, Any]) -> None:
         """Send a reply, or disconnect a client that does not read its replies."""
-        if connection.waiting_bytes > REPLY_BYTES_MAX:
+        if connection.waiting_bytes > MAX_REPLY_BYTES:
             connection.abort()
         else:
             connection.send(pack_frame(content))

@@ -25,7 +25,7 @@ from ..trace import State, Tracer, is_short, state_changes, state_of
 from .wire import head, head_of
 
 VERSION = 1
-REMEMBERED_MAX = 4096
+MAX_REMEMBERED = 4096
 MAPPED_BYTES = 1 << 20
 MADV_POPULATE_WRITE = 23
 """Linux: allocate all pages at once, in a tenth of the time."""
@@ -199,7 +199,7 @@ class LineTracer(Tracer):
         if kind is not COMMAND and kind != COMMAND:
             text += f',"k":"{kind}"'
         text += f',"cid":{quoted(client)},"seq":{seq}}}' if client else "}"
-        if len(self._entries) >= REMEMBERED_MAX:
+        if len(self._entries) >= MAX_REMEMBERED:
             self._entries.clear()
         self._entries[index] = entry, text
         return text
@@ -266,11 +266,11 @@ class MappedFile:
 
 def _end_of_lines(file: int) -> int:
     """Return the offset after the last complete line."""
-    place = os.fstat(file).st_size
-    while place > 0:
-        start = max(0, place - 65536)
-        newline = os.pread(file, place - start, start).rfind(b"\n")
+    offset = os.fstat(file).st_size
+    while offset > 0:
+        start = max(0, offset - 65536)
+        newline = os.pread(file, offset - start, start).rfind(b"\n")
         if newline >= 0:
             return start + newline + 1
-        place = start
+        offset = start
     return 0

@@ -174,7 +174,7 @@ def test_clients_with_one_operation_each_prove_nothing() -> None:
 
 
 def test_other_objects_are_refused() -> None:
-    with pytest.raises(UsageError, match="judges registers"):
+    with pytest.raises(UsageError, match="checks registers"):
         check_sequential(in_turn((0, "enqueue", "q", 1)))
 
 

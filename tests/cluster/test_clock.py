@@ -58,7 +58,7 @@ def test_a_process_that_was_started_without_the_library_says_so(tmp_path: Path) 
 def test_a_rate_counts_from_the_start_of_the_process_and_begins_without_a_leap(tmp_path: Path) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"\0clock_nanosleep\0 \0clock_nanosleep\0")
     clock = Clock(str(tmp_path))
-    clock.PLACES = ()  # type: ignore[misc]
+    clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic=False)
     assert (tmp_path / "libfaketime.so").read_bytes() == b"\0_lock_nanosleep\0 \0clock_nanosleep\0"
     assert (tmp_path / "clock").read_text() == "+0.000000 x1\n"
@@ -77,7 +77,7 @@ def test_a_rate_counts_from_the_start_of_the_process_and_begins_without_a_leap(t
 def test_time_that_timers_follow_never_goes_back(tmp_path: Path) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
     clock = Clock(str(tmp_path))
-    clock.PLACES = ()  # type: ignore[misc]
+    clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic=True)
     clock.before_start()
     clock.set(0.0, 2.0)
@@ -93,7 +93,7 @@ def test_a_process_that_is_started_under_a_rate_begins_at_the_time_that_it_is_an
 ) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
     clock = Clock(str(tmp_path))
-    clock.PLACES = ()  # type: ignore[misc]
+    clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic)
     clock.before_start()
     clock.started -= 100.0
@@ -107,7 +107,7 @@ def test_a_change_of_the_rate_is_no_step_back_though_the_process_began_later_tha
 ) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
     clock = Clock(str(tmp_path))
-    clock.PLACES = ()  # type: ignore[misc]
+    clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic=True)
     clock.before_start()
     time.sleep(0.05)

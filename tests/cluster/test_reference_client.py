@@ -75,4 +75,4 @@ def test_a_refusal_at_once_is_definite_and_reads_are_not_asked_again(monkeypatch
 def test_without_retries_nobody_else_is_asked():
     assert raft.ReferenceRaft().retries == 0
     assert raft.ReferenceRaft(retries="2").retries == 2
-    assert raft.ReferenceRaft(weather="rough").weather == raft.ROUGH_NETWORK
+    assert raft.ReferenceRaft(weather="rough").network_conditions == raft.ROUGH_NETWORK

@@ -97,7 +97,7 @@ def test_the_intent_is_recorded_before_anything_is_done() -> None:
 
 
 def test_a_fault_that_needs_a_leader_is_skipped_when_there_is_none(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(targeting, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
     stage = OnFakes()
     stage.nemesis.schedule = Schedule((Step(0.0, 0.1, "kill", 1, Kill("leader")),), 7)
     for name in ("n1", "n2"):
@@ -111,7 +111,7 @@ def test_a_fault_that_needs_a_leader_is_skipped_when_there_is_none(monkeypatch: 
 def test_a_fault_waits_for_a_leader_and_the_first_of_its_kind_longer_than_it_would_have_lasted(
     nth: int, duration_s: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(targeting, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
     stage = OnFakes()
     stage.nemesis.schedule = Schedule((Step(0.0, duration_s, "kill", nth, Kill("leader")),), 7)
     for name in ("n1", "n2"):
@@ -153,7 +153,7 @@ def test_stopping_heals_what_is_active_and_begins_nothing_more() -> None:
 
 def test_a_node_whose_disk_is_paused_is_not_killed_but_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
     """SIGKILL does not end a process that hangs in a frozen disk: the fault could not land."""
-    monkeypatch.setattr(targeting, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
     stage = OnFakes(PauseDisk(("n2",)), Kill(("n2",)), duration_s=0.5)
     stage.nemesis.schedule = Schedule(
         (Step(0.0, 60.0, "pause-disk", 0, PauseDisk(("n2",))), Step(0.3, 0.2, "kill", 1, Kill(("n2",)))), 7
@@ -211,7 +211,7 @@ def test_a_node_without_power_is_not_started_by_the_heal_of_a_kill() -> None:
 
 
 def test_one_disk_is_hit_by_one_fault_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(targeting, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
     stage = OnFakes()
     stage.nemesis.schedule = Schedule(
         (Step(0.0, 60.0, "full-disk", 0, FullDisk(("n2",))), Step(0.1, 0.2, "power-loss", 1, PowerLoss(("n2",)))), 7

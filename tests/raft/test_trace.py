@@ -241,7 +241,7 @@ def test_every_change_of_state_is_told(change: dict[str, Any], both):
 
 
 def test_what_is_remembered_of_entries_has_a_bound(both, monkeypatch):
-    monkeypatch.setattr(trace_lines, "REMEMBERED_MAX", 8)
+    monkeypatch.setattr(trace_lines, "MAX_REMEMBERED", 8)
     entries = [Entry(index, 1, "cmd", "[]", "c", index) for index in range(1, 100)]
     both.tracer.appended(entries[:50], Position(0, 0))
     for entry in entries:  # the later ones were in the log when the server booted

@@ -1,1 +1,1 @@
-"""The base class of workloads, what they share, and how one is found by its name."""
+"""What workloads are built from: the base class, objects on top of a map, shared values for `cas`, and loading."""

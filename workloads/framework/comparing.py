@@ -13,11 +13,11 @@ from capsize.history.operation import Invocation, Value
 from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 OTHERS = 9
-"""How many other clients a client compares with, at most: it has to draw their requests, too."""
+"""How many other clients a client compares with, at most: it has to generate their requests, too."""
 
 
 class Draft(NamedTuple):
-    """A request as a client draws it, before it looks at what others write."""
+    """A request as a client generates it, before it considers what others write."""
 
     op: Invocation
     """Each `cas` expects what the client itself wrote last."""
@@ -28,7 +28,7 @@ class Draft(NamedTuple):
 def compare_with_others(
     workload: Workload, thread: int, drafts: Callable[[int], Iterator[Draft]]
 ) -> Iterator[Invocation]:
-    """Yield the requests of a thread. `drafts` returns what a thread draws, always the same.
+    """Yield the requests of a thread. `drafts` returns what a thread generates, always the same.
 
     The values of others are their latest ones if all clients are in step, as `capsize.run.clients.pace` keeps them.
     """

@@ -1,6 +1,6 @@
-"""Finds the workload for a word: a built-in one, or the user's `module:Class`.
+"""Find a workload by name: a built-in one, or the user's `module:Class`.
 
-A user's class is tried out before the run starts, so that its mistakes show as one-line errors.
+A user's class is tried out before the run starts, so that its errors show as one-line errors.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker, as_checker
-from capsize.class_loader import load_object, unknown_word
+from capsize.class_loader import load_object, unknown_name
 from capsize.cluster.client import Client
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, DefiniteError, UsageError, in_words, line_of
@@ -29,17 +29,17 @@ TRIAL_REQUESTS = 200
 """How many requests of a user's workload are tried out."""
 
 
-def make(word: str, seed: int, threads: int, *, flag: str = "--workload") -> Workload:
-    """Return the workload that `word` stands for. Raises UsageError, or AdapterError for a module that breaks."""
-    word = MAELSTROMS.get(word, word)
-    if word in WORKLOADS:
-        return WORKLOADS[word](seed, threads)
-    if ":" not in word:
-        raise unknown_word("workload", word, WORKLOADS, flag=flag, listing="workloads")
-    cls: Any = load_object(word, flag=flag, what="workload")
+def make(name: str, seed: int, threads: int, *, flag: str = "--workload") -> Workload:
+    """Return the workload that `name` stands for. Raises UsageError, or AdapterError for a module that breaks."""
+    name = MAELSTROMS.get(name, name)
+    if name in WORKLOADS:
+        return WORKLOADS[name](seed, threads)
+    if ":" not in name:
+        raise unknown_name("workload", name, WORKLOADS, flag=flag, listing="workloads")
+    cls: Any = load_object(name, flag=flag, what="workload")
     if problem := _problem(cls):
-        raise UsageError(f"{flag}: {word}: {problem} (docs/extending.md)")
-    return _try_out(cls, f"{flag}: {word}", seed, threads)
+        raise UsageError(f"{flag}: {name}: {problem} (docs/extending.md)")
+    return _try_out(cls, f"{flag}: {name}", seed, threads)
 
 
 def of_run(run: Mapping[str, Any], *, flag: str) -> Workload:
@@ -50,26 +50,26 @@ def of_run(run: Mapping[str, Any], *, flag: str) -> Workload:
     return made
 
 
-def check_named(word: str, *, flag: str) -> Workload | Checker:
-    """Return the workload or the checker that `word` stands for: the name of a built-in workload, or `module:name`.
+def check_named(name: str, *, flag: str) -> Workload | Checker:
+    """Return the workload or the checker that `name` stands for: the name of a built-in workload, or `module:name`.
 
     Raises UsageError, or AdapterError for a module that breaks.
     """
-    if ":" not in word:
-        return make(word, 0, 1, flag=flag)
-    found = load_object(word, flag=flag, what="checker")
+    if ":" not in name:
+        return make(name, 0, 1, flag=flag)
+    found = load_object(name, flag=flag, what="checker")
     if isinstance(found, type) and issubclass(found, Workload):
-        return make(word, 0, 1, flag=flag)
+        return make(name, 0, 1, flag=flag)
     try:
         return as_checker(found)
     except UsageError as error:
-        raise UsageError(f"{flag}: {word}: {error} (docs/extending.md)") from None
+        raise UsageError(f"{flag}: {name}: {error} (docs/extending.md)") from None
 
 
-def judges(word: str, *, flag: str) -> list[Checker]:
-    """Return the checker that `word` stands for, or all those of a workload; raises as `check_named` does."""
-    judge = check_named(word, flag=flag)
-    return judge.judges() if isinstance(judge, Workload) else [judge]
+def judges(name: str, *, flag: str) -> list[Checker]:
+    """Return the checker that `name` stands for, or all those of a workload; raises as `check_named` does."""
+    checker = check_named(name, flag=flag)
+    return checker.judges() if isinstance(checker, Workload) else [checker]
 
 
 def _problem(cls: Any) -> str:
@@ -90,10 +90,10 @@ def _try_out(cls: type[Workload], label: str, seed: int, threads: int) -> Worklo
     """Return a workload of this class, after a trial of its requests, answers and checkers."""
     try:
         made = cls(seed, threads)
-        judges = made.judges()
+        checkers = made.judges()
         first: object = next(iter(made.requests(0)), None)
         if isinstance(first, Invocation) and made.built_on_map:
-            _rehearse(made, judges)
+            _rehearse(made, checkers)
     except CapsizeError as error:
         raise UsageError(f"{label}: {error}") from None
     except Exception as error:  # a user's class
@@ -118,8 +118,8 @@ class _Map(Client):
         return Reply(True)
 
 
-def _rehearse(made: Workload, judges: Sequence[Checker]) -> None:
-    """Run one client alone on a map that never fails. An anomaly there is a mistake of the workload itself."""
+def _rehearse(made: Workload, checkers: Sequence[Checker]) -> None:
+    """Run one client alone on a map that never fails. An anomaly there is a bug of the workload itself."""
     client, operations = OnMap(made, _Map(), 0), list[Operation]()
     for at, op in enumerate(islice(made.requests(0), TRIAL_REQUESTS)):
         outcome: Outcome = "ok"
@@ -128,8 +128,8 @@ def _rehearse(made: Workload, judges: Sequence[Checker]) -> None:
         except DefiniteError:
             outcome, result = "fail", None
         operations.append(Operation(0, op.f, op.key, freeze(op.value), 2 * at, 2 * at + 1, outcome, result, node="n1"))
-    for judge in judges:
-        verdict = judge.check(History.of(operations), Budget())
+    for checker in checkers:
+        verdict = checker.check(History.of(operations), Budget())
         if verdict.valid is False:
             because = verdict.axes[Axis.SAFETY].because
-            raise UsageError(f"{judge.name} reports an anomaly for a single client on a correct map: {because[0]}")
+            raise UsageError(f"{checker.name} reports an anomaly for a single client on a correct map: {because[0]}")

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 LIVE_KEYS = 4
 ROLES_FROM = 3
-"""Clients per node from which one of them is patient, and one hammers a key."""
+"""With this many clients per node, one has a long timeout, and one hammers a key."""
 READ_BESIDE_READER = 0.25
 """The share of reads if another client of the node only reads."""
 BEHIND = 3
@@ -37,7 +37,7 @@ class Workload(ABC):
     """Base of all workloads. `capsize list workloads` prints the first line of the docstring."""
 
     name: ClassVar[str] = ""
-    """The word for `--workload`; by default the name of the class in small letters."""
+    """Its name for `--workload`; by default the name of the class in lower case."""
     reads: ClassVar[tuple[str, ...]] = ("read",)
     """The operations that change nothing. If one times out, its outcome is `fail`, not `info`.
 

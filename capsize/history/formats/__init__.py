@@ -1,5 +1,8 @@
 """Read histories in all supported formats; `FORMATS` has their readers.
 
+`jepsen/` reads Jepsen's histories, `table/` logs with one row for each operation. `mapping/` decides what the fields of
+a user's log mean. Each other format is one module.
+
 `read_history` recognises the format by the first bytes of the file. All readers return a `History`, and raise
 HistoryError with the file, the line and what was expected.
 
@@ -65,7 +68,7 @@ def read_history(
     """Return the history in `path`, in the given or recognised format. `chosen` has other names for its fields.
 
     With `problems`, return the readable part of a damaged capsize history, and add its errors there. Use that to show a
-    history, not to judge it.
+    history, not to check it.
     Raises HistoryError, or UsageError for an unknown format.
     """
     path = path if isinstance(path, Path) else Path(path)

@@ -134,11 +134,11 @@ class _Fields:
         length = ends - starts - negative
         parsed = (length > 0) & (length <= _MAX_DIGITS)
         numbers = np.zeros(len(starts), np.int64)
-        for place in range(min(int(length.max(initial=0)), _MAX_DIGITS)):
-            digits = self._text.take(ends - 1 - place, mode="clip") - np.uint8(ord("0"))  # bytes below "0" wrap around
-            digits[length <= place] = 0
+        for index in range(min(int(length.max(initial=0)), _MAX_DIGITS)):
+            digits = self._text.take(ends - 1 - index, mode="clip") - np.uint8(ord("0"))  # bytes below "0" wrap around
+            digits[length <= index] = 0
             parsed &= digits <= 9
-            numbers += digits.astype(np.int64) * 10**place
+            numbers += digits.astype(np.int64) * 10**index
         return np.where(negative, -numbers, numbers), parsed
 
     def _strings(self, starts: Ints, ends: Ints) -> list[str]:

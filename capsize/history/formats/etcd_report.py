@@ -25,7 +25,7 @@ from capsize.history.operation import Operation, Outcome, Value
 
 OPERATIONS = "operations.json"
 """The operations of one client in a report of etcd's robustness tests."""
-REVISIONS_MAX = 10_000_000
+MAX_REVISIONS = 10_000_000
 Pairs = set[tuple[str, Value]]
 """Written (key, value) pairs."""
 
@@ -78,14 +78,14 @@ class _Reader:
         """Return the history. Each operation with an unknown outcome gets the revisions that it may have made."""
         if not self.operations:
             raise HistoryError("no operation; expected those of a client", where=f"{self.path}:1")
-        if self.last > REVISIONS_MAX:
-            raise HistoryError(f"revision {self.last:,}; expected less than {REVISIONS_MAX:,}", where=str(self.path))
+        if self.last > MAX_REVISIONS:
+            raise HistoryError(f"revision {self.last:,}; expected less than {MAX_REVISIONS:,}", where=str(self.path))
         gaps = [revision for revision in range(2, self.last + 1) if revision not in self.claimed]
         writers = Counter(pair for op in self.operations for pair in _written(op))
         made = {pair: revision for revision, pairs in self.seen.items() for pair in pairs if writers[pair] == 1}
         explained = set(self.by_leases)
         nothing: Pairs = set()
-        for place, op in enumerate(self.operations):
+        for index, op in enumerate(self.operations):
             if op.outcome != "info":
                 continue
             written = _written(op)
@@ -94,7 +94,7 @@ class _Reader:
             explained.update(own)
             value: Any = op.value
             open_still = replace(op, value=(*value, own), return_ns=None)
-            self.operations[place] = open_still if own else replace(op, outcome="fail")
+            self.operations[index] = open_still if own else replace(op, outcome="fail")
         missing = next((revision for revision in gaps if revision not in explained), None)
         if missing is not None:
             problem = f"no recorded operation can have made revision {missing}"
@@ -102,12 +102,12 @@ class _Reader:
         return self._history()
 
     def _history(self) -> History:
-        """Return the operations in the order of their calls, each with its place in the files."""
-        order = sorted(range(len(self.operations)), key=lambda place: self.operations[place].call_ns)
-        history = History.of(self.operations[place] for place in order)
+        """Return the operations in the order of their calls, each with its index in the files."""
+        order = sorted(range(len(self.operations)), key=lambda index: self.operations[index].call_ns)
+        history = History.of(self.operations[index] for index in order)
         history.source = str(self.path)
         history.first_lines = history.last_lines = np.array(self.lines, dtype=np.int64)[order]
-        history.files = [self.files[place] for place in order] if len(set(self.files)) > 1 else ()
+        history.files = [self.files[index] for index in order] if len(set(self.files)) > 1 else ()
         return history
 
     def _add(self, record: Mapping[str, Any]) -> None:

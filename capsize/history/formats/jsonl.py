@@ -186,7 +186,7 @@ def _event(op: Operation, *, is_call: bool) -> dict[str, Any]:
         event |= {"type": "invoke", "key": op.key, "value": op.value, "final": op.meta.get("final") is True or None}
     else:
         event |= {"type": op.outcome, "result": op.result, "error": op.error, "meta": dict(op.meta) or None}
-    return {word: value for word, value in (event | {"node": op.node}).items() if value is not None}
+    return {name: value for name, value in (event | {"node": op.node}).items() if value is not None}
 
 
 def _as_line(event: dict[str, Any]) -> bytes:

@@ -4,7 +4,7 @@ A `Kernel` is a plain function over numbers, flat arrays, and named tuples of bo
 times faster to index than arrays), the compiled form the arrays themselves. Machine code is stored, so that Numba is
 imported only to compile.
 
-Compiling takes seconds. Plain Python therefore judges the first long histories, and a process of low priority compiles
+Compiling takes seconds. Plain Python therefore checks the first long histories, and a process of low priority compiles
 their loops after the verdict. Only for histories so long that plain Python would take longer, capsize compiles first.
 If Numba does not work, plain Python does all the work.
 """
@@ -33,9 +33,9 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 UNCOMPILED_FACTOR = 100
-"""A history so many times longer than the shortest one worth loading machine code for is worth compiling at once."""
+"""A history this many times longer than the shortest one worth loading machine code for is worth compiling at once."""
 AT_ONCE_FACTOR = 8
-"""A history so many times shorter is worth loading machine code that needs no llvmlite."""
+"""A history this many times shorter is worth loading machine code that needs no llvmlite."""
 
 
 class Kernel:
@@ -158,19 +158,19 @@ def _as_lists(argument: Any) -> Any:
     return argument.tolist() if isinstance(argument, np.ndarray) else argument
 
 
-def worth_compiling(kernel: Kernel, size: int, least: int, others: tuple[Kernel, ...] = ()) -> bool:
+def worth_compiling(kernel: Kernel, size: int, min_size: int, others: tuple[Kernel, ...] = ()) -> bool:
     """Return whether to run compiled: the kernel is loaded already, or loading or compiling it pays for this `size`.
 
-    `least` is the size from which on it pays to load stored machine code. The answer holds for `others`, too.
+    `min_size` is the size from which on it pays to load stored machine code. The answer holds for `others`, too.
     """
     if not compilation_allowed():
         return False
     if kernel.is_compiled:
         return True
-    patient = size >= UNCOMPILED_FACTOR * least
-    if size < least and (size * AT_ONCE_FACTOR < least or not kernel.loads_at_once):
+    is_long = size >= UNCOMPILED_FACTOR * min_size
+    if size < min_size and (size * AT_ONCE_FACTOR < min_size or not kernel.loads_at_once):
         return False
-    if patient:
+    if is_long:
         return kernel.is_stored or _working_numba() is not None
     for each in (kernel, *others):
         each.load_only() if kernel.is_stored else each.want()
@@ -240,8 +240,8 @@ def compile_in_background() -> None:
         return
     import subprocess
 
-    place = str(Path(capsize.__file__).parents[1])
-    paths = os.pathsep.join([place, *filter(None, [os.environ.get("PYTHONPATH")])])
+    root = str(Path(capsize.__file__).parents[1])
+    paths = os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])
     argv = [sys.executable, "-P", "-m", "capsize.checker.linearizability.jit.background", json.dumps(_later)]
     _later.clear()
     try:

@@ -23,7 +23,7 @@ def compile_loop(numba: Any, function: Callable[..., Any], helpers: Sequence[str
         # Bound in order: a helper may call those before it.
         inlined[name] = numba.njit(forceinline=True, **options)(_calling(function.__globals__[name], inlined))
     compiled = numba.njit(**options)(_calling(function, inlined))
-    signature = tuple(_numba_type(numba, word) for word in types)
+    signature = tuple(_numba_type(numba, type_name) for type_name in types)
     compiled.compile(signature)
     name = compiled.overloads[signature].fndesc.llvm_func_name
     code = machine_code.object_of(compiled.inspect_llvm(signature), name)
@@ -32,16 +32,16 @@ def compile_loop(numba: Any, function: Callable[..., Any], helpers: Sequence[str
     return code
 
 
-def _numba_type(numba: Any, word: str) -> Any:
-    if word == INT:
+def _numba_type(numba: Any, type_name: str) -> Any:
+    if type_name == INT:
         return numba.types.int64
-    group, *fields = word.split()
+    group, *fields = type_name.split()
     if fields:
         types = [_numba_type(numba, field.partition("=")[2]) for field in fields]
         return numba.types.BaseTuple.from_types(types, resolve_name(group))
-    readonly = word.endswith("r")
-    element = numba.from_dtype(np.dtype(word.rstrip("r")[:-1]))
-    return numba.types.Array(element, 1, word.rstrip("r")[-1], readonly=readonly)
+    readonly = type_name.endswith("r")
+    element = numba.from_dtype(np.dtype(type_name.rstrip("r")[:-1]))
+    return numba.types.Array(element, 1, type_name.rstrip("r")[-1], readonly=readonly)
 
 
 def _calling(function: Any, helpers: dict[str, Any]) -> FunctionType:

@@ -3,7 +3,7 @@
 Numba compiles a loop once for the types of its arguments (`compiler`). Most results are *plain*: they run at any
 address, and only need to be copied into executable memory. The others are loaded by llvmlite, on which Numba is built;
 its import takes as long as the check of 10,000 operations. No result uses a library. The files stand beside the source,
-as Python's own bytecode does, or in the user's cache folder if that place is read-only.
+as Python's own bytecode does, or in the user's cache folder if that folder is read-only.
 
 Numba's own cache cannot replace this. Importing Numba and loading the first loop from its cache takes 0.5 s of
 processor time and 110 MB, even for a loop of three lines: more than a whole check of 100,000 operations. A plain loop
@@ -36,7 +36,7 @@ PLAIN = b"plain machine code"
 
 
 def type_of(argument: Any) -> str:
-    """Return the type of an argument as a word; for a named tuple, its class and a word for each field.
+    """Return the type of an argument as text; for a named tuple, its class and the type of each field.
 
     >>> type_of(np.zeros(3, dtype=np.int32)), type_of(7)
     ('i4C', 'int')
@@ -87,7 +87,7 @@ class MachineCode:
 
 
 def fingerprint(functions: Sequence[Callable[..., Any]]) -> str:
-    """Return a word that changes with the code of the functions and with the numbers that it uses."""
+    """Return a fingerprint that changes with the code of the functions and with the numbers that it uses."""
     parts: list[Any] = [LAYOUT, sys.version_info[:2]]
 
     def add(code: CodeType, scope: dict[str, Any]) -> None:
@@ -103,10 +103,10 @@ def fingerprint(functions: Sequence[Callable[..., Any]]) -> str:
 
     for function in functions:
         add(function.__code__, function.__globals__)
-    return _word(parts)
+    return _digest(parts)
 
 
-def _word(of: object) -> str:
+def _digest(of: object) -> str:
     import hashlib
 
     return hashlib.blake2b(repr(of).encode(), digest_size=10).hexdigest()
@@ -121,7 +121,7 @@ def folders(source: str) -> Iterator[Path]:
 
 def file_name(name: str, print_of_code: str, types: Sequence[str]) -> str:
     """Return the name of the file with the machine code of a loop for these types of arguments."""
-    return f"{name}-{print_of_code}-{_processor()}-{_word(tuple(types))}.o"
+    return f"{name}-{print_of_code}-{_processor()}-{_digest(tuple(types))}.o"
 
 
 def stored(source: str, name: str) -> bytes | None:
@@ -177,14 +177,14 @@ def can_store(source: str) -> bool:
 
 @cache
 def _processor() -> str:
-    """Return a word for this processor and its abilities."""
+    """Return a fingerprint of this processor and its features."""
     if _copies_code():
         with suppress(OSError), Path("/proc/cpuinfo").open("rb", buffering=0) as file:
             lines = file.read(8_192).partition(b"\n\n")[0].splitlines()
             if known := [line for line in lines if line.startswith((b"vendor_id", b"model", b"cpu family", b"flags"))]:
-                return _word(known)
+                return _digest(known)
     machine = _target_machine()
-    return _word((machine.triple, _host(), _llvm().llvm_version_info))
+    return _digest((machine.triple, _host(), _llvm().llvm_version_info))
 
 
 def _copies_code() -> bool:

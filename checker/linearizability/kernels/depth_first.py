@@ -26,9 +26,9 @@ SKIP, PENDING = -2, -3
 FAR = 10
 """The distance of a state from which no known path leads to the value that is observed next."""
 COST = 40
-"""A candidate's rank is its cost shifted left by so many bits, plus a tie-breaker. The lowest goes first."""
+"""A candidate's rank is its cost shifted left by this many bits, plus a tie-breaker. The lowest goes first."""
 CAS_FIRST, WANTED_FIRST, NEAREST_FIRST, USEFUL_ONLY, MODES = 0, 1, 2, 3, 4
-"""Each attempt to pass a hard place prefers other candidates."""
+"""Each attempt to pass a hard point prefers other candidates."""
 
 
 class Operations(NamedTuple):
@@ -85,8 +85,8 @@ class Failed(NamedTuple):
 class Limits(NamedTuple):
     """When the search of one key changes course or gives up."""
 
-    patience: int  # steps without progress before it backtracks a long way
-    attempts: int  # how often it may do so at one place
+    stall_steps: int  # steps without progress before it backtracks a long way
+    attempts: int  # how often it may do so at one point
     effort: int  # steps per event
     thrift: int  # steps without progress before it uses pending operations
     steps: int
@@ -140,19 +140,19 @@ def prepare(first: int, last: int, ops: Operations, events: Events, pending: Pen
                 following = e
     if size == 1:
         return 0
-    for place in range(size):
-        pending.table[place] = NONE
+    for index in range(size):
+        pending.table[index] = NONE
     for e in range(first, last):
         op = event[e] >> 1
         if ret[op] >= 0:
             continue
-        place = ((kind[op] * 1000003 + a[op] + 7) * 1000003 + b[op] + 7) % size
-        c = pending.table[place]
+        index = ((kind[op] * 1000003 + a[op] + 7) * 1000003 + b[op] + 7) % size
+        c = pending.table[index]
         while c != NONE and (pending.kind[c] != kind[op] or pending.a[c] != a[op] or pending.b[c] != b[op]):
-            place = place + 1 if place + 1 < size else 0
-            c = pending.table[place]
+            index = index + 1 if index + 1 < size else 0
+            c = pending.table[index]
         if c == NONE:
-            c = pending.table[place] = classes
+            c = pending.table[index] = classes
             pending.kind[c], pending.a[c], pending.b[c] = kind[op], a[op], b[op]
             pending.called[c] = pending.used[c] = 0
             classes += 1
@@ -400,13 +400,13 @@ def digest_of(e: int, state: int, idle: bool, uses: int, ops: Operations) -> int
     return mix
 
 
-def place_of(digest: int, epoch: int, failed: Failed) -> int:
-    """The place of `digest` in `failed`, or the empty place where it belongs."""
+def find_slot(digest: int, epoch: int, failed: Failed) -> int:
+    """The slot of `digest` in `failed`, or the empty slot where it belongs."""
     mask = len(failed.digest) - 1
-    place = (digest ^ (digest >> 23)) & mask
-    while failed.epoch[place] == epoch and failed.digest[place] != digest:
-        place = (place + 1) & mask
-    return place
+    index = (digest ^ (digest >> 23)) & mask
+    while failed.epoch[index] == epoch and failed.digest[index] != digest:
+        index = (index + 1) & mask
+    return index
 
 
 def rewind(e: int, back_to: int, event: Any, ops: Operations, pending: Pending) -> None:
@@ -455,10 +455,10 @@ def find_order(
     """Search one key. Returns whether it found an order, the steps spent, and the last epoch of `failed`."""
     kind, a, b, ret, status, before, behind = ops
     event, trail, end, strings = events.event, choices.trail, len(status), len(appends.parent) > 0
-    patience, attempts_max, effort, thrift, steps_max = limits
+    stall_steps, attempts_max, effort, thrift, steps_max = limits
     first, last = events.start[key], events.start[key + 1]
     classes = prepare(first, last, ops, events, pending)
-    limit = effort * (last - first) + patience
+    limit = effort * (last - first) + stall_steps
     e, state, idle, uses = first, initial, False, 0  # the situation
     height, depth = 0, 0  # of the trail and of the choices
     furthest, since, stuck_at, attempts = first, 0, first, 0  # `since` counts the steps without progress
@@ -475,7 +475,7 @@ def find_order(
         elif since == thrift + 1:
             # Pending operations may be used from here on, so choices that failed without them may now succeed.
             failures, epoch = 1, epoch + 1
-        elif since > patience and since > patience << min(attempts, 6):
+        elif since > stall_steps and since > stall_steps << min(attempts, 6):
             # The wrong choice was made earlier: go back a long way, and continue with other preferences.
             attempts += 1
             if attempts > attempts_max or spent > limit or depth == 0:
@@ -507,7 +507,7 @@ def find_order(
                 continue
             if failures:
                 digest = digest_of(e, state, idle, uses, ops)
-                fresh = failed.epoch[place_of(digest, epoch, failed)] != epoch
+                fresh = failed.epoch[find_slot(digest, epoch, failed)] != epoch
         if fresh:
             choices.event[depth], choices.height[depth], choices.state[depth] = e, height, state
             choices.idle[depth], choices.digest[depth], tried = idle, digest, -1
@@ -545,8 +545,8 @@ def find_order(
             choices.tried[depth], chosen, state = best
             if chosen == NONE:
                 if choices.digest[depth]:
-                    place = place_of(choices.digest[depth], epoch, failed)
-                    failed.digest[place], failed.epoch[place] = choices.digest[depth], epoch
+                    index = find_slot(choices.digest[depth], epoch, failed)
+                    failed.digest[index], failed.epoch[index] = choices.digest[depth], epoch
                 failures, fresh = failures + 1, False
                 if 2 * failures >= len(failed.digest):
                     failures, epoch = 1, epoch + 1
@@ -598,6 +598,6 @@ FIND_ORDERS = Kernel(
     (
         *("follow", "prepare", "may_be_covered", "within_reach", "settle"),
         *("distance", "outlook", "is_wanted", "is_last_chance", "is_first", "is_only_update", "goals_after"),
-        *("best_open", "best_pending", "weight", "digest_of", "place_of", "rewind", "undo", "find_order"),
+        *("best_open", "best_pending", "weight", "digest_of", "find_slot", "rewind", "undo", "find_order"),
     ),
 )

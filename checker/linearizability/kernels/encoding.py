@@ -11,7 +11,7 @@ from capsize.history.operation import FAIL, INFO, OK
 
 def encode_rows(
     kind_of: Any,
-    deletes: Any,  # per f word
+    deletes: Any,  # for each name of an operation
     f: Any,
     outcome: Any,
     value: Any,
@@ -31,7 +31,7 @@ def encode_rows(
     out_row: Any,
     number: Any,  # per key code: 0; afterwards one more than the number of the key
 ) -> int:
-    """Fill the columns; returns how many rows there are, or -1 for what only the general engine can judge."""
+    """Fill the columns; returns how many rows there are, or -1 for what only the general engine can check."""
     count = 0
     for i in range(len(f)):
         if outcome[i] == FAIL:

@@ -1,4 +1,4 @@
-"""Move a frontier of configurations from event to event: all situations that the answers so far allow.
+"""Move a frontier of configurations from event to event: all states that the answers so far allow.
 
 A configuration is a state, the open operations that are linearized in it, and the number of used pending operations of
 each class. It holds open operations only, so it does not grow with the history (just-in-time linearization: Lowe,
@@ -32,12 +32,12 @@ from capsize.checker.linearizability.states import IMPOSSIBLE, Appends, follow
 WORD = 60
 """Slots per word of a bit set: 64-bit signed integers never overflow."""
 IDLE, DONE = 1, 2
-"""Places in a row, after the state. The covered bits begin `words` after DONE, the uses `2 * words` after it."""
+"""Indexes in a row, after the state. The covered bits begin `words` after DONE, the uses `2 * words` after it."""
 RUNNING, DEAD_END, OUT_OF_STEPS, OUT_OF_ROOM = 0, 1, 2, 3
-EVENT, COUNT, UPDATES, STEPS, STAMP, HEAD_SIZE = 0, 1, 2, 3, 4, 5
-"""Places in `head`: the next event, the numbers of configurations and of open updates, the steps, the last stamp.
+EVENT, COUNT, UPDATES, STEPS, EPOCH, HEAD_SIZE = 0, 1, 2, 3, 4, 5
+"""Indexes in `head`: the next event, the numbers of configurations and of open updates, the steps, the last epoch.
 
-A mark counts only while it has the current stamp, so no array of marks is ever cleared.
+A mark counts only while it has the current epoch, so no array of marks is ever cleared.
 """
 
 
@@ -91,16 +91,16 @@ class RowSet(NamedTuple):
 
     rows: Any
     table: Any
-    stamps: Any
+    epochs: Any
 
 
 class Marks(NamedTuple):
     """Scratch."""
 
-    tried: Any  # stamps, two per group: for an update that is not covered, and for a covered append
-    aimed: Any  # stamps per state
+    tried: Any  # epochs, two per group: for an update that is not covered, and for a covered append
+    aimed: Any  # epochs per state
     bucket: Any  # per state + 1
-    bucket_stamp: Any
+    bucket_epoch: Any
     link: Any  # per row
     gone: Any
 
@@ -137,11 +137,11 @@ def begin(x: int, head: Any, frontier: Any, ops: Operations, now: Open, rules: R
             if (frontier[at] == a[x]) == (kind[x] == READ):
                 frontier[at + DONE + free // WORD] |= 1 << free % WORD
         return
-    place, by_return = head[UPDATES], now.by_return
-    while place > 0 and ret[by_return[place - 1]] > ret[x]:
-        by_return[place] = by_return[place - 1]
-        place -= 1
-    by_return[place] = x
+    index, by_return = head[UPDATES], now.by_return
+    while index > 0 and ret[by_return[index - 1]] > ret[x]:
+        by_return[index] = by_return[index - 1]
+        index -= 1
+    by_return[index] = x
     head[UPDATES] += 1
 
 
@@ -150,43 +150,43 @@ def finish(x: int, head: Any, ops: Operations, now: Open, rules: Rules) -> None:
     flip(x, rules.words, ops, now)
     if head[UPDATES] > 0 and now.by_return[0] == x:
         head[UPDATES] -= 1
-        for place in range(head[UPDATES]):
-            now.by_return[place] = now.by_return[place + 1]
+        for index in range(head[UPDATES]):
+            now.by_return[index] = now.by_return[index + 1]
 
 
 # --- extending configurations ---
 
 
-def put_row(source: Any, at: int, target: RowSet, count: int, width: int, stamp: int) -> int:
+def put_row(source: Any, at: int, target: RowSet, count: int, width: int, epoch: int) -> int:
     """Append the row at `at` of `source` to `target` unless it is there; returns the new count."""
-    rows, table, stamps = target
+    rows, table, epochs = target
     mask = len(table) - 1
     mix = 1469598103934665603
     for j in range(width):
         mix = ((mix ^ source[at + j]) * 1099511627) & 0xFFFFFFFFFFFF
         mix ^= mix >> 19
-    place = mix & mask
-    while stamps[place] == stamp:
-        other, j = table[place] * width, 0
+    index = mix & mask
+    while epochs[index] == epoch:
+        other, j = table[index] * width, 0
         while j < width and rows[other + j] == source[at + j]:
             j += 1
         if j == width:
             return count
-        place = (place + 1) & mask
-    stamps[place], table[place] = stamp, count
+        index = (index + 1) & mask
+    epochs[index], table[index] = epoch, count
     base = count * width
     for j in range(width):
         rows[base + j] = source[at + j]
     return count + 1
 
 
-def put_without(w: int, bit: int, source: Any, at: int, target: RowSet, count: int, rules: Rules, stamp: int) -> int:
+def put_without(w: int, bit: int, source: Any, at: int, target: RowSet, count: int, rules: Rules, epoch: int) -> int:
     """Like `put_row`, but for the time after the return of the operation with this bit of word `w`."""
     done_at = at + DONE + w
     covered_at = done_at + rules.words
     idle, done, covered = source[at + IDLE], source[done_at], source[covered_at]
     source[at + IDLE], source[done_at], source[covered_at] = 0, done & ~bit, covered & ~bit
-    count = put_row(source, at, target, count, rules.width, stamp)
+    count = put_row(source, at, target, count, rules.width, epoch)
     source[at + IDLE], source[done_at], source[covered_at] = idle, done, covered
     return count
 
@@ -194,23 +194,23 @@ def put_without(w: int, bit: int, source: Any, at: int, target: RowSet, count: i
 def has_spare(x: int, head: Any, ops: Operations, groups: Groups, now: Open, relaxed: bool) -> bool:
     """Whether another open operation does the same as the update `x`, so that `x` need not be used yet."""
     group = ops.group[x]
-    for place in range(head[UPDATES]):
-        if now.by_return[place] != x and ops.group[now.by_return[place]] == group:
+    for index in range(head[UPDATES]):
+        if now.by_return[index] != x and ops.group[now.by_return[index]] == group:
             return True
     return bool(relaxed and groups.pending_class[group] >= 0 and now.called[groups.pending_class[group]] > 0)
 
 
-def aim_at(state: int, appends: Appends, marks: Marks, stamp: int) -> None:
+def aim_at(state: int, appends: Appends, marks: Marks, epoch: int) -> None:
     """Mark `state`, and all states from which appends lead to it."""
     stack, aimed = marks.bucket, marks.aimed
-    stack[0], aimed[state], height = state, stamp, 1
+    stack[0], aimed[state], height = state, epoch, 1
     while height > 0:
         height -= 1
         edge = appends.first_in[stack[height]]
         while edge >= 0:
             origin = appends.origin[edge]
-            if aimed[origin] != stamp:
-                aimed[origin], stack[height] = stamp, origin
+            if aimed[origin] != epoch:
+                aimed[origin], stack[height] = epoch, origin
                 height += 1
             edge = appends.next_in[edge]
 
@@ -242,8 +242,8 @@ def use_relaxed(
                 rows[at + DONE + w] |= now.coverable[w]
                 gained = True
         return gained
-    for place in range(updates):
-        op = now.by_return[place]
+    for index in range(updates):
+        op = now.by_return[index]
         if ops.group[op] == group:
             w, bit = ops.slot[op] // WORD, 1 << ops.slot[op] % WORD
             if not rows[at + DONE + w] & bit:
@@ -286,26 +286,26 @@ def extend(
     is_update = kind[x] != READ and kind[x] != CAS_FAILED
     spare = is_update and (relaxed or shallow) and has_spare(x, head, ops, groups, now, relaxed)
     repeats = relaxed and is_update and not spare  # x may happen once more before it returns
-    head[STAMP] += 1
-    stamp, fresh, queued = head[STAMP], 0, 0
+    head[EPOCH] += 1
+    epoch, fresh, queued = head[EPOCH], 0, 0
     for c in range(head[COUNT]):
         at = c * width
         done, covered = frontier[at + DONE + w] & bit, frontier[at + DONE + words + w] & bit
         if done or covered:
-            fresh = put_without(w, bit, frontier, at, survivors, fresh, rules, stamp)
+            fresh = put_without(w, bit, frontier, at, survivors, fresh, rules, epoch)
         if repeats or not (done or (covered and spare)):
-            queued = put_row(frontier, at, queue, queued, width, stamp)
+            queued = put_row(frontier, at, queue, queued, width, epoch)
     # A beam that must explain a read follows only states that lead to the value read.
     aiming = beam > 0 and kind[x] == READ and queued > 0 and len(appends.parent) > 0 and appends.parent[a[x]] >= 0
     if aiming:
-        aim_at(a[x], appends, marks, stamp)
+        aim_at(a[x], appends, marks, epoch)
     i, usable = 0, 0 if thrifty else classes
     while i < queued:
         base = i * width
         i += 1
         head[STEPS] += 1
-        head[STAMP] += 1
-        visit = head[STAMP]
+        head[EPOCH] += 1
+        visit = head[EPOCH]
         settled = work[base + DONE + (0 if relaxed else words) + w] & bit  # x could return from this row already
         for candidate in range(updates + usable):
             pending_class, own_slot = candidate - updates, -1
@@ -345,15 +345,15 @@ def extend(
             else:
                 gained = use_once(work, at, k, own_slot, pending_class, words, now.coverable)
             gained = absorb(work, at, words, now) or gained
-            if aiming and not gained and marks.aimed[state] != stamp:
+            if aiming and not gained and marks.aimed[state] != epoch:
                 continue
             work[at + IDLE] = 0 if gained else 1
             may_return = (work[at + DONE + w] | work[at + DONE + words + w]) & bit != 0
             happened = g == group[x] if relaxed and is_update else work[at + DONE + w] & bit != 0
             if may_return and (happened or not settled):
-                fresh = put_without(w, bit, work, at, survivors, fresh, rules, stamp)
+                fresh = put_without(w, bit, work, at, survivors, fresh, rules, epoch)
             if repeats or not (happened or (may_return and (spare or shallow))):
-                queued = put_row(work, at, queue, queued, width, stamp)
+                queued = put_row(work, at, queue, queued, width, epoch)
         if beam > 0 and fresh >= 4 * beam:
             break
         if head[STEPS] > steps_max:
@@ -393,17 +393,17 @@ def dominates(rows: Any, one: int, other: int, words: int, width: int, now: Open
 
 def drop_dominated(rows: Any, count: int, head: Any, now: Open, marks: Marks, rules: Rules) -> int:
     """Mark the dominated rows as gone; returns how many are left. Rows of one state form a linked list."""
-    _, _, bucket, bucket_stamp, link, gone = marks
+    _, _, bucket, bucket_epoch, link, gone = marks
     words, width, relaxed = rules.words, rules.width, rules.relaxed
-    head[STAMP] += 1
+    head[EPOCH] += 1
     kept = count
     for c in range(count):
         state, gone[c] = rows[c * width], 0
-        if bucket_stamp[state] != head[STAMP]:
-            bucket_stamp[state], bucket[state] = head[STAMP], -1
-        other, looked = bucket[state], 0
-        while other >= 0 and looked < 256:
-            looked += 1
+        if bucket_epoch[state] != head[EPOCH]:
+            bucket_epoch[state], bucket[state] = head[EPOCH], -1
+        other, compared = bucket[state], 0
+        while other >= 0 and compared < 256:
+            compared += 1
             if not gone[other]:
                 if dominates(rows, other * width, c * width, words, width, now, relaxed):
                     gone[c] = 1
@@ -415,7 +415,7 @@ def drop_dominated(rows: Any, count: int, head: Any, now: Open, marks: Marks, ru
             other = link[other]
         if not gone[c]:
             link[c], bucket[state] = bucket[state], c
-        head[STEPS] += looked >> 2
+        head[STEPS] += compared >> 2
     return kept
 
 

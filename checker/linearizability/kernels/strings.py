@@ -12,19 +12,19 @@ from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE
 from capsize.checker.linearizability.states import ABSENT, UNSEEN, Appends
 
 ROOT = -1
-"""In place of a state: the prefix was written as a whole, and no observed string has begun with it yet."""
+"""In index of a state: the prefix was written as a whole, and no observed string has begun with it yet."""
 
 
 def find_text(text: Any, begin: Any, finish: Any, table: Any, start: int, stop: int) -> int:
-    """The place in `table` of the string text[start:stop], or of the empty entry where it belongs."""
+    """The index in `table` of the string text[start:stop], or of the empty entry where it belongs."""
     mask = len(table) - 1
     mix = stop - start
     for at in range(start, stop):
         mix = (mix * 31 + text[at]) & 0xFFFFFFFFFFFF
     mix = (mix * 1099511627) & 0xFFFFFFFFFFFF
-    place = (mix ^ (mix >> 23)) & mask
-    while table[place] >= 0:
-        other = table[place]
+    index = (mix ^ (mix >> 23)) & mask
+    while table[index] >= 0:
+        other = table[index]
         if finish[other] - begin[other] == stop - start:
             same = True
             for offset in range(stop - start):
@@ -33,8 +33,8 @@ def find_text(text: Any, begin: Any, finish: Any, table: Any, start: int, stop: 
                     break
             if same:
                 break
-        place = (place + 1) & mask
-    return place
+        index = (index + 1) & mask
+    return index
 
 
 def written_once(kind: Any, a: Any, order: Any, start: Any, owner: Any, fits: Any) -> int:
@@ -82,7 +82,7 @@ def split_readings(
     out_b: Any,
     one: Any,
     other: Any,  # per key: -1; two reads that disagree on what an item was appended to
-    nobody: int,  # the code of a value that no operation wrote
+    unwritten: int,  # the code of a value that no operation wrote
 ) -> int:
     """Rewrite the keys that fit: appends into compare-and-set, reads to their last item.
 
@@ -131,7 +131,7 @@ def split_readings(
                     count_of_parts += 1
                     since = at_byte + 1
             if not possible or since < finish[whole]:
-                out_a[i] = nobody
+                out_a[i] = unwritten
                 continue
             before = -2
             for part in range(count_of_parts):
@@ -155,7 +155,7 @@ def split_readings(
 
 
 class Strings(NamedTuple):
-    """The buffer; and per string its place there, its code, and what the operations do with it."""
+    """The buffer; and per string its index there, its code, and what the operations do with it."""
 
     text: Any
     begin: Any
@@ -186,15 +186,15 @@ def add_string(s: int, strings: Strings, trie: Trie, nodes: int) -> int:
         node += 1  # in a long string that is mostly right, and saves the search
         if node == nodes or steps[node] != step:
             mix = (step * 1099511627) & 0xFFFFFFFFFFFF
-            place = (mix ^ (mix >> 19)) & mask
-            while table[place] >= 0 and steps[table[place]] != step:
-                place = (place + 1) & mask
-            if table[place] < 0:
+            index = (mix ^ (mix >> 19)) & mask
+            while table[index] >= 0 and steps[table[index]] != step:
+                index = (index + 1) & mask
+            if table[index] < 0:
                 if nodes == len(steps):
                     return -1
-                table[place], steps[nodes] = nodes, step
+                table[index], steps[nodes] = nodes, step
                 nodes += 1
-            node = table[place]
+            node = table[index]
         path[length + 1] = node
     trie.last[s] = node
     return nodes

@@ -76,7 +76,7 @@ def check_unique(
     one: Any,
     other: Any,  # per key: the answer
 ) -> int:
-    """Judge all keys; returns the number of blocks. `one` and `other` are operations, or blocks for rule 5."""
+    """Check all keys; returns the number of blocks. `one` and `other` are operations, or blocks for rule 5."""
     count = len(key)
     keys = len(initial)
     for i in range(count):

@@ -26,10 +26,10 @@ from capsize.checker.linearizability.objects.sums import Sums
 from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.history.operation import Operation, Value
 
-STEPS_AT_LEAST, STEPS_EACH = 50_000, 300
+MIN_STEPS, STEPS_EACH = 50_000, 300
 """Steps of each search with the default budget: for any history, and more for each operation."""
 SUBSETS, CHOICES, CONFIGURATIONS = 128, 4, 24
-"""What the first search looks at: sets of open additions, choices for one answer, configurations after a return."""
+"""Limits of the first search: sets of open additions, choices for one answer, configurations after a return."""
 
 Used = tuple[tuple[int, int], ...] | int
 """The timed-out additions that took effect, as (amount, how many); in the second search, only their sum."""
@@ -62,7 +62,7 @@ def decide_counter(operations: Sequence[Operation], initial: int, budget: Budget
             return None
         if step.amount or step.needs is not None:
             steps.append(step)
-    most = STEPS_AT_LEAST + STEPS_EACH * len(steps) if budget.steps == STEPS_DEFAULT else budget.steps_or_all
+    most = MIN_STEPS + STEPS_EACH * len(steps) if budget.steps == STEPS_DEFAULT else budget.steps_or_all
     spent = 0
     for kind in (_Quick, _Postponed, _Search):
         search = kind(steps, initial, most)
@@ -280,7 +280,7 @@ class _Search:
     def _selections(self, difference: int, counts: dict[int, int]) -> Iterator[list[tuple[int, int]]]:
         """Yield (amount, how many) for each way to make up `difference` that uses at least one of `counts`."""
         amounts = sorted(counts, key=lambda amount: (-abs(amount), amount))
-        low, high = [0], [0]  # what the amounts from each place on can add up to
+        low, high = [0], [0]  # what the amounts from each position on can add up to
         for amount in reversed(amounts):
             low.append(low[-1] + min(0, amount * counts[amount]))
             high.append(high[-1] + max(0, amount * counts[amount]))
@@ -290,21 +290,21 @@ class _Search:
         both = low[0] < 0 < high[0]
         stack: list[tuple[int, int, list[tuple[int, int]]]] = [(0, difference, [])]
         while stack:
-            place, rest, chosen = stack.pop()
+            index, rest, chosen = stack.pop()
             self._spend(1)
-            if not rest and (place == len(amounts) or not both):
+            if not rest and (index == len(amounts) or not both):
                 if chosen:
                     yield chosen
                 continue
-            if place == len(amounts) or not low[place] <= rest <= high[place]:
+            if index == len(amounts) or not low[index] <= rest <= high[index]:
                 continue
-            amount = amounts[place]
-            # rest - count * amount must lie between low and high of the next place
-            ends = (rest - low[place + 1], rest - high[place + 1])
+            amount = amounts[index]
+            # rest - count * amount must lie between low and high of the next position
+            ends = (rest - low[index + 1], rest - high[index + 1])
             least, most = sorted(ends) if amount > 0 else sorted(-end for end in ends)
             first, last = max(0, -(-least // abs(amount))), min(counts[amount], most // abs(amount))
             for count in range(first, last + 1):  # the most are tried first: small amounts fit later, too
-                stack.append((place + 1, rest - count * amount, [*chosen, (amount, count)] if count else chosen))
+                stack.append((index + 1, rest - count * amount, [*chosen, (amount, count)] if count else chosen))
 
     def _spend(self, steps: int) -> None:
         self.steps += steps

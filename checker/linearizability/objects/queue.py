@@ -4,7 +4,7 @@ Without reads, and with an answer for every dequeue, a queue has an order if and
 no element is dequeued twice or before one that was enqueued earlier, and no dequeue finds the queue empty while an
 element was in it all the time (Henzinger, Sezgin & Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013).
 
-A read shows the exact content at one moment. The elements of the first read are judged as if they had been dequeued
+A read shows the exact content at one moment. The elements of the first read are checked as if they had been dequeued
 afterwards, in that order. Between two reads, elements can leave only at the front and arrive only at the back, by
 operations that never returned.
 
@@ -13,7 +13,7 @@ missing elements, and the element that was enqueued first goes to the dequeue th
 took theirs the other way round, exchanging the elements does no harm.) So it is known which dequeue took which element,
 and since when; they excuse only what they can have taken.
 
-A queue that delivers at least once is judged by the second half alone.
+A queue that delivers at least once is checked by the second half alone.
 """
 
 from __future__ import annotations
@@ -90,8 +90,8 @@ class Contents:
                 return Contradiction("never-written", (op,) if put is None else (op, put))
         return None
 
-    def decided(self, judge: Callable[[list[ReadUntil]], Contradiction | None]) -> Answer:
-        """Return the answer of `judge` for the best order of the reads that their times allow."""
+    def decided(self, check: Callable[[list[ReadUntil]], Contradiction | None]) -> Answer:
+        """Return the answer of `check` for the best order of the reads that their times allow."""
         if any(read.call < self.answered for read in self.reads):
             return None
         first: Contradiction | None = None
@@ -103,14 +103,14 @@ class Contents:
             for read in reversed(order):
                 until = min(until, read.ret or 0)
                 moments.append(ReadUntil(shown(read), read, until))
-            wrong = self._too_early(moments) or judge(moments[::-1])
+            wrong = self._too_early(moments) or check(moments[::-1])
             if wrong is None:
                 return Legal()
             first = first or wrong
         return first
 
     def found_empty(self) -> None:
-        """Count reads of an empty queue as dequeues that found it empty, if `decided` could not judge them.
+        """Count reads of an empty queue as dequeues that found it empty, if `decided` could not check them.
 
         Only reads of an empty queue may stay: then there is no content that could contradict another read.
         """
@@ -156,7 +156,11 @@ def decide_queue(operations: Iterable[Operation]) -> Answer:
     if queue is None:
         return None
     queue.found_empty()
-    return queue.from_nowhere() or _more_than_once(queue) or queue.decided(lambda moments: _judge(queue, moments))
+    return (
+        queue.from_nowhere()
+        or _more_than_once(queue)
+        or queue.decided(lambda moments: _find_contradiction(queue, moments))
+    )
 
 
 def decide_at_least_once(operations: Iterable[Operation]) -> Answer:
@@ -172,7 +176,7 @@ def decide_at_least_once(operations: Iterable[Operation]) -> Answer:
 
 
 def _emptied(queue: Contents) -> Answer:
-    """Judge reads of an empty queue; None if dequeues that never returned may excuse them."""
+    """Check reads of an empty queue; None if dequeues that never returned may excuse them."""
     elements: list[Element] = []
     for element, put in queue.put.items():
         first = min(queue.taken.get(element, ()), key=lambda op: op.call, default=None)
@@ -209,7 +213,7 @@ def _more_than_once(queue: Contents) -> Contradiction | None:
     return None
 
 
-def _judge(queue: Contents, moments: list[ReadUntil]) -> Contradiction | None:
+def _find_contradiction(queue: Contents, moments: list[ReadUntil]) -> Contradiction | None:
     first = moments[0].content if moments else ()
     for element in first:
         if element in queue.taken:
@@ -233,8 +237,8 @@ def _judge(queue: Contents, moments: list[ReadUntil]) -> Contradiction | None:
     elements += [Element(op, taker.call, LATER - 1) for op, taker in zip(unseen, queue.unknown, strict=False)]
     elements += [Element(op, LATER, LATER + 1) for op in unseen[len(queue.unknown) :]]
     elements += [
-        Element(queue.put[element], LATER + 2 * place, LATER + 2 * place + 1, moments[0].read)
-        for place, element in enumerate(first)
+        Element(queue.put[element], LATER + 2 * index, LATER + 2 * index + 1, moments[0].read)
+        for index, element in enumerate(first)
     ]
     return _overtaken(elements) or _falsely_empty(elements, queue.empty)
 

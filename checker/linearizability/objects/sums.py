@@ -1,10 +1,10 @@
-"""The sums that some of several whole numbers can have."""
+"""The subset sums of a list of integers."""
 
 from __future__ import annotations
 
-BITS_MAX = 1 << 20
+MAX_BITS = 1 << 20
 """Up to this distance between the lowest and the highest sum, one bit stands for each number between them."""
-SET_MAX = 4_096
+MAX_SET = 4_096
 """If they lie farther apart, up to this many sums are kept one by one."""
 
 
@@ -21,7 +21,7 @@ class Sums:
     [0, 3, 6, 1000000000, 1000000003]
     """
 
-    def __init__(self, bits_max: int = BITS_MAX) -> None:
+    def __init__(self, bits_max: int = MAX_BITS) -> None:
         self.lowest = self.highest = 0
         self._bits_max = bits_max
         self._bits = 1  # bit n: lowest + n is a sum; 0 if they lie too far apart
@@ -39,16 +39,16 @@ class Sums:
     def _add(self, amount: int) -> None:
         low, high = self.lowest + min(0, amount), self.highest + max(0, amount)
         if self._bits and high - low > self._bits_max:
-            if self._bits.bit_count() <= SET_MAX:
+            if self._bits.bit_count() <= MAX_SET:
                 text = bin(self._bits)[:1:-1]
-                self._each = {self.lowest + place for place, bit in enumerate(text) if bit == "1"}
+                self._each = {self.lowest + index for index, bit in enumerate(text) if bit == "1"}
             self._bits = 0
         self.lowest, self.highest = low, high
         if self._bits:
             self._bits |= self._bits << abs(amount)
         elif self._each:
             self._each |= {number + amount for number in self._each}
-            if len(self._each) > SET_MAX:
+            if len(self._each) > MAX_SET:
                 self._each = set()
 
     def __contains__(self, number: int) -> bool:

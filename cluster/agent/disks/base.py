@@ -21,13 +21,13 @@ NO_DISK = "no data disk is mounted on this node"
 
 
 class Disk:
-    """The folder `place` for the data of `system`. This class is a plain folder; subclasses mount a disk with faults.
+    """The data folder of `system`. This class is a plain folder; subclasses mount a disk with faults.
 
     The agent never reads or writes there while the disk is frozen: a probe runs in its own process.
     """
 
-    def __init__(self, place: str, system: Process) -> None:
-        self.place = place
+    def __init__(self, mount_point: str, system: Process) -> None:
+        self.mount_point = mount_point
         self.system = system
         self.frozen = False
         self.slowed = False
@@ -156,7 +156,7 @@ class Disk:
         A stalled probe ends after the thaw and removes its file.
         """
         self.probes = [probe for probe in self.probes if probe.poll() is None]
-        target = os.path.join(self.place, f"capsize-probe-{time.monotonic_ns()}")
+        target = os.path.join(self.mount_point, f"capsize-probe-{time.monotonic_ns()}")
         script = 'dd if=/dev/zero of="$0" bs=4096 count=16 conv=fsync; code=$?; rm -f "$0"; exit $code'
         began = time.monotonic()
         probe = subprocess.Popen(

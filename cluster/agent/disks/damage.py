@@ -23,10 +23,10 @@ from capsize.cluster.agent.files import empty
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.results import Damage
 
-LEAST_BYTES = {"torn": 1, "flip": 1024, "cut": 1024}
+MIN_BYTES = {"torn": 1, "flip": 1024, "cut": 1024}
 """Smaller files are not damaged: a flipped bit needs intact data after it, else it looks like a torn write."""
-TORN_MAX = 48
-CUT_MAX = 2048
+MAX_TORN = 48
+MAX_CUT = 2048
 BLOCK = 1 << 16
 
 
@@ -44,8 +44,8 @@ def content_size(path: str) -> int:
     return 0
 
 
-def newest_file(data: str, pattern: str, least: int) -> str:
-    """Return the file below `data` that was written last, if it matches and has at least `least` bytes."""
+def newest_file(data: str, pattern: str, min_bytes: int) -> str:
+    """Return the file below `data` that was written last, if it matches and has at least `min_bytes` bytes."""
     files: list[tuple[float, int, str]] = []
     for folder, _, names in os.walk(data):
         for name in names:
@@ -56,33 +56,33 @@ def newest_file(data: str, pattern: str, least: int) -> str:
             if pattern and not (fnmatch.fnmatch(below, pattern) or fnmatch.fnmatch(name, pattern)):
                 continue
             size = content_size(path)
-            if size >= least:
+            if size >= min_bytes:
                 files.append((os.path.getmtime(path), size, below))
     if not files:
         matching = f" that matches {pattern}" if pattern else ""
-        raise RequestError(f"there is no file{matching} with {least} bytes or more in the data directory")
+        raise RequestError(f"there is no file{matching} with {min_bytes} bytes or more in the data directory")
     return max(files)[2]
 
 
 def damage(data: str, kept: str, how: str, pattern: str, seed: int, traces: list[str]) -> Damage:
     """Damage the newest matching file below `data`, sync it, and return what `repair` needs to undo it."""
-    draw = random.Random(seed)
-    below = newest_file(data, pattern, LEAST_BYTES[how])
+    rng = random.Random(seed)
+    below = newest_file(data, pattern, MIN_BYTES[how])
     path = os.path.join(data, below)
-    size, end, bit = os.path.getsize(path), content_size(path), draw.randrange(8)
+    size, end, bit = os.path.getsize(path), content_size(path), rng.randrange(8)
     if how == "cut":
         shutil.rmtree(kept, ignore_errors=True)
         shutil.copytree(data, kept, symlinks=True)
     with open(path, "r+b") as file:
         if how == "torn":
-            offset, count = end, draw.randrange(1, TORN_MAX)
+            offset, count = end, rng.randrange(1, MAX_TORN)
             file.seek(offset)
-            file.write(bytes(count) if draw.random() < 0.25 else bytes(draw.randrange(1, 256) for _ in range(count)))
+            file.write(bytes(count) if rng.random() < 0.25 else bytes(rng.randrange(1, 256) for _ in range(count)))
         elif how == "flip":
-            offset, count = draw.randrange(end // 2), 1
+            offset, count = rng.randrange(end // 2), 1
             flip(file, offset, bit)
         else:
-            count = draw.randrange(1, min(CUT_MAX, end // 2))
+            count = rng.randrange(1, min(MAX_CUT, end // 2))
             offset = end - count
             file.truncate(offset)
         file.flush()
@@ -128,7 +128,7 @@ def flip(file: Any, offset: int, bit: int) -> None:
 
 
 def mark(path: str, offset: int) -> int:
-    """Return the byte at `offset`, or -1 after the end: shows whether the system has changed the damaged place."""
+    """Return the byte at `offset`, or -1 after the end: shows whether the system has changed the damaged byte."""
     with open(path, "rb") as file:
         file.seek(offset)
         return (file.read(1) or b" ")[0] if offset < os.path.getsize(path) else -1

@@ -38,8 +38,8 @@ DISK_MB = 256
 class Ext4Disk(Disk):
     """An ext4 file system in an image file, on a loop device. Needs root."""
 
-    def __init__(self, place: str, system: Process, image: str) -> None:
-        super().__init__(place, system)
+    def __init__(self, mount_point: str, system: Process, image: str) -> None:
+        super().__init__(mount_point, system)
         self.image = image
         self.loop = ""
         self.end_slow: threading.Event | None = None
@@ -55,7 +55,7 @@ class Ext4Disk(Disk):
         return os.path.exists(self.filler)
 
     def create(self) -> dict[str, str]:
-        os.makedirs(self.place, exist_ok=True)
+        os.makedirs(self.mount_point, exist_ok=True)
         if not os.path.exists(self.image):
             with open(self.image, "wb") as file:
                 file.truncate(DISK_MB << 20)
@@ -103,16 +103,16 @@ class Ext4Disk(Disk):
                 return
             path, loop = self.attach()
             try:
-                libc("mount", path.encode(), self.place.encode(), b"ext4", ctypes.c_ulong(MS_NOATIME), None)
+                libc("mount", path.encode(), self.mount_point.encode(), b"ext4", ctypes.c_ulong(MS_NOATIME), None)
             except OSError as error:
                 raise RequestError(f"cannot mount the data disk: {error}") from None
             finally:
                 os.close(loop)
             self.loop, self.frozen, self.dead = path, False, False
-            os.makedirs(os.path.join(self.place, "data"), exist_ok=True)
-            for name in os.listdir(self.place):  # left by a probe or a filler when the disk died
+            os.makedirs(os.path.join(self.mount_point, "data"), exist_ok=True)
+            for name in os.listdir(self.mount_point):  # left by a probe or a filler when the disk died
                 if name.startswith(("capsize-probe-", "capsize-filler")):
-                    os.unlink(os.path.join(self.place, name))
+                    os.unlink(os.path.join(self.mount_point, name))
 
     def unmount(self) -> None:
         self.thaw()
@@ -120,7 +120,7 @@ class Ext4Disk(Disk):
             deadline = time.monotonic() + UNMOUNTED_WITHIN_S
             while self.mounted:
                 try:
-                    libc("umount2", self.place.encode(), 0)
+                    libc("umount2", self.mount_point.encode(), 0)
                     self.loop = ""
                 except OSError as error:
                     if error.errno == errno.EINVAL:
@@ -133,7 +133,7 @@ class Ext4Disk(Disk):
     def ioctl(self, request: int, argument: int = 0) -> None:
         if not self.mounted:
             raise RequestError(NO_DISK)
-        root = os.open(self.place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        root = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             fcntl.ioctl(root, request, struct.pack("=i", argument))
         finally:
@@ -218,7 +218,7 @@ class Ext4Disk(Disk):
 
     @property
     def filler(self) -> str:
-        return os.path.join(self.place, "capsize-filler")
+        return os.path.join(self.mount_point, "capsize-filler")
 
     def drain(self) -> None:
         if self.mounted and not self.dead and not self.frozen and os.path.exists(self.filler):

@@ -26,10 +26,10 @@ if TYPE_CHECKING:
 class FuseDisk(Disk):
     """Our own file system, in a separate process (`cluster/disk/mount.py`); for any user who may open /dev/fuse."""
 
-    def __init__(self, place: str, system: Process, root: str, source: str) -> None:
-        super().__init__(place, system)
+    def __init__(self, mount_point: str, system: Process, root: str, source: str) -> None:
+        super().__init__(mount_point, system)
         self.config = {
-            "place": place,
+            "mount_point": mount_point,
             "store": os.path.join(root, "store"),
             "source": source,
             "log": os.path.join(root, "log", "disk.jsonl"),
@@ -56,12 +56,12 @@ class FuseDisk(Disk):
         return remote
 
     def intercept_syncs(self) -> None:
-        """Carry out sync() and syncfs() of processes that this thread starts: the kernel does not pass them on."""
+        """Execute sync() and syncfs() of processes that this thread starts: the kernel does not pass them on."""
         if threading.get_ident() in self.intercepted:
             return
         number = sync_calls.install()
         self.intercepted.add(threading.get_ident())
-        threading.Thread(target=sync_calls.listen, args=(number, self.place, self.sync), daemon=True).start()
+        threading.Thread(target=sync_calls.listen, args=(number, self.mount_point, self.sync), daemon=True).start()
 
     def sync(self) -> int:
         """Sync the whole disk, after a freeze has ended; return an error number, or 0."""
@@ -88,14 +88,14 @@ class FuseDisk(Disk):
     def watch(self, process: subprocess.Popen[bytes]) -> None:
         """Unmount the disk if its process is killed: the dead mount would stay forever."""
         if process.wait():
-            run(command("disk.mount", "--unmount", self.place))
+            run(command("disk.mount", "--unmount", self.mount_point))
 
     def mount(self) -> None:
         try:
             self.file_system.mount()
         except RequestError as error:
             raise RequestError(f"cannot mount the data disk: {error}") from None
-        os.makedirs(os.path.join(self.place, "data"), exist_ok=True)
+        os.makedirs(os.path.join(self.mount_point, "data"), exist_ok=True)
 
     def unmount(self) -> None:
         """End the process that serves the disk; it unmounts, and system calls that wait for the disk fail."""

@@ -18,7 +18,7 @@ class LinkProbes:
     """Sends probes, and receives those of other nodes. UDP tests each direction of a link alone."""
 
     def __init__(self) -> None:
-        self.words: dict[str, int] = {}
+        self.tokens: dict[str, int] = {}
         self.series: dict[str, list[tuple[int, int, int, int]]] = {}
         self.arrival = threading.Condition()
         self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -37,14 +37,14 @@ class LinkProbes:
     def receive(self) -> None:
         while True:
             data = self.udp.recv(2048)
-            word = data.decode(errors="replace")
-            if word.startswith("series "):
-                self.add_to_series(data, word.split(), time.monotonic_ns())
+            token = data.decode(errors="replace")
+            if token.startswith("series "):
+                self.add_to_series(data, token.split(), time.monotonic_ns())
                 continue
             with self.arrival:
-                if len(self.words) > 10000:
-                    self.words.clear()
-                self.words[word] = time.monotonic_ns()
+                if len(self.tokens) > 10000:
+                    self.tokens.clear()
+                self.tokens[token] = time.monotonic_ns()
                 self.arrival.notify_all()
 
     def add_to_series(self, data: bytes, parts: list[str], now_ns: int) -> None:
@@ -60,24 +60,24 @@ class LinkProbes:
         return self.series.pop(name, [])
 
     @request()
-    def wait(self, word: str, wait_s: float) -> bool:
-        """Return whether `word` arrived within `wait_s`.
+    def wait(self, token: str, wait_s: float) -> bool:
+        """Return whether `token` arrived within `wait_s`.
 
         Before it returns False, it sends a control packet to itself: once that is read, every packet that had
         arrived earlier is read as well. So False means "did not arrive", however busy this machine is.
         """
         with self.arrival:
-            if self.arrival.wait_for(lambda: word in self.words, wait_s):
+            if self.arrival.wait_for(lambda: token in self.tokens, wait_s):
                 return True
         control = f"control-{time.monotonic_ns()}"
         self.udp.sendto(control.encode(), ("127.0.0.1", self.listen()))
         with self.arrival:
-            self.arrival.wait_for(lambda: control in self.words, 5.0)
-            return word in self.words
+            self.arrival.wait_for(lambda: control in self.tokens, 5.0)
+            return token in self.tokens
 
     @request()
-    def send(self, host: str, port: int, word: str) -> None:
-        send_word(host, port, word)
+    def send(self, host: str, port: int, token: str) -> None:
+        send_token(host, port, token)
 
     @request(within_s=30.0, waits="for_s")
     def send_series(self, host: str, port: int, name: str, count: int, size: int, *, for_s: float) -> None:
@@ -92,10 +92,10 @@ class LinkProbes:
                 time.sleep(for_s / count)
 
 
-def send_word(host: str, port: int, word: str) -> None:
+def send_token(host: str, port: int, token: str) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as out:
         for _ in range(3):
-            out.sendto(word.encode(), (host, port))
+            out.sendto(token.encode(), (host, port))
             time.sleep(0.005)
 
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 HEADER = struct.Struct(">BII")
 """The kind of a frame, the number of its connection or request, and the size of its data."""
 WINDOW_BYTES = 1 << 20
-"""A connection is not read while so many of its bytes wait at the other end. This bounds all buffers."""
+"""A connection is not read while this many of its bytes wait at the other end. This bounds all buffers."""
 BEAT_S = 1.0
 
 
@@ -28,7 +28,7 @@ class Frame(enum.IntEnum):
     OPEN = 0
     DATA = 1
     TAKEN = 2
-    """The receiver has passed on so many bytes."""
+    """The receiver has passed on this many bytes."""
     END = 3
     """The sender writes no more."""
     RESET = 4

@@ -32,11 +32,11 @@ from capsize.cluster.systems.nats.streams import LastId, QueueClient, SetClient,
 from capsize.config import SLOW_FAULTS
 from capsize.errors import AdapterError, UsageError
 
-REPLICAS_MAX = 5
+MAX_REPLICAS = 5
 """JetStream's limit for one stream."""
-HISTORY_MAX = 1000
+MAX_HISTORY = 1000
 """JetStream has no limit for the values of a key that a bucket keeps; its clients allow 64."""
-FILLER_LEAST = 100
+MIN_FILLER = 100
 """Less data with each write would not lead to a snapshot in any run."""
 APPLIED_WITHIN_S = 2.0
 REQUEST_S = 5.0
@@ -96,11 +96,11 @@ class Nats(System):
                 f"--opt sync_interval: {self.sync_interval!r} is not possible; use default, always or e.g. 500ms"
             )
         self.durable = self.sync_interval == "always"  # otherwise NATS documents that a power failure loses writes
-        self.replicas = number(options, "replicas", 0, least=1, most=REPLICAS_MAX) if "replicas" in options else 0
-        self.history = number(options, "history", 1, least=1, most=HISTORY_MAX)
+        self.replicas = number(options, "replicas", 0, least=1, most=MAX_REPLICAS) if "replicas" in options else 0
+        self.history = number(options, "history", 1, least=1, most=MAX_HISTORY)
         count = number(options, "snapshot_count", 0, least=0, most=1_000_000)
         filler_bytes = LOG_BYTES // count if count else 0
-        self.filler_bytes = min(MESSAGE_BYTES, filler_bytes) if filler_bytes >= FILLER_LEAST else 0
+        self.filler_bytes = min(MESSAGE_BYTES, filler_bytes) if filler_bytes >= MIN_FILLER else 0
         self.unfair = {} if self.durable else {"power": "it syncs writes only with --opt sync_interval=always"}
         if self.history == 1:  # then `snapshot` sends 9 MB, for which a busy machine needs longer than its time limit
             self.unfair["snapshot"] = "its Raft logs are compacted all the time (--opt snapshot_count)"
@@ -164,7 +164,7 @@ class Nats(System):
         return self._client(kinds[workload], node) if workload in kinds else None
 
     def _client(self, kind: type[JetStreamClient], node: Node) -> JetStreamClient:
-        replicas = self.replicas or min(REPLICAS_MAX, len(self.nodes))
+        replicas = self.replicas or min(MAX_REPLICAS, len(self.nodes))
         client = kind(node, direct=self.direct, replicas=replicas, opened=self.ensure_stream)
         client.history, client.filler_bytes = self.history, self.filler_bytes
         if isinstance(client, SetClient):

@@ -313,7 +313,7 @@ class JetStreamClient(Client):
             done = True
         finally:
             if self.repeats is not None:
-                self.repeats.forget(for_good=not done)  # a request without an answer may be carried out later
+                self.repeats.forget(for_good=not done)  # a request without an answer may be executed later
 
     def invoke(self, op: Invocation) -> Reply:
         match op.f:

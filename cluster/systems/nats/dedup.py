@@ -59,8 +59,8 @@ class Repeats:
             self._turn += 1
             if self._ended or not old:
                 return None
-            rounds, place = divmod(self._turn, len(old))
-            return old[place][rounds % len(old[place])].message
+            rounds, index = divmod(self._turn, len(old))
+            return old[index][rounds % len(old[index])].message
 
     def _expire(self) -> None:
         oldest_s = time.monotonic() - self.window_s / 2

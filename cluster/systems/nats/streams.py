@@ -29,7 +29,7 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
 ACK_WAIT_S = 5.0
-"""JetStream delivers a message again if it is not acknowledged for so long."""
+"""JetStream delivers a message again if it is not acknowledged for this long."""
 AT_LEAST_ONCE = "at-least-once"
 NOTHING_NOW = (404, 408)
 MAX_AT_ONCE = 100

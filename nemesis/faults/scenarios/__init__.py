@@ -1,1 +1,1 @@
-"""Faults of several steps that each aim at one moment of Raft."""
+"""Faults that consist of several steps. Each provokes one specific state of Raft."""

@@ -1,4 +1,4 @@
-"""A fault that kills nodes in the middle of their catch-up, when they write what they missed."""
+"""Kill nodes while they catch up and write the entries that they missed."""
 
 from __future__ import annotations
 

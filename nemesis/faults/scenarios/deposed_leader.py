@@ -1,4 +1,4 @@
-"""A fault after which a leader runs on, unaware that it was replaced."""
+"""Keep a leader running that does not know that it was replaced."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A fault in which a transfer of leadership cannot complete."""
+"""Start a leadership transfer that cannot complete."""
 
 from __future__ import annotations
 

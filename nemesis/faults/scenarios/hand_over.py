@@ -1,4 +1,4 @@
-"""A fault after which nodes that were just behind take part in an election."""
+"""Force an election that includes nodes whose logs are behind."""
 
 from __future__ import annotations
 

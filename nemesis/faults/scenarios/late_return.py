@@ -1,4 +1,4 @@
-"""A fault after which nodes return in a later term than the leader."""
+"""Isolate nodes, and reconnect them when their term is higher than the leader's."""
 
 from __future__ import annotations
 

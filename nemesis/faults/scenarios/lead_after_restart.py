@@ -1,4 +1,4 @@
-"""A fault after which restarted nodes lead, with what they have recovered from their disks."""
+"""Make restarted nodes lead, so that clients see the state that they recovered from disk."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A fault after which a follower cannot know whether the requests that it forwarded took effect."""
+"""Drop the replies to a follower, so that it cannot know whether its forwarded requests took effect."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A fault that lets nodes start from what they have just compacted."""
+"""Kill nodes right after a snapshot, so that they restart from a freshly compacted log."""
 
 from __future__ import annotations
 

@@ -86,7 +86,7 @@ def test_without_a_route_the_relay_is_started_and_no_probe_leaves_for_a_foreign_
     owns_gateway: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     probes: list[object] = []
-    monkeypatch.setattr("capsize.cluster.backends.docker.send_word", lambda *probe: probes.append(probe))
+    monkeypatch.setattr("capsize.cluster.backends.docker.send_token", lambda *probe: probes.append(probe))
     monkeypatch.setattr("capsize.cluster.backends.docker.has_address", lambda _: owns_gateway)
     backend = DockerBackend(LABEL, disk="plain")
     try:

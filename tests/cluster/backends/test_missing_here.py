@@ -38,7 +38,7 @@ def test_without_root_and_fuse_local_has_no_limits_and_no_disks(monkeypatch: pyt
 
 
 def test_without_the_library_local_has_no_clocks_and_names_the_package(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.cluster.agent.clock.Clock.PLACES", ("/nowhere",))
+    monkeypatch.setattr("capsize.cluster.agent.clock.Clock.LIBRARY_FOLDERS", ("/nowhere",))
     assert "apt-get install libfaketime" in missing_here()["local"]["clock"]
 
 

@@ -60,7 +60,7 @@ def left(
 ) -> set[bytes | None]:
     """Return what is in the file `x` after each crash of a program that began with OLD in it, safely; None: no file."""
     outcomes: set[bytes | None] = set()
-    folder = Path(disk.place)
+    folder = Path(disk.mount_point)
     for seed in seeds:
         for there in folder.iterdir():
             if there.is_file():
@@ -177,7 +177,7 @@ def test_an_fsync_that_succeeds_after_one_that_failed_saves_only_what_was_writte
 
 
 def test_only_the_fsync_of_a_file_that_was_named_fails(disk: FuseDisk) -> None:
-    folder = Path(disk.place)
+    folder = Path(disk.mount_point)
     disk.fail_fsyncs(1, "*.catalog")
     write(folder / "x", NEW)
     with pytest.raises(OSError, match="Input/output error"):
@@ -200,7 +200,7 @@ def test_what_a_failed_fsync_left_out_is_written_with_its_page(disk: FuseDisk) -
 
 
 def test_the_same_seed_leaves_the_same(disk: FuseDisk) -> None:
-    folder = Path(disk.place)
+    folder = Path(disk.mount_point)
     outcomes: list[bytes] = []
     for _ in range(3):
         write(folder / "x", b"o" * 64_000)
@@ -220,7 +220,7 @@ def test_a_probe_of_ours_does_not_come_back(disk: FuseDisk, mode: str) -> None:
         assert disk.probe(wait_s=5.0).outcome == "done"
         disk.lose_power(mode, seed)
         disk.mount()
-        assert [there.name for there in Path(disk.place).iterdir()] == ["data"]
+        assert [there.name for there in Path(disk.mount_point).iterdir()] == ["data"]
 
 
 def test_an_idle_disk_sleeps_between_its_turns(tmp_path: Path) -> None:
@@ -271,7 +271,7 @@ def test_a_sync_waits_for_a_disk_that_stands_still(disk: FuseDisk) -> None:
 
 
 def test_reserved_space_is_a_hole_so_that_a_log_is_read_without_it(disk: FuseDisk) -> None:
-    with (Path(disk.place) / "x").open("w+b", buffering=0) as file:
+    with (Path(disk.mount_point) / "x").open("w+b", buffering=0) as file:
         os.posix_fallocate(file.fileno(), 0, 64 << 20)
         file.write(OLD)
         assert os.lseek(file.fileno(), 0, os.SEEK_DATA) == 0
@@ -281,7 +281,7 @@ def test_reserved_space_is_a_hole_so_that_a_log_is_read_without_it(disk: FuseDis
 
 
 def test_a_change_through_mmap_is_not_in_a_hole(disk: FuseDisk) -> None:
-    with (Path(disk.place) / "x").open("w+b", buffering=0) as file:
+    with (Path(disk.mount_point) / "x").open("w+b", buffering=0) as file:
         file.truncate(64 << 20)
         with mmap.mmap(file.fileno(), 0) as memory:
             memory[32 << 20] = 1

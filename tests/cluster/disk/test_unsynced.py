@@ -29,12 +29,12 @@ class Files:
         self.volume.write(self.file, memoryview(b"term 7"), 0)
         self.written_ns = time.monotonic_ns()
 
-    def look(self, after: float, *, went_on: bool = True, stalled: bool = False) -> list[dict[str, Any]]:
+    def poll(self, after: float, *, went_on: bool = True, stalled: bool = False) -> list[dict[str, Any]]:
         """Look again, `after` so many times the patience; return all lines of the log."""
         now_ns = self.written_ns + int(after * OVERDUE_NS)
         if went_on:
             self.unsynced.changed_ns = now_ns - 1
-        self.unsynced.look(now_ns, stalled=stalled)
+        self.unsynced.poll(now_ns, stalled=stalled)
         return [json.loads(line) for line in self.log.getvalue().splitlines()]
 
 
@@ -44,36 +44,36 @@ def files(tmp_path: Path) -> Files:
 
 
 def test_a_file_that_stays_unsynced_is_noted_once_for_each_change(files: Files) -> None:
-    assert files.look(0.5) == files.look(1.1) == []
-    (line,) = files.look(1.6)
+    assert files.poll(0.5) == files.poll(1.1) == []
+    (line,) = files.poll(1.6)
     assert (line["file"], line["at_ns"]) == ("vote", files.written_ns + int(1.6 * OVERDUE_NS))
     assert line["unsynced_ns"] <= files.written_ns
-    assert len(files.look(2.0)) == len(files.look(2.5)) == 1
+    assert len(files.poll(2.0)) == len(files.poll(2.5)) == 1
     files.write()
-    files.look(1.1)
-    assert len(files.look(1.6)) == 2
+    files.poll(1.1)
+    assert len(files.poll(1.6)) == 2
 
 
 def test_a_file_that_is_synced_in_time_is_not_noted(files: Files) -> None:
-    files.look(1.1)
+    files.poll(1.1)
     files.volume.sync(files.file)
-    assert files.look(1.6) == files.look(3.0) == []
+    assert files.poll(1.6) == files.poll(3.0) == []
 
 
 def test_a_system_that_stands_still_or_waits_for_its_disk_is_excused(files: Files) -> None:
-    assert files.look(1.1, went_on=False) == files.look(3.0, went_on=False) == []
-    assert files.look(3.5, stalled=True) == files.look(4.0) == []
-    assert len(files.look(4.5)) == 1
+    assert files.poll(1.1, went_on=False) == files.poll(3.0, went_on=False) == []
+    assert files.poll(3.5, stalled=True) == files.poll(4.0) == []
+    assert len(files.poll(4.5)) == 1
 
 
 def test_a_renamed_file_that_was_synced_before_is_safe(files: Files) -> None:
     files.volume.sync(files.file)
     files.volume.rename(files.volume.root, "vote", files.volume.root, "renamed")
-    assert files.look(1.1) == files.look(1.6) == []
+    assert files.poll(1.1) == files.poll(1.6) == []
 
 
 def test_files_of_the_agent_are_not_noted(tmp_path: Path) -> None:
     files = Files(tmp_path / "other")
     files.volume.rename(files.volume.root, "vote", files.volume.root, "capsize-probe-1")
     assert isinstance(files.file, Inode)
-    assert files.look(1.1) == files.look(1.6) == []
+    assert files.poll(1.1) == files.poll(1.6) == []

@@ -403,7 +403,7 @@ def test_a_program_in_the_working_directory_is_found_from_the_nodes_directories(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "raft.py").touch()
-    assert Maelstrom(bin="python3 ./raft.py --fast").words == ["python3", str(tmp_path / "raft.py"), "--fast"]
+    assert Maelstrom(bin="python3 ./raft.py --fast").argv == ["python3", str(tmp_path / "raft.py"), "--fast"]
 
 
 class Said(Maelstrom):

@@ -14,7 +14,7 @@ from capsize.checker.models import Set
 from capsize.errors import HistoryError, UsageError
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
-from capsize.history.formats.blocks import LINE_BYTES_MAX, blocks_of_lines
+from capsize.history.formats.blocks import MAX_LINE_BYTES, blocks_of_lines
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation
 
@@ -323,7 +323,7 @@ def test_a_file_whose_rest_would_not_fit_is_refused_after_its_beginning(
 
 def test_an_endless_line_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "long"
-    path.write_bytes(b"a" * (LINE_BYTES_MAX + (2 << 20)))
+    path.write_bytes(b"a" * (MAX_LINE_BYTES + (2 << 20)))
     with pytest.raises(HistoryError, match="longer than"):
         list(blocks_of_lines(path))
 

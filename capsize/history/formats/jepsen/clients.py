@@ -1,4 +1,4 @@
-"""Tell the clients in Jepsen's events from the nemesis.
+"""Separate the clients' events from those of the nemesis.
 
 Only `:nemesis` is the nemesis; clients may have names. A file that was written by hand may have no `:process` at all:
 then it has one client. An onlooker is a process that reports `:info` without a call, as the nemesis does.

@@ -1,6 +1,6 @@
 """Read Jepsen's histories: EDN maps, one or several on a line, alone or in a vector or list.
 
-Porcupine's KV histories are the same maps with a `:key`. `jepsen_events.py` says what the maps mean.
+Porcupine's KV histories are the same maps with a `:key`. `events.py` decides what the maps mean.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ class Literals:
             return token
 
     def form(self, tokens: list[str], at: int) -> tuple[Any, int]:
-        """Return the value of the form at `at`, and the place after it. Raises EdnError if it has none."""
+        """Return the value of the form at `at`, and the index after it. Raises EdnError if it has none."""
         if at >= len(tokens):
             raise EdnError("a form ends before its value")
         token = tokens[at]
@@ -89,7 +89,7 @@ class Literals:
         return value, at + 1
 
     def _items(self, tokens: list[str], at: int) -> tuple[list[Any], int]:
-        """Return the items of the collection that opens at `at`, and the place after it."""
+        """Return the items of the collection that opens at `at`, and the index after it."""
         closing, items, known = CLOSING[tokens[at]], list[Any](), self._atoms
         at += 1
         while at < len(tokens) and (token := tokens[at]) != closing:
@@ -120,7 +120,7 @@ class Literals:
 
 
 _ATOMS_REMEMBERED = 1 << 16
-_DIGITS_MAX = 4000
+_MAX_DIGITS = 4000
 
 
 def is_tag(token: str) -> bool:
@@ -144,7 +144,7 @@ def without_unread(tokens: list[str]) -> list[str]:
 
 
 def form_end(tokens: list[str], at: int) -> int:
-    """Return the place after the form at `at`; more than `len(tokens)` if it is incomplete."""
+    """Return the index after the form at `at`; more than `len(tokens)` if it is incomplete."""
     while at < len(tokens) and (tokens[at] in UNREAD or is_tag(tokens[at])):
         at = form_end(tokens, at + 1) if tokens[at] in UNREAD else at + 1
     depth = 0
@@ -234,7 +234,7 @@ def _of_any_precision(exact: Decimal, number: float) -> int | float | str:
     """Return a BigDecimal without loss: as a number if that is exact, else as text. `number` is the nearest float."""
     from decimal import Decimal
 
-    if exact.adjusted() < _DIGITS_MAX and exact == exact.to_integral_value():
+    if exact.adjusted() < _MAX_DIGITS and exact == exact.to_integral_value():
         return int(exact)
     return number if math.isfinite(number) and Decimal(repr(number)) == exact else f"{exact}M"
 

@@ -34,7 +34,7 @@ TOKEN = re.compile(
     re.DOTALL,
 )
 """Matches a string that does not end, too, up to the end of the text."""
-TOKENS_MAX = 200_000
+MAX_TOKENS = 200_000
 """Limit for one map; operations are far smaller."""
 
 KEYS = frozenset({"process", "type", "f", "value", "key", "time", "error", "final?"})
@@ -89,8 +89,8 @@ class EdnReader:
             self._wrapped = CLOSING[tokens.pop(0)]
         self._open += _opened(tokens)
         self._waiting += tokens
-        if len(self._waiting) > TOKENS_MAX:
-            raise EdnError(f"a map of more than {TOKENS_MAX:,} words that is still open; expected `}}`")
+        if len(self._waiting) > MAX_TOKENS:
+            raise EdnError(f"a map of more than {MAX_TOKENS:,} tokens that is still open; expected `}}`")
         if self._open > 0 or self._string:
             return
         tokens, self._waiting = self._waiting, []

@@ -28,7 +28,7 @@ from capsize.history.formats.jepsen.edn_values import (
     names_keys,
     old_and_new,
 )
-from capsize.history.formats.jepsen.faults import in_our_words
+from capsize.history.formats.jepsen.faults import convert_nemesis_events
 from capsize.history.formats.mapping.event_errors import is_empty_read
 from capsize.history.formats.mapping.event_fields import Settled
 from capsize.history.formats.mapping.omissions import Omissions
@@ -107,7 +107,7 @@ def _read(path: Path, blocks: Iterable[Events], form: Form, chosen: Chosen, omit
         raise OtherForm(replace(form, independent=True)) from None
     answer_field = "value.1" if form.independent else "value"
     return replace(
-        in_our_words(without_drains(history)), answer_field=answer_field, unordered_line=values.unordered_line
+        convert_nemesis_events(without_drains(history)), answer_field=answer_field, unordered_line=values.unordered_line
     )
 
 
@@ -153,7 +153,7 @@ class _Values:
                 self._omitted.overruled[str(error)] += 1
 
     def _settled(self, events: Events) -> dict[int, bool | None]:
-        """Return the answers that errors and words stand for, by place; their events are `fail` for the moment."""
+        """Return the answers that errors and words stand for, by index; their events are `fail` for the moment."""
         settled: dict[int, bool | None] = {}
         if "fail" in events.type or "info" in events.type or Settled in set(map(type, events.value)):
             for at, (kind, value) in enumerate(zip(events.type, events.value, strict=True)):
@@ -190,7 +190,7 @@ class _Values:
         ]
 
     def _other_pair(self, events: Events, at: int, expected: str) -> tuple[Any, Any]:
-        """Return the pair for a value that is none. Raises HistoryError, unless the value does not count."""
+        """Return the pair for a value that is not a pair. Raises HistoryError, unless the value does not count."""
         value = events.value[at]
         if expected == "[key value]" and events.f[at] == "cas" and type(value) in _VECTORS and len(value) == 3:
             return value[0], (value[1], value[2])

@@ -47,8 +47,8 @@ _CUTS = re.compile(r"[^\w{]*(?:isolated|cut off)", re.IGNORECASE)
 """Matches the messages of Jepsen's partitioner, alone or at the beginning of a vector."""
 
 
-def in_our_words(history: History) -> History:
-    """Return `history` with its nemesis events in the form of `history.jsonl`, sorted by time; absurd times go."""
+def convert_nemesis_events(history: History) -> History:
+    """Return `history` with its nemesis events in the form of `history.jsonl`, sorted by time; drop absurd times."""
     lines = (
         _timed(history.faults)
         if not history.timed
@@ -58,7 +58,7 @@ def in_our_words(history: History) -> History:
     words = {word for word, _ in actions}
     events: list[Line] = []
     going_on: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    """Word -> the name and the value of each fault that it began."""
+    """Its `f` -> the name and the value of each fault that it began."""
     for number, (word, lines) in enumerate(actions, 1):
         detail = _detail(lines)
         ended = [fault for begun in _ended_by(word) for fault in going_on.pop(begun, [])]

@@ -1,1 +1,1 @@
-"""What the fields and words of a user's log mean: by the documented table, by options, or by the user's function."""
+"""What the fields and words of a user's log mean: by the documented table of names, or by `--field` and `--word`."""

@@ -38,13 +38,13 @@ class Omissions:
     of_events: bool = False
 
     def add_reason(self, f: str, reason: Any, times: int = 1) -> None:
-        """Note that reads or cas were not judged, unless their `reason` says that no answer came."""
+        """Note that reads or cas were not checked, unless their `reason` says that no answer came."""
         words = [plain(reason), *map(plain, segments(reason)[:1])]
         if (f in READS or f == "cas") and UNANSWERED.isdisjoint(words) and (f == "cas" or words[0] != "fail"):
             self.reasons[f, str(reason)] += times
 
     def add_answer(self, f: str, answer: Any, times: int = 1) -> None:
-        """Note that answers of writes were not judged."""
+        """Note that answers of writes were not checked."""
         if not self.answers:
             self.sample = answer
         self.answers[f] += times

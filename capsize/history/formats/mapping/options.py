@@ -1,4 +1,4 @@
-"""Read `--field result=output.value`, which names the place of a part, and `--word ACK=ok`, the meaning of a word."""
+"""Read `--field result=output.value`, which gives the path of a part, and `--word ACK=ok`, the meaning of a word."""
 
 from __future__ import annotations
 
@@ -148,7 +148,7 @@ def part_at(item: Any, step: str) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """What the user said about a log.
+    """The user's options for reading a log.
 
     places      where each part stands; of several places, the first one with a value counts
     ignored     the fields that do not matter
@@ -156,7 +156,7 @@ class Chosen:
     operations  the user's word -> the name of an operation, "ignore", or "value" for an answer that is one
     answers     the user's word -> a word for an outcome or an answer, or "invoke"
     function    converts each record
-    options     the command-line words that say all this
+    options     the command-line arguments that all this comes from
     unmatched   the options that have not matched anything yet; readers remove them
     """
 
@@ -308,7 +308,7 @@ def _refuse_blank(flag: str, text: str) -> None:
 
 
 def option(part: str, name: str) -> str:
-    """Return the option that names the place of a part, as a shell needs it.
+    """Return the option that gives the path of a part, as a shell needs it.
 
     >>> option("result", "my value")
     "--field 'result=my value'"

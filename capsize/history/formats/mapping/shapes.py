@@ -19,7 +19,7 @@ WRITES = frozenset({"write", "put", "enqueue", "cas", "w"})
 READS = frozenset({"read", "get", "dequeue", "r"})
 BATCHED = frozenset({"add", "remove"})
 MOST = 20_000
-"""So many answers are looked at."""
+"""The number of answers that are sampled."""
 
 _SEVERAL = re.compile(r"\w\W*\s+\w")
 

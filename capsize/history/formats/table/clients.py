@@ -1,4 +1,4 @@
-"""Give each operation of a table its process. A process does one operation at a time, and ends if one is unknown."""
+"""Assign the operations of a table to processes. A process runs one at a time, and ends at an unknown outcome."""
 
 from __future__ import annotations
 

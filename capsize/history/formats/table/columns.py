@@ -33,9 +33,9 @@ from capsize.history.formats.table.delimited import Delimited
 
 _TEXTS = frozenset({str, type(None)})
 _DATE = re.compile(r"\d{4}-\d\d-\d\d")
-DATE_BYTES_MAX = 40
-SHARED_MAX = 1 << 12
-"""Equal texts of a column are one object, until the column has so many different ones."""
+MAX_DATE_BYTES = 40
+MAX_SHARED = 1 << 12
+"""Equal texts of a column are one object, until the column has this many different ones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +90,7 @@ class TableBuilder:
         if parts <= {"start", "end"} and (integers := _integers(items, are_ends=parts == {"end"})) is not None:
             return integers
         if self._textual and parts <= {"value", "result"}:
-            if len(self._recent) > SHARED_MAX:
+            if len(self._recent) > MAX_SHARED:
                 self._recent = {"": None}
             return np.fromiter(map(self._recent.setdefault, items, items), dtype=object, count=len(items))
         shared = self._shared.setdefault(name, {"": None} if self._textual else {})
@@ -99,7 +99,7 @@ class TableBuilder:
             with suppress(TypeError):  # an array or an object
                 cells = np.fromiter(map(shared.setdefault, items, items), dtype=object, count=len(items))
                 if _TEXTS.issuperset(map(type, islice(shared, known, None))):  # else true may have become 1
-                    self._shared[name] = shared if len(shared) < SHARED_MAX else None
+                    self._shared[name] = shared if len(shared) < MAX_SHARED else None
                     return cells
         cells = np.fromiter(items, dtype=object, count=len(items))
         if self._textual and not all(items):
@@ -118,7 +118,7 @@ class TableBuilder:
 
 def _packed_dates(texts: Sequence[str]) -> Cells | None:
     """Return dates as a packed column; None for other texts."""
-    if not _DATE.match(next(filter(None, texts), "")) or (width := max(map(len, texts))) > DATE_BYTES_MAX:
+    if not _DATE.match(next(filter(None, texts), "")) or (width := max(map(len, texts))) > MAX_DATE_BYTES:
         return None
     try:
         return np.array(texts, dtype=f"S{width}")

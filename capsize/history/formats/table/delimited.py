@@ -11,7 +11,7 @@ from itertools import chain, islice, repeat
 from pathlib import Path
 
 from capsize.errors import HistoryError
-from capsize.history.formats.blocks import LINE_BYTES_MAX, blocks_of_lines, open_text
+from capsize.history.formats.blocks import MAX_LINE_BYTES, blocks_of_lines, open_text
 from capsize.history.formats.mapping.field_names import is_header
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import Chosen
@@ -22,7 +22,7 @@ _ALL_BUT_SIGNS = {separator: bytes(set(range(256)) - set(f"{separator}\r\n".enco
 """Without these bytes, all ordinary rows of a table are equal."""
 BLOCK_BYTES = 1 << 15
 """The cells of a block, as objects, stay in the processor's cache."""
-TITLES_MAX = 10
+MAX_TITLES = 10
 """The names of the columns stand in one of this many first lines."""
 _NAME = re.compile(r"[^\W\d][\w .:/()-]*$")
 """What people call columns."""
@@ -46,8 +46,8 @@ class Delimited:
             omitted.other.append(NOT_UTF8)
         self._texts = self._whole_rows()
         _, text = next(self._texts, (1, ""))
-        lines = text.split("\n", TITLES_MAX + 1)
-        header = find_header(lines[: TITLES_MAX + 1], chosen)
+        lines = text.split("\n", MAX_TITLES + 1)
+        header = find_header(lines[: MAX_TITLES + 1], chosen)
         if header is None:
             problem = "no line with the names of the columns; expected client, op, key, value, result, start and end"
             raise HistoryError(problem, where=f"{path}:1")
@@ -105,7 +105,7 @@ class Delimited:
         """Return the rows of any block."""
         if " \n" in text or " \r\n" in text:
             text = _TRAILING.sub("", text)
-        csv.field_size_limit(LINE_BYTES_MAX)
+        csv.field_size_limit(MAX_LINE_BYTES)
         reader = csv.reader(io.StringIO(text, newline=""), delimiter=self.separator, skipinitialspace=True, strict=True)
         names, width, formulas = self.names, len(self.names), '="' in text
         rows, lines = list[list[str]](), list[int]()
@@ -149,7 +149,7 @@ def looks_like_table(head: bytes, chosen: Chosen, *, known_names: bool = False) 
         text = codecs.getincrementaldecoder("utf-8")().decode(head)
     except UnicodeDecodeError:
         text = head.decode("latin-1")
-    return find_header(text.split("\n")[: TITLES_MAX + 1], chosen, known_names=known_names) is not None
+    return find_header(text.split("\n")[: MAX_TITLES + 1], chosen, known_names=known_names) is not None
 
 
 def find_header(lines: Sequence[str], chosen: Chosen, *, known_names: bool = False) -> tuple[int, str] | None:
@@ -157,11 +157,11 @@ def find_header(lines: Sequence[str], chosen: Chosen, *, known_names: bool = Fal
 
     If they need not be `known_names`, any names above a row with other texts, such as numbers, are some.
     """
-    for number, line in enumerate(lines[:TITLES_MAX]):
+    for number, line in enumerate(lines[:MAX_TITLES]):
         for separator in SEPARATORS:
             if is_header(names_in(line, separator), chosen):
                 return number, separator
-    for number, line in enumerate([] if known_names else lines[:TITLES_MAX]):
+    for number, line in enumerate([] if known_names else lines[:MAX_TITLES]):
         for separator in SEPARATORS:
             names = names_in(line, separator)
             if len(names) <= 3 or not all(map(_NAME.match, names[not names[0] :])):  # pandas' first has no name

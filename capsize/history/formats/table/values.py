@@ -1,4 +1,4 @@
-"""Give the values of a table their types. A column decides, not a cell: beside `007`, the text `7` is no number.
+"""Infer the types of a table's values for whole columns: in a column with `007`, `7` is text, not a number.
 
 Arguments and answers are compared with each other, so they are decided together.
 """
