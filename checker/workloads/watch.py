@@ -136,7 +136,8 @@ class _Log:
             yield Anomaly(
                 "diverged-reads",
                 (
-                    f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: {_listed(other)}.",
+                    f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: "
+                    f"{_listed(other)}.",
                     f"{_client(source)} learned at {_until(source)} that it is: {_listed(changes)}.",
                 ),
                 self._witness({**other, **changes}, first, source),

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import threading
-import time
 from collections.abc import Iterator
 
 import pytest
@@ -17,6 +16,8 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError
 from capsize.history.operation import Invocation
+
+pytestmark = pytest.mark.realtime
 
 LABEL = f"test-cluster-{os.getpid()}"
 
@@ -79,12 +80,15 @@ class Leaderless(Appender):
 class Contested(Appender):
     """Two say that they lead; one of them does not know yet that it was deposed. A third hangs."""
 
-    asked = 0
+    def __init__(self) -> None:
+        super().__init__()
+        self.asked = 0
+        self.released = threading.Event()
 
     def status(self, node: Node) -> NodeStatus:
         if node.name == "n3":
             self.asked += 1
-            time.sleep(1.0)
+            self.released.wait(30.0)
         return NodeStatus(node.name, "leader", {"n1": 3, "n2": 4, "n3": 5}[node.name])
 
 
@@ -178,12 +182,9 @@ def test_of_several_leaders_the_one_of_the_highest_term_counts_and_a_hanging_nod
 ) -> None:
     system = Contested()
     cluster = Cluster(system, backend, backend.nodes)
-    began = time.monotonic()
-    for _ in range(3):
-        leader, term = cluster.leader(timeout_s=0.1)
-        assert leader is not None
-        assert (leader.name, term) == ("n2", 4)
-    assert time.monotonic() - began < 0.9
+    polls = [cluster.leader(timeout_s=0.3) for _ in range(3)]
+    system.released.set()
+    assert [(leader and leader.name, term) for leader, term in polls] == [("n2", 4)] * 3  # n3 would report term 5
     assert system.asked == 1  # polls of a node that hangs do not pile up
 
 

@@ -9,6 +9,7 @@ from collections.abc import Generator
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cluster.backends.local import LocalBackend
@@ -65,7 +66,10 @@ port = "raft"
 log = "sound"
 """
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address")
+pytestmark = [
+    pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address"),
+    pytest.mark.realtime,
+]
 
 
 def description(folder: Path, setup: str = SETUP) -> str:
@@ -138,7 +142,7 @@ def test_an_alarm_of_a_toml_file_makes_the_run_invalid_also_when_it_is_checked_w
 ) -> None:
     store = tmp_path / "store"
     words = ["--backend", "local", "--nodes", "1", "--faults", "none", "-t", "1", "--store", str(store)]
-    assert invoke(["run", "--system", description(tmp_path), "--opt", "log=damaged", *words]) == 1
+    expect_exit(invoke(["run", "--system", description(tmp_path), "--opt", "log=damaged", *words]), 1)
     (tmp_path / "mine.toml").unlink()
     capsys.readouterr()
     assert invoke(["check", str(store / "latest")]) == 1

@@ -1,4 +1,4 @@
-"""How folders are packed for the nodes; `test_places.py` copies files to real ones."""
+"""How folders are packed for the nodes; `backends/test_all_backends.py` copies files to real ones."""
 
 from __future__ import annotations
 

@@ -18,6 +18,8 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step, draw, parse
 from capsize.nemesis.trigger import Serving
 
+pytestmark = pytest.mark.realtime
+
 WORDS = ("kill-leader", "pause-process", "pause-disk", "ring", "kill-again", "transfer-leader", "snapshot")
 
 

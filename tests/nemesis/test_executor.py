@@ -24,6 +24,8 @@ from capsize.nemesis.faults.restarts import CrashLoop, KillAgain, KillInOrder, S
 from capsize.nemesis.injection import ASKED
 from capsize.nemesis.schedule import Schedule, Step
 
+pytestmark = pytest.mark.realtime
+
 
 class OnFakes:
     """A nemesis on a world of three, whose lines are kept."""
@@ -144,9 +146,7 @@ def test_stopping_heals_what_is_active_and_begins_nothing_more() -> None:
     stage.nemesis.schedule = Schedule(
         (stage.nemesis.schedule.steps[0], Step(30.0, 1.0, "kill", 0, Kill("one"))), 7
     )  # fmt: skip
-    began = time.monotonic()
-    stage.play(until=lambda: "probe" in stage.phases())
-    assert time.monotonic() - began < 5
+    assert stage.play(until=lambda: "probe" in stage.phases()) == ["intend", "inject", "probe", "heal", "heal-probe"]
     assert not any(stage.world.frozen.values())
     assert not any(word == "kill" for word, _ in stage.lines)
 

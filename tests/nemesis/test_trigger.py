@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
+from capsize.cluster.cluster import Cluster
 from capsize.config import RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.history.clock import MonotonicClock
@@ -20,6 +21,8 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
 from capsize.nemesis.trigger import Trigger, trigger_from_json
 from capsize.run.plan.planner import plan_run
+
+pytestmark = pytest.mark.realtime
 
 NODES = ["n1", "n2", "n3"]
 
@@ -189,14 +192,27 @@ def test_an_optional_fault_whose_event_does_not_come_leaves_no_line_in_the_histo
 
 def test_a_node_that_hangs_does_not_hold_up_what_a_trigger_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     stage, answers = OnFakes(kill('{"log": "busy", "node": "n2"}', "n2")), FakeSystem.status
-    monkeypatch.setattr(FakeSystem, "status", lambda self, node: time.sleep(node.name == "n2") or answers(self, node))
+    released, poll, timeouts_s = threading.Event(), Cluster.statuses, list[float]()
+
+    def status(system: FakeSystem, node: Any) -> Any:
+        if node.name == "n2":
+            released.wait(30.0)
+        return answers(system, node)
+
+    def statuses(cluster: Cluster, timeout_s: float) -> Any:
+        if not any(value["phase"] == "inject" for _, value in stage.lines):
+            timeouts_s.append(timeout_s)
+        return poll(cluster, timeout_s)
+
+    monkeypatch.setattr(FakeSystem, "status", status)
+    monkeypatch.setattr(Cluster, "statuses", statuses)
     stage.nemesis.start()
     time.sleep(0.1)
-    began = time.monotonic()
     stage.log += b"busy\n"
     stage.until("inject")
-    assert time.monotonic() - began < 0.8
+    released.set()
     stage.nemesis.stop()
+    assert 0 < sum(timeouts_s) < 0.5  # all that it was prepared to wait for n2
 
 
 def test_a_fault_strikes_so_long_after_another_was_healed() -> None:
@@ -225,9 +241,7 @@ def test_the_end_of_the_load_ends_the_waiting() -> None:
     stage = OnFakes(kill('{"term": 9}'))
     stage.nemesis.start()
     time.sleep(0.1)
-    began = time.monotonic()
-    stage.nemesis.stop()
-    assert time.monotonic() - began < 2
+    stage.nemesis.stop()  # a step that still waited at its timeout would be recorded as an error
     assert [value["phase"] for _, value in stage.lines] == ["skip"]
 
 

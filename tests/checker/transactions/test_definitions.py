@@ -23,6 +23,7 @@ def test_clients_with_copies_that_lag_behind_have_the_levels_that_all_pairs_of_w
     assert seen["valid"] > 5 < seen["invalid"]
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", range(4))
 def test_the_same_for_twenty_thousand_histories(batch: int) -> None:

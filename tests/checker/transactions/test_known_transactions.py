@@ -50,6 +50,7 @@ def test_the_strongest_levels_of_histories_that_others_test_with(name: str) -> N
     assert check_transactions(read_history(DATA / name)).figures["strongest"] == STRONGEST[name]
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_one_stale_read_is_all_that_is_wrong_with_ten_thousand_transactions() -> None:
     if not DATA.exists():

@@ -27,6 +27,8 @@ from capsize.cluster.agent.process_table import stat_of
 from capsize.cluster.agent.protocol import begin, from_line
 from capsize.errors import BackendError
 
+pytestmark = pytest.mark.realtime
+
 
 class Child:
     """An agent as a child of the test, without a disk of its own."""
@@ -294,12 +296,14 @@ def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child
         stranger.wait()
 
 
-def test_orders_that_take_long_do_not_hold_up_the_others(child: Child) -> None:
-    begin(child.agent.run, ["sleep", "2"], timeout_s=5.0)
-    began = time.monotonic()
+def test_orders_that_take_long_do_not_hold_up_the_others(child: Child, tmp_path: Path) -> None:
+    answered = tmp_path / "answered"
+    waits = 'for _ in $(seq 400); do [ -e "$0" ] && exit 0; sleep 0.05; done; exit 1'
+    result = begin(child.agent.run, ["sh", "-c", waits, str(answered)], timeout_s=60.0)
     child.agent.process.signal(0)
     child.agent.ping()
-    assert time.monotonic() - began < 1.5
+    answered.touch()
+    assert result().code == 0  # it still ran when the others had been answered
 
 
 def test_orders_on_the_process_are_carried_out_in_the_order_in_which_they_were_sent(child: Child) -> None:

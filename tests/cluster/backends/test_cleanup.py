@@ -31,6 +31,8 @@ from capsize.errors import BackendError
 
 from .test_run_manifest import as_user
 
+pytestmark = pytest.mark.realtime
+
 HERE = Path(__file__).parent
 
 
@@ -73,7 +75,9 @@ def leave(kind: str, label: str, *more: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.root
-@pytest.mark.parametrize("more", [[], ["agents"]], ids=["tool-killed", "tool-and-agents-killed"])
+@pytest.mark.parametrize(
+    "more", [[], pytest.param(["agents"], marks=pytest.mark.long)], ids=["tool-killed", "tool-and-agents-killed"]
+)
 def test_nothing_is_left_of_a_local_run_that_was_killed(runs: Path, more: list[str]) -> None:
     label = f"left-local-{os.getpid()}"
     leave("local", label, *more)
@@ -88,7 +92,9 @@ def test_nothing_is_left_of_a_local_run_that_was_killed(runs: Path, more: list[s
 @pytest.mark.slow
 @pytest.mark.docker
 @pytest.mark.root
-@pytest.mark.parametrize("more", [[], ["agents"]], ids=["tool-killed", "tool-and-agents-killed"])
+@pytest.mark.parametrize(
+    "more", [[], pytest.param(["agents"], marks=pytest.mark.long)], ids=["tool-killed", "tool-and-agents-killed"]
+)
 def test_nothing_is_left_of_a_docker_run_that_was_killed(runs: Path, more: list[str]) -> None:
     label = f"left-docker-{os.getpid()}"
     leave("docker", label, *more)
@@ -151,6 +157,7 @@ def test_an_agent_killed_while_its_disk_was_paused_leaves_nothing_when_the_run_e
     assert left(label) == []
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.docker
 @pytest.mark.root
@@ -204,6 +211,7 @@ def test_a_daemon_that_left_its_session_and_its_environment_ends_with_the_run(ru
     assert not is_running(daemon.pid)
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path, tmp_path: Path) -> None:
     words = ["doctor", "raft", "--backend", "local", "--nodes", "1", "--only", "answers,kill,restart"]

@@ -12,7 +12,7 @@ from capsize.cluster.backends.docker import SUBNETS, DockerBackend
 from capsize.cluster.backends.docker_engine import connect, node_image
 from capsize.errors import BackendError, Refused
 
-pytestmark = [pytest.mark.docker, pytest.mark.slow]
+pytestmark = [pytest.mark.docker, pytest.mark.slow, pytest.mark.realtime]
 LABEL = f"test-engine-{os.getpid()}"
 
 
@@ -32,6 +32,7 @@ def test_without_disks_a_container_gets_net_admin_alone_and_disk_faults_are_refu
         backend.destroy()
 
 
+@pytest.mark.long
 def test_a_large_file_arrives_even_if_no_connection_of_its_own_is_possible(monkeypatch: pytest.MonkeyPatch) -> None:
     backend, content = DockerBackend(LABEL, disk="plain"), os.urandom(2 << 20)
     try:
@@ -43,6 +44,7 @@ def test_a_large_file_arrives_even_if_no_connection_of_its_own_is_possible(monke
         backend.destroy()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("disk", ["auto", "ext4"])
 def test_an_engine_without_loop_devices_gives_our_own_disk_unless_ext4_was_named(
     disk: str, monkeypatch: pytest.MonkeyPatch
@@ -63,6 +65,7 @@ def test_an_engine_without_loop_devices_gives_our_own_disk_unless_ext4_was_named
         backend.destroy()
 
 
+@pytest.mark.long
 def test_an_engine_that_refuses_what_disks_need_gives_nodes_without_and_says_why(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -81,7 +84,7 @@ def test_an_engine_that_refuses_what_disks_need_gives_nodes_without_and_says_why
         backend.destroy()
 
 
-@pytest.mark.parametrize("owns_gateway", [True, False])
+@pytest.mark.parametrize("owns_gateway", [True, pytest.param(False, marks=pytest.mark.long)])
 def test_without_a_route_the_relay_is_started_and_no_probe_leaves_for_a_foreign_network(
     owns_gateway: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -99,6 +102,7 @@ def test_without_a_route_the_relay_is_started_and_no_probe_leaves_for_a_foreign_
         backend.destroy()
 
 
+@pytest.mark.long
 def test_limits_that_the_engine_accepts_and_ignores_are_missing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("docker.APIClient.update_container", lambda *_, **__: {"Warnings": None})
     backend = DockerBackend(LABEL, disk="plain")
@@ -109,6 +113,7 @@ def test_limits_that_the_engine_accepts_and_ignores_are_missing(monkeypatch: pyt
         backend.destroy()
 
 
+@pytest.mark.long
 def test_trying_limits_keeps_those_that_the_adapter_has_set() -> None:
     backend = DockerBackend(LABEL, disk="plain")
     backend.container = {"mem_limit": 512 << 20}
@@ -120,6 +125,7 @@ def test_trying_limits_keeps_those_that_the_adapter_has_set() -> None:
         backend.destroy()
 
 
+@pytest.mark.long
 def test_two_runs_side_by_side_get_networks_of_their_own_and_no_foreign_rule_is_flushed() -> None:
     first, second = DockerBackend(f"{LABEL}-a", disk="plain"), DockerBackend(f"{LABEL}-b", disk="plain")
     try:
@@ -137,6 +143,7 @@ def test_two_runs_side_by_side_get_networks_of_their_own_and_no_foreign_rule_is_
     assert LABEL not in networks
 
 
+@pytest.mark.long
 def test_a_node_container_that_was_removed_is_told_by_name_and_the_rest_is_taken_away() -> None:
     backend = DockerBackend(LABEL, disk="plain")
     try:
@@ -151,6 +158,7 @@ def test_a_node_container_that_was_removed_is_told_by_name_and_the_rest_is_taken
     assert subprocess.check_output(listed, text=True) == ""
 
 
+@pytest.mark.long
 def test_an_image_is_built_once_and_a_base_that_cannot_be_had_is_one_clear_error() -> None:
     client = connect()
     assert node_image(client) == node_image(client)

@@ -23,6 +23,8 @@ from capsize.cluster.protocols.routes import add_route, remove_route
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import BackendError, DefiniteError
 
+pytestmark = pytest.mark.realtime
+
 Address = tuple[str, int]
 WAIT_S = 20.0
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 from sshd import Hosts, sshd_hosts
 
 from capsize.cli import invoke
@@ -17,7 +18,7 @@ from capsize.cluster.backends.ssh import SshBackend
 from capsize.cluster.node import Command
 from capsize.nemesis.faults.disk import PauseDisk
 
-pytestmark = [pytest.mark.docker, pytest.mark.slow]
+pytestmark = [pytest.mark.docker, pytest.mark.slow, pytest.mark.realtime]
 LABEL = f"test-sshrun-{os.getpid()}"
 
 
@@ -49,7 +50,7 @@ def test_a_run_over_ssh_is_one_command_and_leaves_nothing_on_the_hosts(
     words = ["run", "--backend", "ssh", *way(hosts), "--faults", "kill-leader,partition,pause-disk", "--seed", "3"]
     code = invoke([*words, "--time-limit", "8", "--store", str(tmp_path), "--quiet"])
     told = capsys.readouterr()
-    assert code == 0, told
+    expect_exit(code, 0, told)
     assert re.match(r"VALID    register · seed 3 · [\d,]+ operations · faults landed (\d+)/\1\b", told.out), told
     assert " ".join(way(hosts)) in told.out.splitlines()[-1]
     run = json.loads((tmp_path / "latest" / "run.json").read_text())
@@ -58,6 +59,7 @@ def test_a_run_over_ssh_is_one_command_and_leaves_nothing_on_the_hosts(
     assert [left_on(hosts, number) for number in range(3)] == ["", "", ""]
 
 
+@pytest.mark.long
 def test_hosts_without_loop_devices_have_our_own_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     hosts = sshd_hosts(f"{LABEL}-fuse", 3, tmp_path, disk="fuse")
     try:
@@ -65,7 +67,7 @@ def test_hosts_without_loop_devices_have_our_own_disk(tmp_path: Path, capsys: py
         words = ["run", "--backend", "ssh", *way(hosts), "--faults", "pause-disk,power-loss:reordered", "--seed", "3"]
         code = invoke([*words, "--time-limit", "8", "--store", str(tmp_path / "store"), "--quiet"])
         told = capsys.readouterr()
-        assert code == 0, told
+        expect_exit(code, 0, told)
         run = json.loads((tmp_path / "store" / "latest" / "run.json").read_text())
         assert run["backend"]["disks"] == "our own file system, over FUSE", run["backend"]
         assert [left_on(hosts, number) for number in range(3)] == ["", "", ""]
@@ -73,6 +75,7 @@ def test_hosts_without_loop_devices_have_our_own_disk(tmp_path: Path, capsys: py
         hosts.destroy()
 
 
+@pytest.mark.long
 def test_a_connection_lost_during_a_run_makes_it_unknown_and_says_why(
     hosts: Hosts, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -97,6 +100,7 @@ def test_a_connection_lost_during_a_run_makes_it_unknown_and_says_why(
     assert "meanwhile its agent healed a paused disk" in told.out
 
 
+@pytest.mark.long
 @pytest.mark.download
 def test_a_real_system_runs_over_ssh_under_kills_pauses_and_partitions(
     hosts: Hosts, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -105,19 +109,21 @@ def test_a_real_system_runs_over_ssh_under_kills_pauses_and_partitions(
     words += ["--faults", "kill,pause,partition", "--time-limit", "15", "--store", str(tmp_path), "--quiet"]
     code = invoke(words)
     told = capsys.readouterr()
-    assert code == 0, told
+    expect_exit(code, 0, told)
     assert re.search(r"faults landed ([3-9])/\1\b", told.out), told
     assert [left_on(hosts, number) for number in range(3)] == ["", "", ""]
 
 
+@pytest.mark.long
 def test_the_doctor_examines_over_ssh(hosts: Hosts, capsys: pytest.CaptureFixture[str]) -> None:
     code = invoke(["doctor", "raft", "--backend", "ssh", *way(hosts), "--only", "answers,refused"])
     told = capsys.readouterr()
-    assert code == 0, told
+    expect_exit(code, 0, told)
     assert told.out.startswith("HEALTHY  raft")
     assert "--nodes-file" in told.out.splitlines()[-1]
 
 
+@pytest.mark.long
 def test_what_a_killed_agent_leaves_on_a_host_is_taken_away_and_live_runs_are_not(
     hosts: Hosts, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -154,6 +160,7 @@ def test_what_a_killed_agent_leaves_on_a_host_is_taken_away_and_live_runs_are_no
         alive.destroy()
 
 
+@pytest.mark.long
 def test_a_host_that_cannot_be_reached_is_told_and_keeps_no_other_from_being_swept(
     hosts: Hosts, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

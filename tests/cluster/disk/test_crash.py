@@ -25,7 +25,7 @@ from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.process import Process
 from capsize.cluster.disk.mount import TICK_S, FileSystem
 
-pytestmark = pytest.mark.fuse
+pytestmark = [pytest.mark.fuse, pytest.mark.realtime]
 SEEDS = range(20)
 OLD, NEW = b"o" * 1024, b"n" * 1024
 

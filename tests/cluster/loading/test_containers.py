@@ -57,6 +57,7 @@ def composed(tmp_path: Path) -> Iterator[list[str]]:
     client.images.remove(tag, force=True)
 
 
+@pytest.mark.realtime
 @pytest.mark.docker
 @pytest.mark.slow
 def test_what_compose_made_is_found_copied_and_hurt(
@@ -88,6 +89,8 @@ def test_what_compose_made_is_found_copied_and_hurt(
     assert {states[name] for name in composed} == {"created"}
 
 
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.docker
 @pytest.mark.slow
 def test_running_containers_of_one_image_are_found_without_compose(
@@ -137,6 +140,8 @@ print(json.dumps({
 """
 
 
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.docker
 @pytest.mark.slow
 @pytest.mark.parametrize("disk", ["plain", "auto"])

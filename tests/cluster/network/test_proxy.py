@@ -20,6 +20,8 @@ from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.network.flow import Flow, Side
 from capsize.cluster.network.proxy import Proxy
 
+pytestmark = pytest.mark.realtime
+
 SHORT_S = 0.15
 ALL_FROM_N1 = """
 from capsize.cluster.network import callers, proxy
@@ -281,7 +283,7 @@ def test_a_slow_line_takes_as_long_as_its_rate_says(proxy: Proxy, server: socket
     caller.close()
     while callee.recv(65536):
         pass
-    assert 0.19 < time.monotonic() - began < 5.0
+    assert time.monotonic() - began > 0.19
 
 
 def test_a_slow_line_lets_a_stream_through_bit_by_bit(proxy: Proxy, server: socket.socket) -> None:

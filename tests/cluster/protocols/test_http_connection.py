@@ -10,6 +10,8 @@ import pytest
 
 from capsize.cluster.protocols.http_client import HttpClient
 
+pytestmark = pytest.mark.realtime
+
 OK = b"HTTP/1.1 200 OK\r\n"
 
 

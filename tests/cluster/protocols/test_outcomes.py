@@ -25,6 +25,8 @@ from capsize.cluster.systems.nats.client import JetStreamClient, JetStreamError
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Value
 
+pytestmark = pytest.mark.realtime
+
 WRITE = Invocation("write", "x", 1)
 
 

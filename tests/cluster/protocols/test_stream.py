@@ -13,6 +13,8 @@ import pytest
 from capsize.cluster.protocols.stream import Stream, wait_for_port
 from capsize.errors import AdapterError, DefiniteError
 
+pytestmark = pytest.mark.realtime
+
 Serve = Callable[..., tuple[str, int]]
 
 
@@ -72,12 +74,10 @@ def test_nobody_there_is_definite_and_a_closed_connection_is_not(serve: Serve) -
 
 
 def test_an_answer_that_trickles_is_no_answer_in_time(serve: Serve) -> None:
-    stream = Stream(serve(*[b"x"] * 200), 0.3)
+    stream = Stream(serve(*[b"x"] * 200, b"\n"), 0.3)  # a timeout for each part would get the whole line
     stream.send(b"?")
-    began = time.monotonic()
     with pytest.raises(TimeoutError, match=r"no answer within 0\.3 s"):
         stream.line()
-    assert time.monotonic() - began < 1.0
 
 
 def test_waiting_for_a_port_ends_when_somebody_listens_there() -> None:

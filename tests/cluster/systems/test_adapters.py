@@ -36,7 +36,7 @@ from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Value
 from capsize.workloads import WORKLOADS
 
-pytestmark = [pytest.mark.slow]
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 
 @contextmanager
@@ -95,7 +95,16 @@ def ask(client: Client, f: str, key: Value = 0, value: Value = None) -> Value:
     return client.invoke(Invocation(f, key, value)).result
 
 
-@pytest.mark.parametrize("kind", [Antietcd, Dqlite, Etcd, Nats, OpenBao, Ovsdb, PySyncObj, ZooKeeper])
+@pytest.mark.parametrize(
+    "kind",
+    [
+        Etcd,
+        *(
+            pytest.param(kind, marks=pytest.mark.long)
+            for kind in (Antietcd, Dqlite, Nats, OpenBao, Ovsdb, PySyncObj, ZooKeeper)
+        ),
+    ],
+)
 def test_on_loopback_too_a_leader_that_is_cut_off_commits_nothing(kind: type[System]) -> None:
     with running(kind()) as cluster:
         alone = eventually("a leader", lambda: cluster.leader()[0])
@@ -142,6 +151,7 @@ def accepts(client: Client, value: int) -> bool:
 # --- etcd -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_etcds_replicas_are_alike_at_one_revision_also_after_a_compaction(etcd: Cluster) -> None:
     client = opened(etcd.system.client(etcd.nodes[0], 1))
     for number in range(20):
@@ -155,6 +165,7 @@ def test_etcds_replicas_are_alike_at_one_revision_also_after_a_compaction(etcd: 
     assert ask(client, "read", "x") == 19
 
 
+@pytest.mark.long
 def test_a_lock_of_etcd_is_waited_for_kept_alive_and_given_back(etcd: Cluster) -> None:
     one, other = (opened(etcd.system.own_client("lock", node, 1), 2.0) for node in etcd.nodes[:2])
     first = ask(one, "acquire", "l")
@@ -222,6 +233,7 @@ def test_a_stream_is_a_set_and_its_raft_group_is_the_one_that_is_polled(nats: Cl
     eventually("the handover", lambda: nats.leader()[0] is heir)
 
 
+@pytest.mark.long
 def test_the_older_values_of_a_bucket_are_dropped_when_asked() -> None:
     with running(Nats(history="5")) as cluster:
         assert "snapshot" in cluster.system.capabilities()
@@ -242,6 +254,7 @@ def test_the_older_values_of_a_bucket_are_dropped_when_asked() -> None:
         assert [ask(client, "read", key) for key in (1, 2)] == [3, 9]
 
 
+@pytest.mark.long
 def test_a_snapshot_compacts_the_raft_log_of_every_server_and_loses_nothing(nats: Cluster) -> None:
     client = opened(nats.system.client(nats.nodes[0], 1))
     for value in range(3):
@@ -257,6 +270,7 @@ def test_a_snapshot_compacts_the_raft_log_of_every_server_and_loses_nothing(nats
     assert ask(client, "read", "s") == before
 
 
+@pytest.mark.long
 def test_a_work_queue_hands_out_each_message_and_keeps_what_is_not_taken(nats: Cluster) -> None:
     client = opened(nats.system.own_client("queue", nats.nodes[1], 1))
     for value in (7, 8, 9):  # the stream that was just made may have no leader yet
@@ -272,6 +286,7 @@ def test_a_work_queue_hands_out_each_message_and_keeps_what_is_not_taken(nats: C
 # --- PySyncObj ------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("version", "forgets"), [("0.3.14", True), ("0.3.17", False)])
 def test_pysyncobjs_journal_is_dumped_and_shows_whether_terms_fall(version: str, forgets: bool) -> None:
     with running(PySyncObj(version=version)) as cluster:
@@ -410,6 +425,7 @@ def test_zookeeper_compares_versions_commits_transactions_and_keeps_each_element
 # --- dqlite ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_clients_can_be_shut_out_of_a_server_that_the_proxy_stands_before() -> None:
     with running(Dqlite(), needs=["clients"]) as cluster:
         leader = eventually("a leader", lambda: cluster.leader()[0])

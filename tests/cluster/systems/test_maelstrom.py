@@ -16,6 +16,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cli.options import run_config
@@ -161,6 +162,7 @@ def client_of(cluster: Cluster, node: Node, process: int = 0) -> Client:
     return client
 
 
+@pytest.mark.realtime
 def test_a_program_is_asked_in_its_own_words_and_a_request_may_be_answered_by_another_node(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
         for process, node in enumerate(cluster.nodes):
@@ -198,6 +200,7 @@ for line in sys.stdin:
 )
 
 
+@pytest.mark.realtime
 def test_a_program_changes_its_members_if_the_user_names_these_hooks(tmp_path: Path) -> None:
     with running(MEMBERS, tmp_path, 3, hooks="members, add_member,remove_member") as cluster:
         admin = ClusterAdmin(cluster)
@@ -212,6 +215,7 @@ def test_a_program_changes_its_members_if_the_user_names_these_hooks(tmp_path: P
         Maelstrom(hooks="member")
 
 
+@pytest.mark.realtime
 def test_nodes_share_the_services_that_maelstrom_offers(tmp_path: Path) -> None:
     with running(PROXY, tmp_path) as cluster:
         one, other = (client_of(cluster, node, process) for process, node in enumerate(cluster.nodes))
@@ -219,6 +223,7 @@ def test_nodes_share_the_services_that_maelstrom_offers(tmp_path: Path) -> None:
         assert other.invoke(Invocation("read", "x")).result == 5
 
 
+@pytest.mark.realtime
 def test_the_workloads_are_asked_in_maelstroms_words_and_nothing_else_is(tmp_path: Path) -> None:
     with running(ALL, tmp_path) as cluster:
 
@@ -244,6 +249,8 @@ def test_the_workloads_are_asked_in_maelstroms_words_and_nothing_else_is(tmp_pat
 NODE = Path(__file__).resolve().parents[2] / "fakes" / "maelstrom_node.py"
 
 
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.parametrize(
     ("speaks", "asked", "words"),
     [
@@ -276,6 +283,7 @@ def test_a_program_that_speaks_another_workload_is_refused_before_it_can_be_accu
             cluster.wait_ready(30)
 
 
+@pytest.mark.realtime
 def test_messages_of_one_type_are_lost_while_others_pass(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
         client = client_of(cluster, cluster.nodes[1])
@@ -290,6 +298,7 @@ def test_messages_of_one_type_are_lost_while_others_pass(tmp_path: Path) -> None
         client.invoke(Invocation("write", "x", 3))
 
 
+@pytest.mark.realtime
 def test_an_error_is_definite_exactly_where_maelstroms_table_says_so(tmp_path: Path) -> None:
     with running(ERRORS, tmp_path, nodes=1) as cluster:
         client = client_of(cluster, cluster.nodes[0])
@@ -301,6 +310,7 @@ def test_an_error_is_definite_exactly_where_maelstroms_table_says_so(tmp_path: P
                 client.invoke(Invocation("write", "x", code))
 
 
+@pytest.mark.realtime
 def test_a_node_that_has_written_nothing_would_forget_everything(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
         admin = ClusterAdmin(cluster)
@@ -312,6 +322,7 @@ def test_a_node_that_has_written_nothing_would_forget_everything(tmp_path: Path)
         assert admin.forgets(["n0"]) == ""  # a node without power has no disk to look at
 
 
+@pytest.mark.realtime
 def test_a_killed_node_refuses_and_comes_back_as_a_new_program(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
         first, second = cluster.nodes
@@ -329,6 +340,8 @@ def test_a_killed_node_refuses_and_comes_back_as_a_new_program(tmp_path: Path) -
         assert client_of(cluster, second).invoke(Invocation("read", "x")).result is None  # it kept nothing
 
 
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("program", "words"),
@@ -360,6 +373,7 @@ def test_what_breaks_the_protocol_is_named_with_node_line_and_expectation_and_no
     assert not left_running(label)
 
 
+@pytest.mark.realtime
 @pytest.mark.slow
 def test_the_store_of_the_page_is_invalid_as_the_page_says(tmp_path: Path) -> None:
     page = (Path(__file__).resolve().parents[3] / "docs" / "maelstrom.md").read_text()
@@ -420,6 +434,7 @@ def plan_of(system: Maelstrom, *faults: str) -> RunPlan:
     return replace(plan, system=system)
 
 
+@pytest.mark.realtime
 def test_faults_aim_at_the_leader_that_the_messages_show_until_another_one_leads() -> None:
     system = Said(bin="cat")
     plan = plan_of(system, "partition", "isolate-leader")
@@ -431,6 +446,7 @@ def test_faults_aim_at_the_leader_that_the_messages_show_until_another_one_leads
     assert all(isinstance(step.until, BecomesLeader) and step.duration_s > system.election_s for step in steps)
 
 
+@pytest.mark.realtime
 def test_without_a_leader_in_the_messages_a_partition_hits_any_node_and_a_named_leader_is_refused() -> None:
     system = Said(bin="cat")
     system.routes, system.nodes = {"n0": ("", ("", 0))}, cast(Any, [SimpleNamespace(name="n0")])
@@ -442,6 +458,7 @@ def test_without_a_leader_in_the_messages_a_partition_hits_any_node_and_a_named_
         plan_for_ready_cluster(plan_of(system, "isolate-leader"))
 
 
+@pytest.mark.realtime
 def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_path: Path) -> None:
     system = Said(bin="cat")
     drawn = plan_for_ready_cluster(plan_of(system, "partition", "isolate-leader"))
@@ -462,6 +479,7 @@ def test_the_repeated_command_names_a_timeout_that_is_not_the_usual_one() -> Non
     assert "--timeout 2 " in run_config(**given | {"timeout_s": 2.0}).command()
 
 
+@pytest.mark.realtime
 def test_a_program_that_ends_at_an_unknown_request_gets_the_advice_to_name_its_workload(tmp_path: Path) -> None:
     ends = 'elif asked["type"] == "write":\n        raise KeyError("message")\n    elif me != leader:'
     program = FIRST.replace("elif me != leader:", ends)
@@ -470,13 +488,18 @@ def test_a_program_that_ends_at_an_unknown_request_gets_the_advice_to_name_its_w
         cluster.wait_ready(30)
 
 
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.slow
 @pytest.mark.parametrize(("reads", "code"), [("", 1), (" log", 0)])
 def test_a_leader_that_is_cut_off_and_answers_reads_is_found_by_default(reads: str, code: int, tmp_path: Path) -> None:
     raft = Path(__file__).parents[2] / "fakes" / "student_raft.py"
-    assert invoke(["run", "--bin", f"{sys.executable} {raft}{reads}", "--seed", "1", "--store", str(tmp_path)]) == code
+    words = ["run", "--bin", f"{sys.executable} {raft}{reads}", "--seed", "1"]
+    expect_exit(invoke([*words, "--store", str(tmp_path)]), code)
 
 
+@pytest.mark.long
+@pytest.mark.realtime
 @pytest.mark.slow
 @pytest.mark.parametrize(("syncs", "seed", "code"), [("", 1, 1), (" syncs", 1, 0), (" syncs", 2, 0), (" syncs", 3, 0)])
 def test_a_counter_that_reads_seq_kv_without_a_write_before_is_invalid(
@@ -484,4 +507,4 @@ def test_a_counter_that_reads_seq_kv_without_a_write_before_is_invalid(
 ) -> None:
     program = f"{sys.executable} {Path(__file__).parents[2] / 'fakes' / 'counter_on_seq_kv.py'}{syncs}"
     words = ["run", "--bin", program, "-w", "g-counter", "--time-limit", "5", "--seed", str(seed)]
-    assert invoke([*words, "--store", str(tmp_path)]) == code
+    expect_exit(invoke([*words, "--store", str(tmp_path)]), code)

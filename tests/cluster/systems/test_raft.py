@@ -11,6 +11,8 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.errors import CapsizeError
 
+pytestmark = pytest.mark.realtime
+
 
 def test_one_node_may_have_settings_of_its_own() -> None:
     system = ReferenceRaft(append_max="3", own_settings="n2:snapshot_every=5,pre_vote=off")

@@ -14,8 +14,8 @@ from capsize.cli import invoke
 from capsize.errors import HistoryError
 from capsize.history.formats import read_history
 
+from .table.test_reader import VALID as TABLE
 from .test_formats import BENCH, BENCH_KV, EDN, ETCD, INDEPENDENT, KV
-from .test_operations import VALID as TABLE
 
 HEADER = '{"capsize":"history","version":1}\n'
 JSONL = HEADER + "".join(

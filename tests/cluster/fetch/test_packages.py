@@ -102,6 +102,7 @@ def test_packages_of_debian_and_of_ubuntu_are_unpacked(tmp_path: Path, own_cache
         packages.from_place(str(archive), "bin/server")
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.download
 @pytest.mark.program("apt-cache")

@@ -23,8 +23,7 @@ from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, Outcome, Value
 from capsize.history.verdict import Anomaly
 from capsize.workloads import WORKLOADS
-
-from .random_containers import MODELS_OF, possible, random_history, well_formed
+from tests.checker.random_containers import MODELS_OF, possible, random_history, well_formed
 
 ALO = {"delivery": "at-least-once"}
 

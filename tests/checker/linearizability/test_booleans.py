@@ -21,8 +21,7 @@ from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-
-from .scripts import history
+from tests.checker.scripts import history
 
 BUDGET = Budget(steps=100_000)
 VALUES: list[Value] = [0, 1, True, False, 1.0, None, (1,), (True,)]

@@ -36,6 +36,7 @@ def proxy(tmp_path: Path, own_cache: Path, monkeypatch: pytest.MonkeyPatch) -> P
     return versions
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.program("go")
 def test_a_module_with_replace_lines_is_built_once_and_a_version_that_nobody_has_is_refused(proxy: Path) -> None:
@@ -49,6 +50,7 @@ def test_a_module_with_replace_lines_is_built_once_and_a_version_that_nobody_has
         from_go(MODULE, "1.2.4", "server")
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.program("go")
 def test_a_program_is_built_for_the_nodes_processor(proxy: Path) -> None:

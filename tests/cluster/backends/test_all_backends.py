@@ -18,6 +18,9 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
+pytestmark = pytest.mark.realtime
+LONG = pytest.mark.long
+
 STATIC = (
     b"\x7fELF\x02\x01\x01" + bytes(9)
     + struct.pack("<HHIQQQIHHHHHH", 2, 62, 1, 0, 64, 0, 0, 64, 56, 1, 0, 0, 0) + struct.pack("<I", 1) + bytes(52)
@@ -166,12 +169,18 @@ def test_what_is_sent_over_a_severed_link_never_arrives(cluster: Cluster) -> Non
     ("shape", "shows"),
     [
         (LinkQuality(delay_ms=40.0), lambda met: met.lost <= 1 and min(met.delays_ms) >= 39.5),
-        (LinkQuality(delay_ms=30.0, jitter_ms=20.0), lambda met: max(met.delays_ms) - min(met.delays_ms) > 5.0),
-        (LinkQuality(loss=0.5), lambda met: 10 <= met.lost <= 40),
-        (LinkQuality(delay_ms=20.0, reorder=0.3), lambda met: met.overtaken > 5 and met.lost == 0),
-        (LinkQuality(corrupt=0.5), lambda met: met.lost + met.damaged > 3),
-        (LinkQuality(duplicate=0.5), lambda met: met.doubled > 5 and met.lost == 0),
-        (LinkQuality(rate_kbit=80.0), lambda met: met.lost == 0 and max(met.delays_ms) > 50.0),
+        pytest.param(
+            LinkQuality(delay_ms=30.0, jitter_ms=20.0),
+            lambda met: max(met.delays_ms) - min(met.delays_ms) > 5.0,
+            marks=LONG,
+        ),
+        pytest.param(LinkQuality(loss=0.5), lambda met: 10 <= met.lost <= 40, marks=LONG),
+        pytest.param(
+            LinkQuality(delay_ms=20.0, reorder=0.3), lambda met: met.overtaken > 5 and met.lost == 0, marks=LONG
+        ),
+        pytest.param(LinkQuality(corrupt=0.5), lambda met: met.lost + met.damaged > 3, marks=LONG),
+        pytest.param(LinkQuality(duplicate=0.5), lambda met: met.doubled > 5 and met.lost == 0, marks=LONG),
+        pytest.param(LinkQuality(rate_kbit=80.0), lambda met: met.lost == 0 and max(met.delays_ms) > 50.0, marks=LONG),
     ],
     ids=["delay", "jitter", "loss", "reorder", "corrupt", "duplicate", "rate"],
 )

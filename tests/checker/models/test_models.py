@@ -14,8 +14,7 @@ from capsize.checker.models import MODELS, CasRegister, Inconsistent, Model, inf
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-
-from .scripts import history
+from tests.checker.scripts import history
 
 
 def op(f: str, value: Value = None, result: Value = None, *, process: int = 0, pending: bool = False) -> Operation:

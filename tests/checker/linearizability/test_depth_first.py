@@ -19,9 +19,8 @@ from capsize.checker.linearizability.states import follow
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
-
-from .random_histories import draw, mutate
-from .scripts import history
+from tests.checker.random_histories import draw, mutate
+from tests.checker.scripts import history
 
 ONE_KEY = np.ones(1, dtype=bool)
 
@@ -125,6 +124,7 @@ def test_the_compiled_form_agrees_with_the_oracle() -> None:
     assert undecided < 5
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("helper", "broken"),

@@ -28,6 +28,8 @@ from capsize.nemesis.faults.process import Kill, PauseProcess
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step
 
+pytestmark = pytest.mark.realtime
+
 Line = Mapping[str, Any]
 ALL_AT_ONCE = [
     Shaping("leader", "in", delay_ms=40.0),

@@ -13,8 +13,7 @@ from capsize.checker.models import MODELS, MultiRegister, Register
 from capsize.checker.online import PrefixChecker
 from capsize.history.operation import Operation
 from capsize.workloads import WORKLOADS
-
-from .random_containers import MODELS_OF, possible, random_history, well_formed
+from tests.checker.random_containers import MODELS_OF, possible, random_history, well_formed
 
 Event = dict[str, Any]
 

@@ -14,7 +14,7 @@ from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "models.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "models.md"
 
 
 def asked(process: int, f: str, value: Any, call: int, ret: int, result: Any = None) -> Operation:

@@ -51,6 +51,7 @@ def run_loops(folder: Path, *words: str, size: int = LONG, **more: str) -> subpr
     return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=300, check=False)
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_a_loop_is_compiled_where_no_folder_can_hold_a_cache(tmp_path: Path) -> None:
     (tmp_path / "__pycache__").write_text("a file, so that nothing can be written below it, not even by root")
@@ -60,6 +61,7 @@ def test_a_loop_is_compiled_where_no_folder_can_hold_a_cache(tmp_path: Path) -> 
     assert done.stdout == "4 12 True True\n", done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_a_loop_is_compiled_where_the_disk_of_the_cache_is_full(tmp_path: Path) -> None:
     done = run_loops(tmp_path, "full")
@@ -83,6 +85,7 @@ def test_plain_python_does_the_work_where_numba_is_switched_off(tmp_path: Path) 
     assert done.stdout == "4 12 False False\n", done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_plain_python_judges_first_and_the_loops_are_compiled_after_the_verdict(tmp_path: Path) -> None:
     first = run_loops(tmp_path, size=SHORT)
@@ -96,6 +99,7 @@ def test_plain_python_judges_first_and_the_loops_are_compiled_after_the_verdict(
     assert second.stdout == "4 12 True False\n", second.stderr
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.skipif(os.uname().machine != "x86_64", reason="other processors need llvmlite to load code")
 def test_stored_code_that_needs_no_linking_runs_without_llvmlite(tmp_path: Path) -> None:
@@ -116,6 +120,7 @@ def test_stored_machine_code_of_another_source_is_not_used(tmp_path: Path) -> No
     assert done.stdout == "4 18 True True\n", done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_machine_code_that_a_power_loss_damaged_is_compiled_anew(tmp_path: Path) -> None:
     run_loops(tmp_path)

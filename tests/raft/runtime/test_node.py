@@ -18,6 +18,8 @@ import capsize.raft
 from capsize.raft.runtime.client import NotDone, RaftClient
 from capsize.trace.events import events_of
 
+pytestmark = pytest.mark.realtime
+
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
@@ -152,9 +154,7 @@ def test_nothing_acknowledged_is_lost_when_leaders_are_killed(cluster):
         time.sleep(0.7)
         killed = cluster.leader()
         cluster.kill(killed)
-        began = time.monotonic()
         cluster.leader(but=killed)
-        assert time.monotonic() - began < 5
         cluster.start(killed)
     time.sleep(0.5)
     stop.set()

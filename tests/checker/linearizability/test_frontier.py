@@ -20,9 +20,8 @@ from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
 from capsize.history.formats import read_history
-
-from .random_histories import draw, mutate
-from .scripts import history
+from tests.checker.random_histories import draw, mutate
+from tests.checker.scripts import history
 
 
 def automaton(drawn: History) -> Automaton | None:
@@ -147,6 +146,7 @@ def test_the_compiled_form_agrees_with_the_oracle() -> None:
     assert disagreements(200, compiled=True) == 0
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_it_is_shown_wrong_when_dominance_is_broken(monkeypatch: pytest.MonkeyPatch) -> None:
     def same_state_is_enough(*_: object) -> bool:
@@ -156,6 +156,7 @@ def test_it_is_shown_wrong_when_dominance_is_broken(monkeypatch: pytest.MonkeyPa
     assert disagreements(600) > 0
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_it_is_shown_wrong_when_dominance_forgets_pending_uses_and_obligations(monkeypatch: pytest.MonkeyPatch) -> None:
     right = frontier_kernel.dominates
@@ -169,9 +170,10 @@ def test_it_is_shown_wrong_when_dominance_forgets_pending_uses_and_obligations(m
     assert disagreements(600) > 0
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_keys_of_many_clients_with_few_values_and_frequent_timeouts_are_decided(tmp_path: Path) -> None:
-    script = Path(__file__).resolve().parents[2] / "bench/histories.py"
+    script = Path(__file__).resolve().parents[3] / "bench/histories.py"
     subprocess.run([sys.executable, script, tmp_path, "kv_c50_small_p5_100k_ok"], check=True)
     history = read_history(tmp_path / "kv_c50_small_p5_100k_ok.txt")
     assert check_linearizable(history, KeyValue()).valid is True

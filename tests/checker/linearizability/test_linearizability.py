@@ -16,8 +16,7 @@ from capsize.checker.online import PrefixChecker
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value, freeze
 from capsize.history.verdict import Axis
-
-from .scripts import history
+from tests.checker.scripts import history
 
 
 def test_keys_are_judged_apart_and_the_illegal_one_is_named() -> None:

@@ -77,6 +77,7 @@ def test_an_image_without_the_program_and_one_that_may_not_be_pulled_are_refused
         Nats(version="docker://127.0.0.1:1/absent:1").prepare()
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.download
 def test_debian_packages_are_for_the_nodes_processor_not_this_machines() -> None:

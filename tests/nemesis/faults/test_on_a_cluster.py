@@ -28,7 +28,7 @@ from capsize.nemesis.schedule import parse
 from capsize.run.observe import StatusPoller
 from capsize.trace.events import events_of
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 Lines = list[tuple[str, Mapping[str, Any]]]
 
 
@@ -155,7 +155,7 @@ def pids(cluster: Cluster) -> dict[str, int | None]:
 ONE_LINE = '{"duration_s": 1, "when": {"failpoint": "after_append", "node": "leader"}, "fault": {"fault": "kill"}}'
 
 
-@pytest.mark.parametrize("place", ["local", pytest.param("docker", marks=pytest.mark.docker)])
+@pytest.mark.parametrize("place", ["local", pytest.param("docker", marks=[pytest.mark.docker, pytest.mark.long])])
 def test_the_leader_crashes_right_after_appending_before_any_follower_responds(
     place: str, request: pytest.FixtureRequest
 ) -> None:
@@ -196,6 +196,7 @@ def test_the_leader_crashes_right_after_appending_before_any_follower_responds(
     assert judged(cluster) == []
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_stopped_process_ends_by_itself_and_is_started_again(docker: Cluster) -> None:
     lines = play(docker, step("stop", target="leader"))
@@ -204,6 +205,7 @@ def test_a_stopped_process_ends_by_itself_and_is_started_again(docker: Cluster) 
     assert line(lines, "probe")["detail"]["ended_by"][name].startswith("SIGTERM, after")
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_process_that_does_not_end_is_killed_and_that_is_told(docker: Cluster) -> None:
     lines = play(
@@ -217,6 +219,7 @@ def test_a_process_that_does_not_end_is_killed_and_that_is_told(docker: Cluster)
     assert len(pids(docker)) == 5
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_crash_loop_kills_the_same_node_again_and_again(docker: Cluster) -> None:
     lines = play(docker, step("crash-loop", target="follower", duration_s=2.0, every_s=0.3))
@@ -225,6 +228,7 @@ def test_a_crash_loop_kills_the_same_node_again_and_again(docker: Cluster) -> No
     assert kills >= 3
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_nodes_that_were_killed_at_once_come_back_in_the_order_asked_for(docker: Cluster) -> None:
     lines = play(docker, step("kill-in-order", target="all", order=["n3", "n1", "n5", "n2", "n4"], gap_s=0.2))
@@ -237,6 +241,7 @@ def test_nodes_that_were_killed_at_once_come_back_in_the_order_asked_for(docker:
     assert sorted(started_at, key=lambda name: started_at[name]) == ["n3", "n1", "n5", "n2", "n4"]
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_rolling_restart_makes_every_process_a_new_one(docker: Cluster) -> None:
     before = pids(docker)
@@ -247,6 +252,7 @@ def test_a_rolling_restart_makes_every_process_a_new_one(docker: Cluster) -> Non
     assert all(after[name] != before[name] for name in before)
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_removed_member_is_named_by_nobody_and_taken_back(docker: Cluster) -> None:
     lines = play(docker, step("remove-member", target="leader"))
@@ -319,6 +325,7 @@ def judged(cluster: Cluster) -> list[str]:
     return [reason for anomaly in verdict.anomalies for reason in anomaly.because]
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_triggers_chain_one_fault_behind_another_s_heal_and_behind_an_election(docker: Cluster) -> None:
     lines = play(
@@ -346,6 +353,7 @@ def test_triggers_chain_one_fault_behind_another_s_heal_and_behind_an_election(d
     assert all(value["landed"] for _, value in lines if value["phase"] in ("probe", "heal-probe"))
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_power_is_lost_while_the_leader_stands_at_the_failpoint(docker: Cluster) -> None:
     lines = play(
@@ -356,6 +364,7 @@ def test_power_is_lost_while_the_leader_stands_at_the_failpoint(docker: Cluster)
     assert "failpoint after_append: stop" in line(lines, "probe")["detail"]["failpoint"]["said"]
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_failpoint_that_nobody_reaches_is_disarmed_and_the_fault_skipped(docker: Cluster) -> None:
     before = pids(docker)
@@ -369,6 +378,7 @@ def test_a_failpoint_that_nobody_reaches_is_disarmed_and_the_fault_skipped(docke
     assert pids(docker) == before
 
 
+@pytest.mark.long
 @pytest.mark.docker
 def test_a_container_that_is_removed_by_hand_during_a_partition_is_told_and_the_others_are_healed(
     tmp_path: Any,

@@ -9,8 +9,7 @@ import pytest
 
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import load_history, write_jsonl
-
-from .random_histories import DRAW, draw, mutate
+from tests.checker.random_histories import DRAW, draw, mutate
 
 
 @pytest.mark.parametrize("name", DRAW)

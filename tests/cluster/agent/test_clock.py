@@ -82,8 +82,10 @@ def test_time_that_timers_follow_never_goes_back(tmp_path: Path) -> None:
     clock.before_start()
     clock.set(0.0, 2.0)
     clock.started -= 10.0
+    began = clock.started
     clock.heal()
-    assert 10.0 <= clock.offset_at(time.monotonic()) < 11.0
+    now = time.monotonic()
+    assert 10.0 <= clock.offset_at(now) <= now - began  # it keeps what it gained, and no more
     assert clock.rate == 1.0
 
 

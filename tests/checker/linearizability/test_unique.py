@@ -17,9 +17,8 @@ from capsize.checker.linearizability.unique import UniqueAnswer, check_unique
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import CasRegister, KeyValue
 from capsize.history.columns import History
-
-from .random_histories import draw, mutate
-from .scripts import history
+from tests.checker.random_histories import draw, mutate
+from tests.checker.scripts import history
 
 
 def judged(text: str, *, compiled: bool = False) -> UniqueAnswer:
@@ -164,6 +163,7 @@ def test_the_compiled_form_agrees_with_the_oracle() -> None:
     assert disagreements(200, compiled=True) == 0
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("helper", "broken"),

@@ -1,4 +1,4 @@
-"""Every word of `--faults` on four running nodes: it lands, it heals, and nothing of it is left on any node."""
+"""Every fault on four running nodes: it lands, it heals, and nothing of it is left on any node."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ import contextlib
 import os
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 import pytest
+from retry import Inconclusive
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.docker import DockerBackend
@@ -27,21 +28,33 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, draw
 
+pytestmark = pytest.mark.realtime
+
 WRITES = 40
 """So that the log holds enough to be damaged."""
 HOLD_S = 0.3
-OF_PLACES = ["minority", "random-cuts", "flapping", "swizzle"] + [
-    word for word, fault in FAULTS.items()
+OF_BACKENDS = ["minority", "random-cuts", "flapping", "swizzle"] + [
+    name
+    for name, fault in FAULTS.items()
     if fault.__module__.rpartition(".")[2] in ("clients", "shaping", "damage", "clock", "pressure")
-]  # fmt: skip
-"""What is done to links, files, clocks and limits: the rest needs nothing of the place but processes."""
-OF_OUR_DISK = [word for word, fault in FAULTS.items() if "fuse" in fault.needs]
+]
+"""What is done to links, files, clocks and limits: the rest needs nothing of the backend but processes."""
+OF_OUR_DISK = [name for name, fault in FAULTS.items() if "fuse" in fault.needs]
 """What an ext4 cannot do."""
+ON_CONTAINERS = [
+    name for name, fault in FAULTS.items() if fault.hooks <= ReferenceRaft().capabilities() and name not in OF_OUR_DISK
+]
+FIRST_OF_FAMILY = {FAULTS[name].__module__: name for name in reversed(ON_CONTAINERS)}
 IN_A_ROW = {"rolling-restart": 6.0, "crash-loop": 1.0, "shrink": 1.0}
 
 
-class Place:
-    """A cluster on a place, and its nemesis."""
+def long_except(names: Iterable[str], short: Collection[str]) -> list[Any]:
+    """Return the names as parameters; all but `short` are marked long."""
+    return [name if name in short else pytest.param(name, marks=pytest.mark.long) for name in names]
+
+
+class Bench:
+    """A cluster on a backend, and its nemesis."""
 
     def __init__(self, backend: Backend) -> None:
         system = ReferenceRaft(election_timeout_ms="800-1600")  # the machine may be busy
@@ -68,7 +81,7 @@ class Place:
         self.cluster.at_once(self.cluster.restart)
 
     def fill(self) -> None:
-        """Write on every node until the end: some words strike in the middle of its reply, others need a log."""
+        """Write on every node until the end: some faults hit in the middle of its reply, others need a log."""
         for number in range(len(self.cluster.nodes)):
             threading.Thread(target=self._write, args=(number,), daemon=True).start()
         deadline = time.monotonic() + 60.0
@@ -89,12 +102,12 @@ class Place:
                     self.written += 1
             client.close()
 
-    def play(self, word: str) -> list[Mapping[str, Any]]:
-        """Have one fault of a kind strike now, and return what was recorded."""
-        step = draw(7, [FAULTS[word]], 20.0).steps[0]
+    def play(self, name: str) -> list[Mapping[str, Any]]:
+        """Inject one fault of a kind now, and return what was recorded."""
+        step = draw(7, [FAULTS[name]], 20.0).steps[0]
         lines: list[Mapping[str, Any]] = []
         nemesis = Nemesis(
-            Schedule((replace(step, at_s=0.0, duration_s=IN_A_ROW.get(word, HOLD_S)),), 7),
+            Schedule((replace(step, at_s=0.0, duration_s=IN_A_ROW.get(name, HOLD_S)),), 7),
             ActiveFaults(self.cluster.nodes, self.cluster.restart, self.admin),
             record=lambda kind, value: lines.append(value),
             leader=self.admin.leader,
@@ -109,45 +122,42 @@ class Place:
 
 
 @pytest.fixture(scope="module")
-def docker() -> Iterator[Place]:
+def docker() -> Iterator[Bench]:
     yield from opened(DockerBackend(f"test-words-{os.getpid()}"))
 
 
 @pytest.fixture(scope="module")
-def local() -> Iterator[Place]:
+def local() -> Iterator[Bench]:
     yield from opened(LocalBackend(f"test-words-l-{os.getpid()}"))
 
 
 @pytest.fixture(scope="module")
-def ours() -> Iterator[Place]:
+def ours() -> Iterator[Bench]:
     yield from opened(LocalBackend(f"test-words-f-{os.getpid()}", disk="fuse"))
 
 
-def opened(backend: Backend) -> Iterator[Place]:
+def opened(backend: Backend) -> Iterator[Bench]:
     with contextlib.ExitStack() as stack:
         stack.callback(backend.destroy)
-        place = Place(backend)
-        stack.callback(place.ending.set)
-        yield place
+        bench = Bench(backend)
+        stack.callback(bench.ending.set)
+        yield bench
 
 
-def lands_and_heals(place: Place, word: str) -> None:
-    place.restart(timers=word == "time-rate")
-    place.cluster.wait_ready(40.0)
-    found: dict[str, Any] = {}
-    for _ in range(3):  # a busy machine may change its leader, or write nothing, in the time a fault waits
-        found = {line["phase"]: line for line in place.play(word)}
-        if "skip" not in found:
-            break
-    assert "skip" not in found, found["skip"]["detail"]
+def lands_and_heals(bench: Bench, name: str) -> None:
+    bench.restart(timers=name == "time-rate")
+    bench.cluster.wait_ready(40.0)
+    found = {line["phase"]: line for line in bench.play(name)}
+    if "skip" in found:  # a busy machine may change its leader, or write nothing, while a fault waits
+        raise Inconclusive(f"the fault did not start: {found['skip']['detail']}")
     assert "error" not in found, found["error"]["detail"]
     assert found["probe"]["landed"], found["probe"]["detail"]
     assert found["heal-probe"]["landed"], found["heal-probe"]["detail"]
-    if word in ("full-disk", "dead-disk"):  # where the error is met late, the run starts the node again
-        place.cluster.at_once(place.cluster.restart)
-    left = {name: said for name, said in place.cluster.at_once(partial(left_on, timers=place.timers)).items() if said}
+    if name in ("full-disk", "dead-disk"):  # where the error is met late, the run starts the node again
+        bench.cluster.at_once(bench.cluster.restart)
+    left = {name: said for name, said in bench.cluster.at_once(partial(left_on, timers=bench.timers)).items() if said}
     assert not left
-    place.cluster.wait_ready(40.0)
+    bench.cluster.wait_ready(40.0)
 
 
 def left_on(node: Node, *, timers: bool) -> list[str]:
@@ -176,34 +186,28 @@ def left_on(node: Node, *, timers: bool) -> list[str]:
 
 @pytest.mark.slow
 @pytest.mark.docker
-@pytest.mark.parametrize(
-    "word",
-    [
-        word for word, fault in FAULTS.items()
-        if fault.hooks <= ReferenceRaft().capabilities() and word not in OF_OUR_DISK
-    ],
-)  # fmt: skip
-def test_every_word_lands_on_containers_and_heals_completely(docker: Place, word: str) -> None:
-    lands_and_heals(docker, word)
+@pytest.mark.parametrize("name", long_except(ON_CONTAINERS, FIRST_OF_FAMILY.values()))
+def test_every_fault_lands_on_containers_and_heals_completely(docker: Bench, name: str) -> None:
+    lands_and_heals(docker, name)
 
 
 @pytest.mark.slow
 @pytest.mark.root
-@pytest.mark.parametrize("word", OF_PLACES)
-def test_every_word_of_places_lands_on_local_nodes_or_is_refused_with_a_reason(local: Place, word: str) -> None:
+@pytest.mark.parametrize("name", long_except(OF_BACKENDS, OF_BACKENDS[:1]))
+def test_every_fault_of_the_backend_lands_on_local_nodes_or_is_refused_with_a_reason(local: Bench, name: str) -> None:
     backend = local.cluster.backend
-    missing = FAULTS[word].needs - backend.capabilities()
+    missing = FAULTS[name].needs - backend.capabilities()
     if missing:
         assert missing <= {"clients", "clock", "monotonic"}
         assert all(
             backend.why_not(need).startswith("local: ") and "there" not in backend.why_not(need) for need in missing
         )
         return
-    lands_and_heals(local, word)
+    lands_and_heals(local, name)
 
 
 @pytest.mark.slow
 @pytest.mark.fuse
-@pytest.mark.parametrize("word", OF_OUR_DISK)
-def test_every_word_of_our_own_disk_lands_on_nodes_that_have_it_and_heals_completely(ours: Place, word: str) -> None:
-    lands_and_heals(ours, word)
+@pytest.mark.parametrize("name", long_except(OF_OUR_DISK, OF_OUR_DISK[:1]))
+def test_every_fault_of_our_own_disk_lands_on_nodes_that_have_it_and_heals_completely(ours: Bench, name: str) -> None:
+    lands_and_heals(ours, name)

@@ -24,8 +24,7 @@ from capsize.checker.models import (
 )
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-
-from .scripts import history
+from tests.checker.scripts import history
 
 Engine = Callable[[History, Model[Any], Budget], Outcome]
 ENGINES = pytest.mark.parametrize("decide", [decide_general, decide_wgl])
