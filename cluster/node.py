@@ -293,7 +293,7 @@ class Node:
         return not self.hears(peer.name, peer.agent.probes.send)
 
     def hears(self, sender: str, send: Callable[[str, int, str], None], *, wait_s: float = 0.1) -> bool:
-        """Probe: return whether a token arrives that `sender` sends with `send(host, port, word)`."""
+        """Probe: return whether a token arrives that `sender` sends with `send(host, port, token)`."""
         token = f"{sender}-to-{self.name}-{secrets.token_hex(6)}"
         send(*self._probe_address(sender), token)
         self._wait_for_probe()

@@ -350,7 +350,7 @@ OPTIONAL = (
 
 
 def is_hook(adapter: System | type[System], name: str) -> bool:
-    """Return whether `adapter` uses the name of a hook for that hook.
+    """Return whether the attribute `name` of `adapter` is that hook, and not something else of the same name.
 
     Adapters that are older than release() may have an attribute, or a method without a node, of that name.
     """

@@ -99,7 +99,7 @@ def _receive(agent: Agent, source: str, size: int, into: IO[bytes]) -> None:
 
 
 def packed(folder: Path) -> bytes:
-    """Return the contents of a folder as a tar archive, with what this version of Python has compiled of it."""
+    """Return the contents of a folder as a tar archive, including the bytecode for this version of Python."""
     compiled = f".{sys.implementation.cache_tag}.pyc"
     files: list[tuple[Path, int, int]] = []
     for path in sorted(folder.rglob("*")):

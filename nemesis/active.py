@@ -29,7 +29,7 @@ def _nothing(active: ActiveFaults, node: Node) -> None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class State(StateRules):
-    """A state in which faults hold nodes. It stands in `STATES`, declared beside its faults."""
+    """A state in which faults hold nodes. The module of these faults adds it to `STATES`."""
 
     do: Callable[[ActiveFaults, Node], object] = _nothing
     """Puts a node into the state, unless the fault does so itself."""
@@ -119,7 +119,7 @@ class ActiveFaults(Holds):
             self._states[state_name] = state
 
     def hold(self, state: str, fault: int, names: Iterable[str], do: Callable[[Node], object] | None = None) -> Errors:
-        """Put these nodes into a state for `fault`; `do` replaces the usual way.
+        """Put these nodes into a state for `fault`; `do` replaces the state's own action.
 
         Raises Declined, and changes nothing, if another fault already holds what only one may hold.
         """

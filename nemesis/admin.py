@@ -99,7 +99,7 @@ class ClusterAdmin:
         return {name: status for name, status in self._cluster.statuses(timeout_s).items() if status is not None}
 
     def last_index(self) -> Mapping[str, int]:
-        """Return where the log of each node ends, at least: some systems report only what is committed or applied."""
+        """Return a lower bound of each last log index: some systems report only what is committed or applied."""
         ends = {
             name: [status.last_index, status.commit_index, status.applied_index]
             for name, status in self.statuses().items()

@@ -36,7 +36,7 @@ def generate_queues(
     interval_s: float,
     durations_s: tuple[float, float],
 ) -> list[Step]:
-    """Return more steps than the fastest system gets through between the two times of `span_s`.
+    """Return the queued steps for the interval `span_s`: more than even the fastest system can complete.
 
     `interval_s` lies between the earliest starts of two faults. Only the first step of each kind is required.
     """

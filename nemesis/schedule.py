@@ -78,7 +78,7 @@ def draw(seed: int, kinds: Kinds, time_limit_s: float, *, pattern: SchedulePatte
         steps = [rounds.placed(step) for step in steps]
     if pattern.quorum != "any":
         steps = [replace(step, quorum=pattern.quorum) for step in steps]
-    steps = [_severed(step, seed) for step in steps]
+    steps = [_sever_connections(step, seed) for step in steps]
     return Schedule(by_time(steps), seed)
 
 
@@ -87,7 +87,7 @@ def by_time(steps: Sequence[Step]) -> tuple[Step, ...]:
     return tuple(sorted(steps, key=lambda step: (step.at_s, step.queue or step.kind)))
 
 
-def _severed(step: Step, seed: int) -> Step:
+def _sever_connections(step: Step, seed: int) -> Step:
     """Let every second partition end connections, so that nodes miss what was sent meanwhile and need a snapshot.
 
     Not if it cuts one direction only: the other one would be useless without connections.

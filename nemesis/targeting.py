@@ -140,7 +140,7 @@ class Targeting:
         return plan
 
     def _restarts_with_state(self) -> bool:
-        """Return whether the fault restarts a node that must remember. A system in memory may replace a member."""
+        """Return whether the fault restarts a node that must keep its state, unlike a replaced member."""
         fault, active = self.step.fault, self.shared.active
         if "remove_member" in fault.hooks and active.asks and "restarts" in active.admin.system.unfair:
             return False

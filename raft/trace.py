@@ -94,7 +94,7 @@ def state_changes(before: State | None, state: State) -> dict[str, Any]:
         changed["base"] = list(state.base)
     if before is None or state.dur != before.dur:
         changed["dur"] = list(state.dur)
-    if before is None or state[8:] != before[8:]:
+    if before is None or state.voters != before.voters or state.learners != before.learners:
         changed["cfg"], changed["learners"] = list(state.voters), list(state.learners)
     return changed
 

@@ -48,7 +48,10 @@ class Registers(Workload):
         rng, written = stream(self.seed, "workload", "create", thread), set[Value]()
         for op in compare_with_others(self, thread, self._drafts):
             if self.creates and op.f in ("write", "cas"):
-                if rng.random() < (CREATE_FIRST if op.key not in written else CREATE if op.f == "cas" else 0):
+                chance = CREATE if op.f == "cas" else 0.0
+                if op.key not in written:
+                    chance = CREATE_FIRST
+                if rng.random() < chance:
                     op = Invocation("cas", op.key, (None, op.value[1] if isinstance(op.value, tuple) else op.value))
                 written.add(op.key)
             if op.f == "cas" and "cas" in self.lacks and isinstance(op.value, tuple):

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 @dataclass(frozen=True, slots=True)
 class FileTimes:
-    """The way back from a time of the history to the time in its file.
+    """Converts a time of the history back to the form that its file uses.
 
     zero_ns   the file's time at which the history's times begin, in nanoseconds; for dates, since 1970 in their zone
     unit_ns   the length of the file's unit, a power of ten

@@ -136,7 +136,7 @@ MAX_INPUT_BYTES = 64 << 20
 
 
 def read_given(path: Path, flag: str) -> str:
-    """Return the text of the file given with `flag`. Raises UsageError if it is unreadable, no text or too long."""
+    """Return the text of the file given with `flag`. Raises UsageError if it is unreadable, binary or too long."""
     try:
         with path.open("rb") as file:
             data = file.read(MAX_INPUT_BYTES + 1)

@@ -100,7 +100,7 @@ class RecordedFault:
 
     @property
     def start_ns(self) -> int:
-        """When the nemesis began to inject it, or gave it up. The line `inject` is written only when that is done."""
+        """When the nemesis began to inject it, or skipped it. The line `inject` is written only when that is done."""
         intent = self.last.get("intend")
         if intent is None or "armed" in intent.detail:  # at a failpoint it is injected later
             return (self.last.get("inject") or intent or self.lines[0]).time_ns
@@ -108,7 +108,7 @@ class RecordedFault:
 
     @property
     def skipped(self) -> str:
-        """Why the nemesis gave it up before it landed; "" if it did not."""
+        """Why the nemesis skipped it before it landed; "" if it did not."""
         return str(self.detail("skip").get("reason") or "no target") if "skip" in self.last and not self.landed else ""
 
     @property

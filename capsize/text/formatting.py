@@ -78,7 +78,9 @@ def answer_text(value: Any, longest: int = LONGEST) -> str:
 
 def word_text(value: Any, longest: int = LONGEST) -> str:
     """Return a key, a name or a setting as text: a string without quotes, "" for None, anything else as JSON."""
-    return "" if value is None else visible(value, longest) if isinstance(value, str) else value_text(value, longest)
+    if value is None:
+        return ""
+    return visible(value, longest) if isinstance(value, str) else value_text(value, longest)
 
 
 def seconds(time_ns: float | None) -> str:

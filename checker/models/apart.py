@@ -42,28 +42,28 @@ class Apart(Model[Box]):
         self.name, self.words, self.anonymous = model.name, model.words, model.anonymous
 
     def init(self) -> Box:
-        """Return the first state of the model inside."""
+        """Return the first state of the wrapped model."""
         return Box(self.model.init())
 
     def step(self, state: Box, op: Operation) -> Box | Inconsistent:
-        """Move the model inside."""
+        """Apply `op` in the wrapped model."""
         following = self.model.step(state.state, op)
         return following if isinstance(following, Inconsistent) else Box(following)
 
     def observes(self, op: Operation) -> bool:
-        """Ask the model inside."""
+        """Delegate to the wrapped model."""
         return self.model.observes(op)
 
     def partition(self, history: History) -> Iterable[tuple[Value, History]]:
-        """Split as the model inside does."""
+        """Split as the wrapped model does."""
         return self.model.partition(history)
 
     def describe(self, op: Operation) -> str:
-        """Ask the model inside."""
+        """Delegate to the wrapped model."""
         return self.model.describe(op)
 
     def describe_state(self, state: Box) -> str:
-        """Ask the model inside."""
+        """Delegate to the wrapped model."""
         return self.model.describe_state(state.state)
 
 

@@ -38,7 +38,7 @@ class Set(Container[frozenset[Hashable]]):
         return frozenset()
 
     def step(self, state: frozenset[Hashable], op: Operation) -> frozenset[Hashable] | Inconsistent:
-        """Move the set."""
+        """Apply one operation to the set."""
         element = typed(op.value)
         if op.f in ("add", "remove"):
             after = state | {element} if op.f == "add" else state - {element}
@@ -67,7 +67,7 @@ class Set(Container[frozenset[Hashable]]):
         return Inconsistent(f"read {' and '.join(differences)}")
 
     def observes(self, op: Operation) -> bool:
-        """read and contains do."""
+        """Return True for read and contains."""
         return op.f in ("read", "contains")
 
     def describe_state(self, state: frozenset[Hashable]) -> str:
@@ -116,7 +116,7 @@ class Counter(Model[int]):
             refuse_others(history, f, (int,), "a whole number", asked=True)
 
     def step(self, state: int, op: Operation) -> int | Inconsistent:
-        """Count."""
+        """Apply one operation to the counter."""
         if op.f == "read":
             if answered(op) and not same(op.result, state) and not (op.result is None and state == 0):
                 return Inconsistent(f"read {plain(op.result)} but the counter was {state}")
@@ -130,7 +130,7 @@ class Counter(Model[int]):
         return after
 
     def observes(self, op: Operation) -> bool:
-        """read does."""
+        """Return True for a read."""
         return op.f == "read"
 
 
@@ -146,7 +146,7 @@ class Queue(Container[tuple[Value, ...]]):
         return ()
 
     def step(self, state: tuple[Value, ...], op: Operation) -> tuple[Value, ...] | Inconsistent:
-        """Move the queue."""
+        """Apply one operation to the queue."""
         if op.f == "enqueue":
             return (*state, op.value)
         if op.f == "read":
@@ -161,7 +161,7 @@ class Queue(Container[tuple[Value, ...]]):
         return state[1:]
 
     def observes(self, op: Operation) -> bool:
-        """read does."""
+        """Return True for a read."""
         return op.f == "read"
 
     def describe_state(self, state: tuple[Value, ...]) -> str:
@@ -187,7 +187,7 @@ class AtLeastOnceQueue(Container[Deliveries]):
         return (frozenset(), frozenset(), 0)
 
     def step(self, state: Deliveries, op: Operation) -> Deliveries | Inconsistent:
-        """Move the queue."""
+        """Apply one operation to the queue."""
         put, waiting, unknown = state
         if op.f == "enqueue":
             return (put | {typed(op.value)}, waiting | {typed(op.value)}, unknown)
@@ -248,7 +248,7 @@ class AppendOnlyList(Container[tuple[Value, ...]]):
         return state
 
     def observes(self, op: Operation) -> bool:
-        """read and get do."""
+        """Return True for read and get."""
         return op.f in ("read", "get")
 
     def describe_state(self, state: tuple[Value, ...]) -> str:

@@ -40,7 +40,7 @@ class Mutex(Model[bool]):
         return state if op.f == "read" else Inconsistent(f"a mutex has no operation {op.f!r}")
 
     def observes(self, op: Operation) -> bool:
-        """read does."""
+        """Return True for a read."""
         return op.f == "read"
 
     def describe_state(self, state: bool) -> str:

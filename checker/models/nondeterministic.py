@@ -60,7 +60,7 @@ class PowerSet(Model[frozenset[S]]):
         )
 
     def partition(self, history: History) -> Iterable[tuple[Value, History]]:
-        """Split as the model inside does."""
+        """Split as the wrapped model does."""
         return self.model.partition(history)
 
     def describe_state(self, state: frozenset[S]) -> str:

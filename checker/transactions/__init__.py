@@ -66,7 +66,7 @@ def check_transactions(history: History, level: Level | None = None) -> Verdict:
         if table.revision is not None and Isolation(replace(table, revision=None)).holds[level] is not False:
             finding = Finding(False, (*finding.because, "only the revisions that the system reported refute it"))
     elif not (~table.writes & (table.seen != UNKNOWN)).any():
-        finding = Finding("unknown", ("no read was answered, so isolation cannot be judged",))
+        finding = Finding("unknown", ("no read was answered, so isolation cannot be checked",))
     elif decided.holds[level] is None:
         finding = Finding("unknown", (f"{level} is open: {_why_open(decided, level)}",))
     else:

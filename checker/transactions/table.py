@@ -301,7 +301,10 @@ class _Reader:
                 contradicting[position] = self._writes_of(code, value)
                 common = min(common, agreed)
         for position, writes in contradicting.items():
-            seen[position] = FOREIGN if FOREIGN in writes else writes[-1] if writes else INITIAL
+            if FOREIGN in writes:
+                seen[position] = FOREIGN
+            else:
+                seen[position] = writes[-1] if writes else INITIAL
         if common < len(chain):  # beyond it the order is not known
             length[[position for position in reads if length[position] > common]] = -1
         if len(contradicting) > 1 or len({*chain}) < len(chain):

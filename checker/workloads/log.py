@@ -78,7 +78,10 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
             yield Anomaly("out-of-order", (f"{op.node} was read from offset {start}, but showed {shown[:20]}.",), (op,))
             continue
         whole = op.f == "read" and op.meta.get("final")
-        until = in_order[-1] if whole and in_order else shown[-1] if shown else start - 1
+        if whole and in_order:
+            until = in_order[-1]
+        else:
+            until = shown[-1] if shown else start - 1
         lacks = sorted({offset for offset in in_order if start <= offset <= until} - set(shown))
         if lacks:
             message, first = known[lacks[0]]

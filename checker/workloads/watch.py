@@ -118,7 +118,10 @@ class _Log:
 
     def _never_written(self, key: Value, value: Value, shown: str, op: Operation) -> Anomaly | None:
         """Return the anomaly if no write can have made the change that `op` showed; `shown` is its first sentence."""
-        asked = self.deleters[key] if value is None else [self.writers[value]] if value in self.writers else []
+        if value is None:
+            asked = self.deleters[key]
+        else:
+            asked = [self.writers[value]] if value in self.writers else []
         asked = [write for write in asked if key in changes_of(write)]
         if not asked:
             return Anomaly("garbage-read", (shown, "No client ever tried to write that."), (op,))

@@ -230,8 +230,10 @@ def _options(host: Any) -> dict[str, Any]:
 def _resolver(host: Any) -> str:
     """Return the resolv.conf that follows from a container's options; "" if it has none."""
     lines = [f"nameserver {address}" for address in host.get("Dns") or ()]
-    lines += [f"search {' '.join(host['DnsSearch'])}"] if lines and host.get("DnsSearch") else []
-    lines += [f"options {' '.join(host['DnsOptions'])}"] if lines and host.get("DnsOptions") else []
+    if lines and host.get("DnsSearch"):
+        lines.append(f"search {' '.join(host['DnsSearch'])}")
+    if lines and host.get("DnsOptions"):
+        lines.append(f"options {' '.join(host['DnsOptions'])}")
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -137,7 +137,10 @@ class User:
         if entry is None and name and not name.isdigit():
             sys.exit(f"the image has no user {name!r} in /etc/passwd")
         self.uid = int(entry[2]) if entry else int(name or 0)
-        self.gid = number(groups, group) if group else int(entry[3]) if entry else 0
+        if group:
+            self.gid = number(groups, group)
+        else:
+            self.gid = int(entry[3]) if entry else 0
         self.home = (entry[5] if entry and len(entry) > 5 else "") or "/"
         memberships = [int(line[2]) for line in groups if entry and not group and entry[0] in line[3].split(",")]
         self.groups = sorted({self.gid, *memberships, *(number(groups, word) for word in more_groups)})

@@ -85,7 +85,11 @@ class MessageTrace:
             role = "F" if new else self._role
         if (term, role) == (self._term, self._role) or (self._term is not None and term < self._term):
             return
-        vote = f',"vote":"{self.node}"' if role == "C" else ',"vote":null' if new and role == "F" else ""
+        vote = ""
+        if role == "C":
+            vote = f',"vote":"{self.node}"'
+        elif new and role == "F":
+            vote = ',"vote":null'
         word = {"L": "become_leader", "C": "become_candidate"}.get(role, "term_changed" if new else "become_follower")
         self._event(word, f',"st":{{"term":{term},"role":"{role}"{vote}}}')
         self._term, self._role = term, role

@@ -166,8 +166,12 @@ def transact(data: dict[str, Any], operations: list[list[Any]]) -> list[list[Any
     for f, key, value in operations:
         name = json.dumps(key)
         old = changed.get(name, data.get(name))
-        if f != "r":
-            changed[name] = value if f == "w" else (old or 0) + value if f == "add" else [*(old or []), value]
+        if f == "w":
+            changed[name] = value
+        elif f == "add":
+            changed[name] = (old or 0) + value
+        elif f != "r":
+            changed[name] = [*(old or []), value]
         done.append([f, key, old if f == "r" else value])
     data.update(changed)
     return done

@@ -50,7 +50,7 @@ FAULTS: Mapping[str, type[Fault]] = Fault.known
 
 
 def choose(given: Iterable[str], *, flag: str = "--faults") -> tuple[type[Fault], ...]:
-    """Return the faults called `given`; see `fault_names`.
+    """Return the faults with the `given` names; see `fault_names`.
 
     Raises UsageError with the nearest known name, AdapterError for a module that cannot be imported.
     """
@@ -58,7 +58,7 @@ def choose(given: Iterable[str], *, flag: str = "--faults") -> tuple[type[Fault]
 
 
 def fault_names(given: Iterable[str], *, flag: str = "--faults") -> tuple[str, ...]:
-    """Return the full names of the faults `given`, each once, in the given order; "none" alone means no faults.
+    """Return the full names of the `given` faults, each once, in their order; "none" alone means no faults.
 
     >>> fault_names(["pause", " kill ", "kill", ""]), fault_names(["none"])
     (('pause-process', 'kill'), ())
@@ -113,7 +113,8 @@ def validate(fault: type[Fault]) -> list[str]:
     problems = [f"{name}{signature(getattr(fault, name))} is missing".replace("'", "") for name in missing]
     for name in vars(fault):
         near = get_close_matches(name, missing, n=1, cutoff=0.8)
-        problems += [f"{name} is never called; did you mean {near[0]}?"] if near else []
+        if near:
+            problems.append(f"{name} is never called; did you mean {near[0]}?")
     known = {"needs": CAPABILITIES, "hooks": OPTIONAL, "does": get_args(Harm), "hits": SYMBOLS}
     for name, accepted in known.items():
         given: Any = getattr(fault, name)

@@ -67,7 +67,7 @@ class ClockFault(StateFault):
 
     @abstractmethod
     def set(self, node: Node, index: int, count: int) -> None:
-        """Set the clock of the target at index `index` of `count`."""
+        """Set the clock of the target number `index` of `count`."""
 
     @abstractmethod
     def shows(self, seen: ClockReading, index: int, count: int) -> bool:

@@ -47,7 +47,7 @@ STATES["memory"] = State(
 
 @dataclass(frozen=True)
 class Pressure(StateFault):
-    """Base of both: one fault at a time may limit a resource of a node."""
+    """Base of CPU and memory faults: one fault at a time may limit a resource of a node."""
 
     slack: ClassVar[float] = 0.0
     """By how much the kernel may round a limit."""

@@ -82,7 +82,9 @@ def _event(event: Any, path: Path, line: int) -> Micro | None:
         case ["w", int() | str() as key, int() as value]:
             return "w", key, value
         case {"write": bool() as writes, "variable": int() as key, "value": int() as value, "success": bool() as done}:
-            return (("w", key, value) if writes else ("r", key, value or None)) if done else None
+            if not done:
+                return None
+            return ("w", key, value) if writes else ("r", key, value or None)
         case _:
             raise _wrong(event, "a read or a write of a variable", path, line)
 
@@ -138,5 +140,5 @@ def _binary(data: bytes, path: Path) -> Iterator[Transaction]:
             for _ in range(take("<q")):
                 writes, key, value, done = take("<?"), take("<q"), take("<q"), take("<?")
                 if done:
-                    operations.append(("w" if writes else "r", key, value or None if not writes else value))
+                    operations.append(("w", key, value) if writes else ("r", key, value or None))
             yield session, bool(take("<?")), operations, 0

@@ -138,9 +138,11 @@ class _Reader:
         results = output["Txn"]["Results"] or []
         answers: list[Value] = []
         for done, result in zip(value[2 if failed else 1], results, strict=True):
-            answer = (
-                self._entries(result) if done[0] == "range" else int(result["Deleted"]) if done[0] == "delete" else None
-            )
+            answer: Any = None
+            if done[0] == "range":
+                answer = self._entries(result)
+            elif done[0] == "delete":
+                answer = int(result["Deleted"])
             if done[0] == "put" or (done[0] == "delete" and answer):
                 self.claimed.add(revision)
             answers.append(answer)

@@ -173,7 +173,10 @@ def worth_compiling(kernel: Kernel, size: int, min_size: int, others: tuple[Kern
     if is_long:
         return kernel.is_stored or _working_numba() is not None
     for each in (kernel, *others):
-        each.load_only() if kernel.is_stored else each.want()
+        if kernel.is_stored:
+            each.load_only()
+        else:
+            each.want()
     return kernel.is_stored
 
 

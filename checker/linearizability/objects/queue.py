@@ -65,7 +65,8 @@ class Contents:
             if op.outcome == "fail":
                 continue
             if op.f == "read":
-                queue.reads += [op] if op.outcome == "ok" else []
+                if op.outcome == "ok":
+                    queue.reads.append(op)
                 continue
             queue.answered = max(queue.answered, -1 if op.ret is None else op.ret)
             if op.f == "enqueue" and op.value is not None and typed(op.value) not in queue.put:
@@ -188,7 +189,9 @@ def _emptied(queue: Contents) -> Answer:
         if len(there) > excused:
             return Contradiction("lost", (*there[: excused + 1], read))
     wrong = _falsely_empty(elements, queue.empty)
-    return Legal() if wrong is None else None if queue.unknown else wrong
+    if wrong is None:
+        return Legal()
+    return None if queue.unknown else wrong
 
 
 def _missing(queue: Contents, moments: list[ReadUntil]) -> Contradiction | None:

@@ -224,7 +224,9 @@ def _number(token: str) -> int | float | str:
                 from decimal import Decimal
 
                 return _of_any_precision(Decimal(found[1]), number)
-            return _whole(number) if math.isfinite(number) else "##Inf" if number > 0 else "##-Inf"
+            if math.isfinite(number):
+                return _whole(number)
+            return "##Inf" if number > 0 else "##-Inf"
     except (ValueError, ArithmeticError):
         pass
     raise EdnError(f"{token[:30]!r} is not a number")

@@ -70,7 +70,11 @@ def convert_nemesis_events(history: History) -> History:
             cuts or word in _LASTING or any(word in _ended_by(other) for other in words)
         )
         kind = "-".join(part for part in word.split("-") if part not in BEGINS.values())
-        name = "partition" if cuts and begins else kind if kind and begins else word
+        name = word
+        if begins and cuts:
+            name = "partition"
+        elif begins and kind:
+            name = kind
         value: dict[str, Any] = {"id": f"{name}-{number}", "targets": _targets(lines), "proof": "recorded"}
         events.append(_event(lines[0], "inject", name, value | detail))
         if begins:

@@ -22,7 +22,7 @@ OWN = frozenset({
 """The fields of events in capsize's own histories and in Jepsen's."""
 NEMESES = ("nemesis", ":nemesis")
 NOT_FOR_EVENTS: dict[Part, str] = {
-    "previous": "to judge what a write replaced, return it as a cas from a function of --read",
+    "previous": "to check what a write replaced, return it as a cas from a function of --read",
     "duration": "their times or their order say how long it took, so leave this option out",
 }
 """The parts that only tables have, and what to do instead."""
@@ -149,7 +149,7 @@ class EventNames:
                 return
 
     def _interpret(self, named: dict[str, Any], event: Mapping[str, Any], meaning: str | None, line: int) -> None:
-        """Complete an event of a client. `meaning` is what the user said about its type."""
+        """Complete an event of a client. `meaning` is what `--word` gives its type."""
         chosen, called = self.chosen, named.get("type") in ("invoke", ":invoke")
         for part in chosen.places:
             if part not in (*_HEAD, "scope") and part not in (_ON_ANSWERS if called else _ON_CALLS):

@@ -79,7 +79,11 @@ class Omissions:
         common = [text for text, _ in texts.most_common(SHOWN)]
         listed = ", ".join(repr(text[:80]) for text in common)
         more = f" and {len(texts) - SHOWN:,} other errors" if len(texts) > SHOWN else ""
-        meanings = [*(["nothing"] if READS & operations.keys() else []), *(["false"] if "cas" in operations else [])]
+        meanings: list[str] = []
+        if READS & operations.keys():
+            meanings.append("nothing")
+        if "cas" in operations:
+            meanings.append("false")
         option = open_word(common[0][:200], *meanings, "fail", "info")
         return f"not judged: {_counted(operations)} that ended with {listed}{more}; if that is an answer, add {option}"
 

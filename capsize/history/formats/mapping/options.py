@@ -197,7 +197,7 @@ class Chosen:
         return self.answer(item) or next(map(self.answer, parts), None)
 
     def is_value(self, item: Any) -> bool:
-        """Return whether the user said that an answer is a value, although no client wrote it."""
+        """Return whether the options declare that an answer is a value, although no client wrote it."""
         return any(self.operations.get(theirs) == "value" for theirs in spellings(item))
 
     def match_values(self, values: Iterable[Any]) -> None:
@@ -207,7 +207,7 @@ class Chosen:
                 self.operation(item)
 
     def ignores(self, path: str) -> bool:
-        """Return whether the user said that a field, or the object around it, does not matter."""
+        """Return whether the options declare that a field, or the object around it, does not matter."""
         names = [name for name in self.ignored if f"{path}.".startswith(f"{name}.")]
         for name in names:
             self.match(option("ignore", name))

@@ -77,7 +77,9 @@ def _parts(f: str, value: Any, result: Any) -> Iterator[tuple[str, Any, Any]]:
 
 
 def _shape(value: Any) -> str:
-    return "object" if _is_object(value) else "array" if isinstance(value, tuple) else "value"
+    if _is_object(value):
+        return "object"
+    return "array" if isinstance(value, tuple) else "value"
 
 
 def _is_object(value: Any) -> bool:

@@ -117,7 +117,8 @@ class Delimited:
                 number, used = line - 1 + reader.line_num, len(cells) - cells.count("")
                 fits = len(cells) == width or (len(cells) > width and not any(cells[width:]))
                 if used < 2 or _RULE.fullmatch("".join(cells)) or (not fits and cells[0].startswith("#")):
-                    self.omitted.skipped += [number] if used else []
+                    if used:
+                        self.omitted.skipped.append(number)
                 elif not fits:
                     problem = f"{len(cells)} cells; expected {width}, as in the header"
                     raise HistoryError(problem, where=f"{self.path}:{number}")

@@ -88,8 +88,10 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
             _assign(layout, part, name)
     for name in responses:  # beside an invocation, it is its end; else a duration, or an answer
         invoked = RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
-        part = "end" if invoked and "end" not in names else "result" if plain(name) == "response" else "duration"
-        names.setdefault(part, name)
+        if invoked and "end" not in names:
+            names["end"] = name
+        else:
+            names.setdefault("result" if plain(name) == "response" else "duration", name)
     if {"start", "end"} <= names.keys():
         names.pop("duration", None)
     return layout
@@ -201,7 +203,9 @@ def _listed(names: Iterable[str]) -> str:
 
 
 def _as_cell(item: Any) -> str | None:
-    return None if item in (None, "") else item if isinstance(item, str) else json.dumps(item)
+    if item in (None, ""):
+        return None
+    return item if isinstance(item, str) else json.dumps(item)
 
 
 def _are_times(column: Cells) -> bool:
