@@ -42,7 +42,8 @@ class Config:
     seed: int | None = None
     """Seed of the election timeouts; default: random."""
     settings: Settings = field(default_factory=Settings)
-    network_conditions: NetworkConditions | None = None
+    weather: NetworkConditions | None = None
+    """Named like the option `--opt weather`: the fields are the keys of the file."""
     """For tests: how the network treats this node's messages."""
 
 
@@ -102,7 +103,7 @@ def parse_config(raw: Mapping[str, Any], *, where: str = "config") -> Config:
         boots_before=read.whole("boots_before", 0) or 0,
         seed=read.whole("seed", None),
         settings=settings,
-        network_conditions=read.network_conditions(),
+        weather=read.network_conditions(),
     )
 
 

@@ -70,11 +70,7 @@ class Node:
         )
         self.recovered = recovered
         self.links = Links(config.node, config.peers)
-        self._way: Sender = (
-            RoughLinks(self.links, config.network_conditions, random.Random())
-            if config.network_conditions
-            else self.links
-        )
+        self._way: Sender = RoughLinks(self.links, config.weather, random.Random()) if config.weather else self.links
         self.confirmations = Confirmations()
         self._clients: dict[str, tuple[FrameProtocol, Any]] = {}
         self._requests = 0

@@ -69,8 +69,8 @@ def test_a_message_whose_copy_may_still_arrive_is_not_said_to_be_lost():
 
 
 def test_the_weather_is_part_of_the_configuration():
-    assert parse_config(GOOD).network_conditions is None
-    assert parse_config({**GOOD, "weather": {"loss": 0.1, "late_ms": [1, 2]}}).network_conditions == NetworkConditions(
+    assert parse_config(GOOD).weather is None
+    assert parse_config({**GOOD, "weather": {"loss": 0.1, "late_ms": [1, 2]}}).weather == NetworkConditions(
         0.1, late_ms=(1, 2)
     )
     with pytest.raises(ConfigError, match=r"weather\.loss: expected a share from 0 to 1"):
