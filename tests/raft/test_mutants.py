@@ -70,8 +70,8 @@ def test_an_unknown_name_is_refused_with_the_nearest_one():
 
 
 def test_the_clean_code_does_not_know_of_mutants():
-    for path in PACKAGE.glob("*.py"):
-        if path.stem in ("config", "node", "__main__"):
+    for path in PACKAGE.rglob("*.py"):
+        if path.parent.name == "mutants" or path.stem in ("config", "node", "__main__"):
             continue
         assert "mutant" not in path.read_text().replace("(`mutants`)", "").replace("`mutants.core_class", ""), path
 
@@ -104,7 +104,7 @@ def test_the_standard_library_is_all_that_the_package_needs():
     """It is copied to hosts that have nothing but Python 3."""
     import sys
 
-    for path in PACKAGE.glob("*.py"):
+    for path in PACKAGE.rglob("*.py"):
         for line in path.read_text().splitlines():
             words = line.split()
             if words[:1] in (["import"], ["from"]) and line[0] in "if" and not words[1].startswith("."):

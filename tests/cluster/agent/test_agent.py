@@ -303,7 +303,8 @@ def test_orders_that_take_long_do_not_hold_up_the_others(child: Child, tmp_path:
     child.agent.process.signal(0)
     child.agent.ping()
     answered.touch()
-    assert result().code == 0  # it still ran when the others had been answered
+    code, *_ = result()
+    assert code == 0  # it still ran when the others had been answered
 
 
 def test_orders_on_the_process_are_carried_out_in_the_order_in_which_they_were_sent(child: Child) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cluster.agent.clock import Clock, why_not_preloaded
+from capsize.cluster.agent.clock import CHANGED_WITHIN_S, Clock, why_not_preloaded
 from capsize.cluster.agent.host import RequestError
 
 
@@ -82,10 +82,10 @@ def test_time_that_timers_follow_never_goes_back(tmp_path: Path) -> None:
     clock.before_start()
     clock.set(0.0, 2.0)
     clock.started -= 10.0
-    began = clock.started
+    began = clock.counts_from()
     clock.heal()
     now = time.monotonic()
-    assert 10.0 <= clock.offset_at(now) <= now - began  # it keeps what it gained, and no more
+    assert 10.0 <= clock.offset_at(now) <= now - began + CHANGED_WITHIN_S  # it keeps what it gained, and no more
     assert clock.rate == 1.0
 
 
