@@ -141,11 +141,6 @@ def most_lost_power(faults: Iterable[ActiveFault], nodes: int) -> bool:
     return any("power" in traits_of(fault.name) and 2 * len(fault.targets) > nodes for fault in faults)
 
 
-def untested_by_all(verdicts: Sequence[Verdict], config: RunConfig) -> str:
-    """Return `find_common_gaps` in one line; "" if there are none."""
-    return str(find_common_gaps(verdicts, config) or "")
-
-
 def find_common_gaps(verdicts: Sequence[Verdict], config: RunConfig) -> Note | None:
     """Return what none of several runs tested; None if there is nothing, or if one of them is not valid.
 

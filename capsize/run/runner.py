@@ -54,7 +54,7 @@ def run(
     open_place: OpenPlace | None = None,
     campaign: str = "",
     on_finished: OnFinished | None = None,
-    library_module: str | None = "capsize.campaign.library_runs",
+    library_module: str | None = None,
 ) -> Finished:
     """Run one test and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
-from capsize.analysis.coverage_gaps import find_untested, has_unverified_snapshots, most_lost_power, untested_by_all
+from capsize.analysis.coverage_gaps import find_common_gaps, find_untested, has_unverified_snapshots, most_lost_power
 from capsize.campaign import matrix
 from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
@@ -70,7 +70,7 @@ def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> N
     able = ("processes", "network")
     runs = [execute(tmp_path, World(), fault, able=able) for fault in ("kill", "partition")]
     verdicts = [finished.verdict for finished in runs]
-    assert "not tested: paused processes; 3 faults (add members" in untested_by_all(verdicts, runs[0].config)
+    assert "not tested: paused processes; 3 faults (add members" in str(find_common_gaps(verdicts, runs[0].config))
 
 
 def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
@@ -180,9 +180,9 @@ def test_a_campaign_names_only_states_that_none_of_its_runs_reached(tmp_path: Pa
         return Verdict("run", {Axis.SAFETY: Finding(valid)}, figures={"untested": figures} if figures else {})
 
     both = [verdict(*list(STATES)[:2]), verdict(*list(STATES)[1:])]
-    assert untested_by_all(both, RunConfig(seed=7)).startswith("not tested: no log was compacted · ")
-    assert untested_by_all([*both, verdict()], RunConfig(seed=7)) == ""
-    assert untested_by_all([*both, verdict(*STATES, valid=False)], RunConfig(seed=7)) == ""
+    assert str(find_common_gaps(both, RunConfig(seed=7))).startswith("not tested: no log was compacted · ")
+    assert find_common_gaps([*both, verdict()], RunConfig(seed=7)) is None
+    assert find_common_gaps([*both, verdict(*STATES, valid=False)], RunConfig(seed=7)) is None
 
 
 def test_hooks_that_a_users_adapter_could_add_are_named_with_their_faults() -> None:

@@ -349,11 +349,4 @@ def _node_names(plan: RunPlan) -> list[str]:
     return list(plan.system.node_names) or names_of(plan.config.nodes, plan.system.first_node)
 
 
-# Old names, until their callers use the new ones.
-aimed = aim_schedule
-can_ask = supports_workload
-fit = plan_for_backend
-usual_faults = list_default_faults
-usual_workloads = list_default_workloads
-why_not = explain_impossible
-why_unfair = explain_unfair
+fit = plan_for_backend  # the old name, which tests/report/test_outputs.py still imports
