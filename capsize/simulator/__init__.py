@@ -1,22 +1,27 @@
-"""Simulates anybody's Raft library in virtual time (docs/simulate.md): time, disks, network, clients and faults.
+"""Deterministic simulation of any Raft library (docs/simulate.md): virtual time, disks, network, clients and faults.
 
-    core       the interface to a core: events in, effects out; `Driver` speaks it with a program
-    reference  the reference Raft as a core in this process
-    wasm       the host of a core with goroutines, compiled to WebAssembly
-    run        one run: the loop that carries out events and effects in virtual time
-    node       what the simulator knows about a node: its clock, and what waits for it
-    disk       keeps what nodes write, and loses what they did not sync
+Each group imports only from the groups below it.
+
+    generator  generates the settings and the schedule of a run from its seed
+    judge      checks a finished run
+    scripts/   runs that follow a script, with at most one fault
+
+    run        connects the parts of one run, and leads it through its phases
+    liveness   the last phases: a majority must serve, and every member must catch up
+    nemesis/   injects and heals faults, and sends admin requests
+    clients    send requests, and record the history
+    successes  counts which operation types succeeded
+
+    world      the event queue and the nodes; executes the effects that cores return
+    recorder   turns what cores report into trace events
+    network    loses, delays, duplicates and reorders messages; cuts links
+    traffic    detects floods of messages
+    node       the state of one node: its clock, its inbox, its failpoints
+    disk       keeps what a node writes, and loses what it did not sync
     files      files on such a disk, for a core that brings its own storage
-    network    loses, delays, doubles and reorders messages; cuts links
-    clients    send requests and record a history
-    nemesis    carries out a schedule
-    orders     the operator: changes of members, snapshots, transfers
-    successes  counts which kinds of requests succeeded
-    drawing    draws a run from its seed
-    script     the text of a script; `scripted` plays it, with one of the `single_faults`
-    judge      the verdict on a finished run
-    crash_output names a crash
-    many       carries out many runs side by side in one driver
+    settings   the parameters of a run
 
-A seed repeats exactly: no code here reads a clock, and every draw comes from a named stream of the seed.
+`drivers/` connects Raft libraries to the simulator: a program, a WebAssembly module, or the reference Raft.
+
+A seed repeats exactly: no code here reads a clock, and every random number comes from a named stream of the seed.
 """

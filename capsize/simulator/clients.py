@@ -1,6 +1,6 @@
 """The clients of a run: each sends one request after another to its node. Together they record the history.
 
-What a client draws depends only on the seed, its number and the count of its requests. So a run can leave out single
+What a client sends depends only on the seed, its number and the count of its requests. So a run can leave out single
 requests without changing the others (`Load.only`).
 """
 
@@ -9,56 +9,26 @@ from __future__ import annotations
 import itertools
 import random
 import zlib
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from collections.abc import Mapping
+from typing import Any
 
 from capsize.history.operation import Operation, Outcome, freeze
+from capsize.simulator.drivers.core import Event
+from capsize.simulator.node import SimulatedNode
+from capsize.simulator.successes import Successes
+from capsize.simulator.world import World
 from capsize.trace.events import NOTHING
 
-if TYPE_CHECKING:
-    from capsize.simulator.node import SimulatedNode
-    from capsize.simulator.run import Run
-
-BEGIN_US = 200_000
+FIRST_REQUEST_US = 200_000
 """Before this time there is no leader yet."""
-A_BLOCK = 160
-"""Requests to the same few keys. Keys with more would take long to judge."""
-NEVER = 1 << 60
-FEW: tuple[Any, ...] = (0, 1, False, "", [], "a", None)
+REQUESTS_PER_KEY_GROUP = 160
+"""Then clients move on to a few new keys: longer histories of one key are slow to check."""
+CONFUSABLE_VALUES: tuple[Any, ...] = (0, 1, False, "", [], "a", None)
 """Values that careless code confuses with each other, or with a missing key."""
-RETRY_DELAY_US = 1_000_000
-"""After an election, both leaders are read for so long."""
-PROBE_US = 100_000
-"""After all faults were healed, a write is sent so often until one succeeds."""
+ELECTION_READS_US = 1_000_000
+"""After an election, clients read on both leaders for this long."""
+PROBE_INTERVAL_US = 100_000
 CHECK_KEY, CHECK_TIMEOUT_US = "check-", 3_000_000
-
-
-@dataclass(frozen=True, slots=True)
-class Load:
-    """What clients do."""
-
-    clients: int = 25
-    rate: float = 100.0
-    """Requests per second of all clients together, if they are answered at once."""
-    patience_ms: float = 700.0
-    """How long a client waits for an answer."""
-    wander: float = 0.1
-    """Share of requests that go to any node, not to the client's own."""
-    reads: float = 0.5
-    few: bool = False
-    """Whether they write the values in `FEW` again and again, not each value once."""
-    tries: int = 1
-    """How often a client sends a write until it has an answer, each time to another node."""
-    lost: float = 0.0
-    """Share of writes whose first answer is lost, so that the client sends them again."""
-    reads_after_election: int = 0
-    """How often further clients read the key written last, within a second after each change of the leader: in turn on
-    the old leader, which may not know that it was replaced, and on the new one."""
-    most: int | None = None
-    """How many requests all clients together send at most; None: any number."""
-    only: Collection[str] | None = None
-    """The requests to send, by their ids; None: all."""
 
 
 class Request:
@@ -90,28 +60,28 @@ class Request:
 class Clients:
     """All clients of a run, and what they recorded."""
 
-    def __init__(self, run: Run, load: Load) -> None:
-        self.run, self.load = run, load
-        self.nodes = list(run.nodes.values())
+    def __init__(self, world: World, successes: Successes) -> None:
+        self.world, self.load, self._successes = world, world.settings.load, successes
+        self.seed = world.settings.seed
+        self.nodes = world.in_service
         """The nodes that they send requests to."""
-        self.f_words = frozenset(run.about.requests)
+        self.request_types = frozenset(world.about.requests)
         self.history: list[Operation] = []
         self.open: dict[str, Request] = {}
         self.latest: dict[str, Any] = {}
         """By key, the value that was written last, as far as clients know."""
         self.written = ""
         """The key that was written last."""
-        self.leader: SimulatedNode | None = None
-        """The node that became leader last."""
         self.sent: dict[str, str] = {}
         """The ids of all requests, with their keys."""
         self.closing = False
         """Whether they send no new requests."""
         self.resting = False
         """Whether they leave out their requests for now."""
-        self.since_us, self.served = NEVER, False
-        """Whether a write succeeded that was sent after this time."""
-        self.load_ends_us = int(run.settings.time_limit_s * 1_000_000)
+        self.served = False
+        """Whether a write succeeded that was sent after `start_probing`."""
+        self._probing_since_us: int | None = None
+        self.load_ends_us = int(world.settings.time_limit_s * 1_000_000)
         self._probes = self._elections = 0
         self.processes = itertools.count(self.load.clients)
         """The numbers of further processes."""
@@ -121,56 +91,58 @@ class Clients:
         for number in range(self.load.clients):
             SimulatedClient(number, self)
 
-    def send(self, request: Request) -> Any:
+    def send(self, request: Request) -> Event | None:
         """Send a request; return the event for its core if the node is free."""
-        run, node = self.run, request.node
+        world, node = self.world, request.node
         request.tries += 1
         if not node.up:
-            self._refused(request, "connection refused")
+            self._handle_refusal(request, "connection refused")
             return None
         self.open[request.id] = request
         self.sent[request.id] = request.key
-        run.successes.asked(request.f)
-        patience_us = CHECK_TIMEOUT_US if request.is_check else int(self.load.patience_ms * 1000)
-        run.after(patience_us, self._give_up, (request, request.tries))
-        return run.offer(node, ("request", request.id, request.f, request.key, request.value))
+        self._successes.count_request(request.f)
+        timeout_us = CHECK_TIMEOUT_US if request.is_check else int(self.load.patience_ms * 1000)
+        world.after(timeout_us, self._time_out, (request, request.tries))
+        return world.offer(node, ("request", request.id, request.f, request.key, request.value))
 
-    def _give_up(self, what: tuple[Request, int]) -> None:
-        request, tries = what
+    def _time_out(self, attempt: tuple[Request, int]) -> None:
+        request, tries = attempt
         if self.open.get(request.id) is request and request.tries == tries:
-            self._unanswered(request, "no answer in time")
+            self._retry_or_end(request, "no answer in time")
 
-    def answer(self, request: Request, outcome: Outcome, result: Any = None, meta: Mapping[str, Any] = NOTHING) -> None:
+    def on_reply(
+        self, request: Request, outcome: Outcome, result: Any = None, meta: Mapping[str, Any] = NOTHING
+    ) -> None:
         """Let a node's answer reach the client, unless it is lost."""
         if outcome == "fail":
-            self._refused(request, result if request.is_check and isinstance(result, str) else None)
+            self._handle_refusal(request, result if request.is_check and isinstance(result, str) else None)
         elif outcome == "ok" and self._is_lost(request):
-            self._unanswered(request, "the answer was lost")
+            self._retry_or_end(request, "the answer was lost")
         else:
             self.end(request, outcome, result, meta={**meta, "sent_again": True} if request.tries > 1 else meta)
 
     def _is_lost(self, request: Request) -> bool:
         if not self.load.lost or request.f == "read" or request.tries > 1 or request.is_check:
             return False
-        return zlib.crc32(f"{self.run.seed} {request.id}".encode()) % 1000 < 1000 * self.load.lost
+        return zlib.crc32(f"{self.seed} {request.id}".encode()) % 1000 < 1000 * self.load.lost
 
-    def _refused(self, request: Request, why: str | None) -> None:
+    def _handle_refusal(self, request: Request, why: str | None) -> None:
         """End a request that did nothing; if it was sent before, that is not certain."""
         if request.tries == 1:
             self.end(request, "fail", None, why)
         else:
-            self._unanswered(request, why or "refused, but it was sent before")
+            self._retry_or_end(request, why or "refused, but it was sent before")
 
-    def _unanswered(self, request: Request, why: str) -> None:
+    def _retry_or_end(self, request: Request, why: str) -> None:
         """Send a write again, with the same id, or give up."""
         if request.f == "read" or request.tries >= self.load.tries or request.is_check:
             self.end(request, "info", None, why)
         else:
-            place = zlib.crc32(f"{request.id} {request.tries}".encode())
-            request.node = self.nodes[place % len(self.nodes)]
-            self.run.after(0, self._send_again, request)
+            index = zlib.crc32(f"{request.id} {request.tries}".encode())
+            request.node = self.nodes[index % len(self.nodes)]
+            self.world.after(0, self._send_again, request)
 
-    def _send_again(self, request: Request) -> Any:
+    def _send_again(self, request: Request) -> Event | None:
         """Send a request again, unless an answer to an earlier try has ended it."""
         return self.send(request) if self.open.get(request.id) is request else None
 
@@ -184,7 +156,7 @@ class Clients:
     ) -> None:
         """Record the outcome. After an unknown one, the client continues as a new process."""
         self.open.pop(request.id, None)
-        f, value, now = request.f, request.value, self.run.now
+        f, value, now = request.f, request.value, self.world.now
         if outcome == "info" and f == "read":
             outcome = "fail"  # a read without an answer changed nothing
         if type(value) is list:
@@ -212,138 +184,152 @@ class Clients:
                 self.latest[request.key] = value
             elif f == "cas" and result:
                 self.latest[request.key] = value[1]
-            if request.call_us >= self.since_us:
+            if self._probing_since_us is not None and request.call_us >= self._probing_since_us:
                 self.served = True
         if request.client is not None:
-            request.client.go_on(new=outcome == "info")
+            request.client.queue_next(new_process=outcome == "info")
 
-    def broken(self, node: SimulatedNode) -> None:
+    def disconnect(self, node: SimulatedNode) -> None:
         """End the requests to a node that died."""
         for request in [request for request in self.open.values() if request.node is node]:
-            self._unanswered(request, "the connection broke")
+            self._retry_or_end(request, "the connection broke")
 
-    def new_leader(self, node: SimulatedNode) -> SimulatedNode | None:
-        """Let further clients read on the old leader and on the new one. Return the old one."""
-        old, self.leader = self.leader, node
-        if old is None or old is node or self.closing:
-            return None
+    def end_all(self) -> None:
+        """End all open requests, because the run ends."""
+        for request in list(self.open.values()):
+            self.end(request, "info", None, "the run ended")
+
+    def read_after_election(self, old: SimulatedNode, new: SimulatedNode) -> None:
+        """Let further clients read on the old leader and on the new one."""
+        if self.closing:
+            return
         self._elections += 1
-        for place in range(self.load.reads_after_election):
-            id, reader = f"after.{self._elections}.{place}", (old, node)[place % 2]
-            share = zlib.crc32(f"{self.run.seed} {id}".encode()) / 2**32
-            if reader is node:
-                share **= 3  # it may err until it has committed an entry
+        for index in range(self.load.reads_after_election):
+            id, reader = f"after.{self._elections}.{index}", new if index % 2 else old
+            share = zlib.crc32(f"{self.seed} {id}".encode()) / 2**32
+            if reader is new:
+                share **= 3  # it may return stale data until it has committed an entry
             if self.load.only is None or id in self.load.only:
                 request = Request(id, "read", "", None, reader, 0, next(self.processes), None)
-                self.run.after(int(share * RETRY_DELAY_US), self._read_written, request)
-        return old
+                self.world.after(int(share * ELECTION_READS_US), self._read_written, request)
 
-    def _read_written(self, request: Request) -> Any:
+    def _read_written(self, request: Request) -> Event | None:
         request.key = self.written
         return None if self.closing or not request.key else self._read(request)
 
-    def expect_service(self) -> None:
+    def start_probing(self) -> None:
         """Send writes until one succeeds; then `served` is True."""
-        self.since_us, self.served = self.run.now, False
-        self.run.after(0, self._probe)
+        self._probing_since_us, self.served = self.world.now, False
+        self.world.after(0, self._probe)
 
-    def _probe(self, _: Any) -> Any:
+    def _probe(self, _: Any) -> Event | None:
         if self.served:
             return None
         self._probes += 1
         node = self.nodes[self._probes % len(self.nodes)]
-        self.run.after(PROBE_US, self._probe)
+        self.world.after(PROBE_INTERVAL_US, self._probe)
         id, process = f"probe.{self._probes}", next(self.processes)
-        return self.send(Request(id, "write", "probe", self._probes, node, self.run.now, process, None))
+        return self.send(Request(id, "write", "probe", self._probes, node, self.world.now, process, None))
 
-    def check(self, node: SimulatedNode) -> None:
+    def check_node(self, node: SimulatedNode) -> None:
         """Send a write to this node, for a key of its own."""
         self._probes += 1
         id, key, process = f"check.{self._probes}", f"{CHECK_KEY}{node.name}", next(self.processes)
-        self.run.after(0, self.send, Request(id, "write", key, self._probes, node, self.run.now, process, None))
+        self.world.after(0, self.send, Request(id, "write", key, self._probes, node, self.world.now, process, None))
 
-    def try_again(self, f: str, nth: int) -> None:
+    def retry(self, f: str, attempt: int) -> None:
         """Send a request of this kind, for a key of its own, to each node in turn."""
-        value = {"write": nth, "cas": [None, nth], "incr": 1}.get(f)
-        node, process = self.nodes[nth % len(self.nodes)], next(self.processes)
-        request = Request(f"again.{f}.{nth}", f, f"again-{f}", value, node, self.run.now, process, None)
-        self.run.after(0, self.send, request)
+        value = {"write": attempt, "cas": [None, attempt], "incr": 1}.get(f)
+        node, process = self.nodes[attempt % len(self.nodes)], next(self.processes)
+        request = Request(f"again.{f}.{attempt}", f, f"again-{f}", value, node, self.world.now, process, None)
+        self.world.after(0, self.send, request)
 
     def read_all(self, every_us: int) -> int:
         """Read every key once more, each on another node; return how many reads that takes."""
         up = [node for node in self.nodes if node.up]
         keys = dict.fromkeys(str(operation.key) for operation in self.history) if up else {}
-        for place, key in enumerate(keys):
-            node = up[place % len(up)]
+        for index, key in enumerate(keys):
+            node = up[index % len(up)]
             request = Request(f"last.{key}", "read", key, None, node, 0, next(self.processes), None)
-            self.run.after(place * every_us, self._read, request)
+            self.world.after(index * every_us, self._read, request)
         return len(keys)
 
-    def _read(self, request: Request) -> Any:
-        request.call_us = self.run.now
+    def _read(self, request: Request) -> Event | None:
+        request.call_us = self.world.now
         return self.send(request)
 
 
 class SimulatedClient:
     """One client. It has a plan of its requests; those that come due while it waits for an answer are left out."""
 
-    __slots__ = ("_all", "_block", "_count", "_draws", "_due_us", "_every_us", "_number", "_random", "process")
+    __slots__ = (
+        "_clients",
+        "_count",
+        "_due_us",
+        "_every_us",
+        "_number",
+        "_per_group",
+        "_random",
+        "_samples",
+        "process",
+    )
 
     def __init__(self, number: int, clients: Clients) -> None:
         load = clients.load
         self.process = self._number = number
-        self._all, self._count, self._due_us = clients, 0, BEGIN_US
-        self._random = random.Random(f"{clients.run.seed} client {number}").random
+        self._clients, self._count, self._due_us = clients, 0, FIRST_REQUEST_US
+        self._random = random.Random(f"{clients.seed} client {number}").random
         self._every_us = 2_000_000 * load.clients / load.rate
-        self._block = max(1, A_BLOCK // load.clients)
-        self._draws: tuple[float, ...] = ()
-        self.go_on(new=False)
+        self._per_group = max(1, REQUESTS_PER_KEY_GROUP // load.clients)
+        self._samples: tuple[float, ...] = ()
+        self.queue_next(new_process=False)
 
-    def go_on(self, *, new: bool) -> None:
-        """Send the next request when it is due, perhaps as a `new` process."""
-        clients, draw = self._all, self._random
-        now, only = clients.run.now, clients.load.only
-        if new:
+    def queue_next(self, *, new_process: bool) -> None:
+        """Queue the next request that is due."""
+        clients, sample = self._clients, self._random
+        now, only = clients.world.now, clients.load.only
+        if new_process:
             self.process = next(clients.processes)
         due = False
         while not due:
             self._count += 1
-            self._due_us += int(draw() * self._every_us)
-            self._draws = draw(), draw(), draw(), draw()
+            self._due_us += int(sample() * self._every_us)
+            self._samples = sample(), sample(), sample(), sample()
             due = self._due_us >= now and (only is None or self._id in only)
             if only is not None and self._due_us > clients.load_ends_us:
                 return
-        clients.run.after(self._due_us - now, self._ask)
+        clients.world.after(self._due_us - now, self._send)
 
     @property
     def _id(self) -> str:
         return f"{self._number}.{self._count}"
 
-    def _ask(self, _: Any) -> Any:
-        clients, load = self._all, self._all.load
+    def _send(self, _: Any) -> Event | None:
+        clients, load = self._clients, self._clients.load
         if clients.closing or (load.most is not None and len(clients.sent) >= load.most):
             return None
         if clients.resting:
-            self.go_on(new=False)
+            self.queue_next(new_process=False)
             return None
-        where, what, which, how = self._draws
-        block, nodes, number = self._count // self._block, clients.nodes, self._number
-        if where < load.wander:
-            number = int(where / load.wander * len(nodes))
-        key = f"k{block}.{int(which * 3)}"
+        for_node, for_read, for_key, for_variant = self._samples
+        group, nodes, number = self._count // self._per_group, clients.nodes, self._number
+        if for_node < load.wander:
+            number = int(for_node / load.wander * len(nodes))
+        key = f"k{group}.{int(for_key * 3)}"
         value: Any = None
-        if what < load.reads:
+        if for_read < load.reads:
             f = "read"
-            if how < 0.2:
-                key = f"c{block}"
-        elif how < 0.2 and "incr" in clients.f_words:
-            f, key, value = "incr", f"c{block}", 1
+            if for_variant < 0.2:
+                key = f"c{group}"
+        elif for_variant < 0.2 and "incr" in clients.request_types:
+            f, key, value = "incr", f"c{group}", 1
         else:
             f, value = "write", self._number * 10_000 + self._count
             old = clients.latest.get(key)
             if load.few:
-                value, old = FEW[value % len(FEW)], FEW[int(how * 997) % len(FEW)]
-            if how < 0.5 and (load.few or old is not None) and "cas" in clients.f_words:
+                value = CONFUSABLE_VALUES[value % len(CONFUSABLE_VALUES)]
+                old = CONFUSABLE_VALUES[int(for_variant * 997) % len(CONFUSABLE_VALUES)]
+            if for_variant < 0.5 and (load.few or old is not None) and "cas" in clients.request_types:
                 f, value = "cas", [old, value]
         node = nodes[number % len(nodes)]
-        return clients.send(Request(self._id, f, key, value, node, clients.run.now, self.process, self))
+        return clients.send(Request(self._id, f, key, value, node, clients.world.now, self.process, self))

@@ -14,8 +14,8 @@ Batch = dict[str, Any]
 """A write: key -> data, or None for a deleted key."""
 Move = tuple[Batch, list[Batch | str]]
 """A write that replaces one key by another, as a rename does, and what was not durable at that time."""
-MOVES = 8
-FATES = 512
+MAX_MOVES = 8
+RANDOM_TABLE_SIZE = 512
 """Random numbers of a disk. How long a sync takes depends on its time only, so that a run can be shrunk."""
 
 
@@ -23,9 +23,9 @@ class Disk:
     """Keeps batches until they are durable or lost."""
 
     __slots__ = (
-        "_fates",
         "_loose",
         "_pending",
+        "_random_table",
         "_seed",
         "broken",
         "damaged",
@@ -44,7 +44,7 @@ class Disk:
 
     def __init__(self, seed: str) -> None:
         self._seed, rng = seed, random.Random(seed)
-        self._fates = [rng.random() for _ in range(FATES)]
+        self._random_table = [rng.random() for _ in range(RANDOM_TABLE_SIZE)]
         self.data: Batch = {}
         """What survives for certain."""
         self._pending: deque[Batch | str] = deque()
@@ -63,7 +63,7 @@ class Disk:
         """How many times writes were lost. A sync that began before fails."""
         self.lost: list[Batch] = []
         """What was lost the last time."""
-        self.moves: deque[Move] = deque(maxlen=MOVES)
+        self.moves: deque[Move] = deque(maxlen=MAX_MOVES)
         self.syncs = 0
         """How many syncs its core has asked for."""
         self.waiting: list[Any] = []
@@ -73,7 +73,7 @@ class Disk:
         """Begin a sync; return how long it takes."""
         self.syncs += 1
         low, high = self.range_ms or usual_ms
-        return int(1000 * (low + (high - low) * self._fates[now // 1000 % FATES]))
+        return int(1000 * (low + (high - low) * self._random_table[now // 1000 % RANDOM_TABLE_SIZE]))
 
     def write(self, batch: Batch) -> None:
         """Write a batch; it is not durable yet."""
@@ -89,13 +89,13 @@ class Disk:
         self.syncs += 1
 
     def sync(self, up_to: int, *, everything: bool = True) -> None:
-        """Carry out everything up to this number, and make it durable; without `everything` only where ordered."""
+        """Execute everything up to this number, and make it durable; without `everything` only where ordered."""
         self._reach(up_to)
         if everything:
             self._settle("")
 
     def _reach(self, up_to: int) -> None:
-        """Carry out everything up to this number."""
+        """Execute everything up to this number."""
         pending, loose = self._pending, self._loose
         while self.synced < up_to:
             item = pending.popleft()
@@ -106,7 +106,7 @@ class Disk:
                 loose.append(item)
 
     def _settle(self, prefix: str) -> None:
-        """Make what was carried out durable, for keys with this prefix."""
+        """Make what was executed durable, for keys with this prefix."""
         if not prefix:
             for batch in self._loose:
                 self._keep(batch)
@@ -148,7 +148,7 @@ class Disk:
         return random.Random(f"{self._seed} {self.losses}")
 
     def _reached(self) -> int:
-        """Return the last number that was carried out: any from the first batch that waits for its turn."""
+        """Return the last number that was executed: any from the first batch that waits for its turn."""
         orders = [number for number, item in enumerate(self._pending, self.synced) if isinstance(item, str)]
         return (
             random.Random(f"{self._seed} {self.written}").randint(orders[0], self.written) if orders else self.written

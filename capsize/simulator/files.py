@@ -35,7 +35,7 @@ NAME, CONTENTS = re.compile(r"names -?\d{1,9} "), re.compile(r"(?:file|sure) \d{
 
 
 class SimulatedFiles(Files):
-    """The files of one life of a node. Each call is carried out at once in memory, and `take` returns its steps."""
+    """The files of one incarnation of a node. Each call is executed at once in memory, and `take` returns its steps."""
 
     def __init__(self, disk: Mapping[str, Any]) -> None:
         """Read what survived on the disk."""
@@ -46,7 +46,7 @@ class SimulatedFiles(Files):
         self._contents: dict[int, bytearray] = {}
         self._steps: list[list[Any]] = []
         self._synced: dict[int, int] = {}
-        """By file, how many bytes were synced in this life."""
+        """By file, how many bytes were synced in this incarnation."""
         for key, data in disk.items():
             kind, number, rest = _parts(key)
             if kind == "names":
@@ -75,9 +75,9 @@ class SimulatedFiles(Files):
         steps, self._steps = self._steps, []
         return steps
 
-    def reach(self, place: str) -> None:
-        """Note that the storage has reached a place in its code."""
-        self._steps.append(["reach", place])
+    def reach(self, failpoint: str) -> None:
+        """Note that the storage has reached a failpoint."""
+        self._steps.append(["reach", failpoint])
 
     # -- names -------------------------------------------------------------------------------------------------------
     def _folder(self, path: Path) -> int:

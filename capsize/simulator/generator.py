@@ -1,4 +1,4 @@
-"""Draws a run from its seed: the cluster, the core's settings, the load, and the faults.
+"""Generates a run from its seed: the cluster, the core's settings, the load, and the faults.
 
 Each run leaves some faults and kinds of messages out and weighs the others anew (swarm testing, Groce et al., ISSTA
 2012). The result is plain JSON and a schedule, so a trial of a hunt can keep and shrink it.
@@ -12,7 +12,7 @@ from dataclasses import fields
 from typing import Any
 
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
-from capsize.nemesis.faults import FAULTS as KNOWN
+from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.messages import Messages
 from capsize.nemesis.faults.partition import Partition
@@ -21,23 +21,23 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, swarmed
 from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger
 from capsize.seed import stream
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.core import About
 from capsize.simulator.liveness import CUT_OFF, DOWN
-from capsize.simulator.nemesis import FAULTS, PLACES, RARE
-from capsize.simulator.run import Settings
+from capsize.simulator.nemesis.supported import FAULTS
+from capsize.simulator.node import FAILPOINTS, RARE_WRITE
+from capsize.simulator.settings import Load, Settings
 
 BEGIN_S, END_S = 0.4, 0.2
 """Without faults at the beginning and at the end of the load."""
 MAX_FAULTS = 32
-LEADERS_ONLY = 0.3
+LEADERS_ONLY_SHARE = 0.3
 """Share of runs in which only leaders are cut off, and messages disturbed. Many other faults at once would end what a
 slow message can do."""
-MAJORITY_FIRST = 0.4
+MAJORITY_FIRST_SHARE = 0.4
 """Share of runs in which a majority must serve before the other nodes are healed."""
-DEADLY = ("kill", "power-loss", "power-loss:reordered")
+CRASH_FAULTS = ("kill", "power-loss", "power-loss:reordered")
 SHAPES = ("isolate", "isolate", "isolate", "halves", "halves", "mute", "deaf", "ring", "bridge", "minority", "random")
-LATE: tuple[dict[str, Any], ...] = (
+MESSAGE_FAULTS: tuple[dict[str, Any], ...] = (
     {"delay_ms": 760.0, "jitter_ms": 740.0, "reorder": 0.7},
     {"delay_ms": 760.0, "jitter_ms": 740.0, "reorder": 0.7, "duplicate": 0.3},
     {"delay_ms": 760.0, "jitter_ms": 740.0, "reorder": 1.0, "duplicate": 0.3},
@@ -56,7 +56,7 @@ def words_for(about: About) -> tuple[str, ...]:
         "bit-flip": "damaged" in about.accepts,
         "torn-tail": "damaged" in about.accepts,
     }
-    return tuple(word for word in FAULTS if needs.get(word, True))
+    return tuple(kind for kind in FAULTS if needs.get(kind, True))
 
 
 def draw(
@@ -71,8 +71,8 @@ def draw(
 ) -> tuple[dict[str, Any], Schedule]:
     """Return the options of a run, as `settings_from` reads them, and its faults.
 
-    `words`: the faults to draw from. `kinds`: the kinds of messages that the core sends. `fixed`: settings of the core
-    that are not drawn. `operations`: the number of requests of all clients.
+    `words`: the faults to sample from. `kinds`: the kinds of messages that the core sends. `fixed`: settings of the
+    core that are not sampled. `operations`: the number of requests of all clients.
     """
     rng = stream(seed, "swarm")
     core = {name: rng.choice(list(values)) for name, values in sorted(about.settings.items())}
@@ -96,18 +96,18 @@ def draw(
             "reads": rng.choice((0.3, 0.5, 0.7)),
             "reads_after_election": stream(seed, "after election").choice((0, 4, 16)),
             **({"few": rng.random() < 0.4} if "values" in about.accepts else {}),
-            **(_asking_again(stream(seed, "again")) if "repeated" in about.accepts else {}),
+            **(_retry_options(stream(seed, "again")) if "repeated" in about.accepts else {}),
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
     options |= _lasting_faults(stream(seed, "lasting"), about, words, options)
-    places = (*PLACES, *about.places)
-    steps = _strikes(rng, words, places, limit_s) + _crashes(rng, words, places, limit_s)
-    steps += _depositions(rng, words, limit_s) + _successions(rng, words, limit_s)
+    failpoints = (*FAILPOINTS, *about.places)
+    steps = _random_faults(rng, words, failpoints, limit_s) + _crashes(rng, words, failpoints, limit_s)
+    steps += _leader_partitions(rng, words, limit_s) + _leader_chains(rng, words, limit_s)
     alone = stream(seed, "leaders only")
-    if alone.random() < LEADERS_ONLY:
-        steps = _depositions(alone, words, limit_s, numbers=(3, 6))
-    steps += _troubled(rng, words, kinds, limit_s) + _hand_overs(stream(seed, "hand over"), words, limit_s)
+    if alone.random() < LEADERS_ONLY_SHARE:
+        steps = _leader_partitions(alone, words, limit_s, numbers=(3, 6))
+    steps += _message_faults(rng, words, kinds, limit_s) + _hand_overs(stream(seed, "hand over"), words, limit_s)
     return options, Schedule(tuple(sorted(steps, key=lambda step: (step.at_s, step.kind))), seed)
 
 
@@ -115,29 +115,29 @@ def _lasting_faults(
     rng: random.Random, about: About, words: Sequence[str], options: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the options for faults under which a majority must serve (`liveness`)."""
-    fates = [fate for fate, word in ((CUT_OFF, "partition"), (DOWN, "kill")) if word in words]
-    drawn: dict[str, Any] = {"converges": True}
-    if fates and rng.random() < MAJORITY_FIRST:
-        drawn["minority"] = rng.choice(fates)
+    outages = [outage for outage, kind in ((CUT_OFF, "partition"), (DOWN, "kill")) if kind in words]
+    sampled: dict[str, Any] = {"converges": True}
+    if outages and rng.random() < MAJORITY_FIRST_SHARE:
+        sampled["minority"] = rng.choice(outages)
     claims = [
         claim
-        for claim, word in ((PARTIAL_PARTITION, "partition"), (STALLED_DISK, "pause-disk"))
-        if word in words and about.survives(claim, options["options"])
+        for claim, kind in ((PARTIAL_PARTITION, "partition"), (STALLED_DISK, "pause-disk"))
+        if kind in words and about.survives(claim, options["options"])
     ]
     if options["nodes"] <= 3 and PARTIAL_PARTITION in claims:  # a leader and one follower would be a majority
         claims.remove(PARTIAL_PARTITION)
     if claims and (len(claims) > 1 or not options["spare"]):
-        drawn |= {"claim": rng.choices(claims, (3, 1)[: len(claims)])[0], "spare": False}
-    return drawn
+        sampled |= {"claim": rng.choices(claims, (3, 1)[: len(claims)])[0], "spare": False}
+    return sampled
 
 
-def _asking_again(rng: random.Random) -> dict[str, Any]:
+def _retry_options(rng: random.Random) -> dict[str, Any]:
     """Return how clients treat writes without an answer."""
     return {"tries": rng.choice((1, 2, 3)), "lost": rng.choice((0.0, 0.1, 0.3))}
 
 
 def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> Settings:
-    """Return the settings of a run that `draw` drew."""
+    """Return the settings of a run from its stored options."""
     given: dict[str, Any] = {item.name: options[item.name] for item in fields(Settings) if item.name in options}
     last_s = max((step.at_s for step in schedule.steps), default=0.0)
     given |= {
@@ -150,18 +150,18 @@ def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> 
     return Settings(**given)
 
 
-def _strikes(rng: random.Random, words: Sequence[str], places: Sequence[str], limit_s: float) -> list[Step]:
-    """Return the faults that strike nodes and links."""
-    others = [word for word in words if word not in ("messages", "hand-over")]
+def _random_faults(rng: random.Random, words: Sequence[str], failpoints: Sequence[str], limit_s: float) -> list[Step]:
+    """Return the faults of nodes and links, at random times."""
+    others = [kind for kind in words if kind not in ("messages", "hand-over")]
     if not others:
         return []
     stretch, leaders, timed = 3 ** rng.uniform(-1, 1), rng.uniform(0.2, 0.8), rng.choice((0.0, 0.2, 0.5))
     writing = rng.choice((0.1, 0.4, 0.8))
     steps: list[Step] = []
-    for nth, word in enumerate(swarmed(rng, others, MAX_FAULTS)):
+    for nth, kind in enumerate(swarmed(rng, others, MAX_FAULTS)):
         at_s = round(rng.uniform(BEGIN_S, limit_s - END_S), 3)
         duration_s = round(stretch * rng.uniform(0.1, 1.5), 3)
-        if word == "remove-member" and rng.random() < 0.5:  # the server returns while its removal is under way
+        if kind == "remove-member" and rng.random() < 0.5:  # the server returns while its removal is under way
             duration_s = rng.choice((0.005, 0.02, 0.1))
         target = (
             "leader"
@@ -169,35 +169,35 @@ def _strikes(rng: random.Random, words: Sequence[str], places: Sequence[str], li
             else rng.choice(("one", "one", "follower", "minority", "majority", "all"))
         )
         when: Trigger | None = None
-        if word in DEADLY and rng.random() < writing:
+        if kind in CRASH_FAULTS and rng.random() < writing:
             target = "leader" if target == "leader" else "one"
-            when = _in_the_middle(rng, places, target)
+            when = _random_failpoint(rng, failpoints, target)
         elif rng.random() < timed:
             when = BecomesLeader(delay_ms=rng.choice((0.0, 5.0, 50.0, 300.0)), within_s=3.0)
-        step = Step(at_s, duration_s, word, nth, _fault(rng, word, target), when)
+        step = Step(at_s, duration_s, kind, nth, _fault(rng, kind, target), when)
         steps.append(step)
     return steps
 
 
-def _in_the_middle(rng: random.Random, places: Sequence[str], node: str) -> Failpoint:
-    """Return a place in what a node does, often one that it seldom reaches."""
-    place = rng.choice((rng.choice(PLACES), RARE, rng.choice(places)))
-    return Failpoint(place=place, node=node, nth=rng.choice((1, 2, 3, 4, 5) if place == RARE else (1, 1, 2, 5, 20)))
+def _random_failpoint(rng: random.Random, failpoints: Sequence[str], node: str) -> Failpoint:
+    """Return a failpoint, often one that a node seldom reaches."""
+    name = rng.choice((rng.choice(FAILPOINTS), RARE_WRITE, rng.choice(failpoints)))
+    return Failpoint(place=name, node=node, nth=rng.choice((1, 2, 3, 4, 5) if name == RARE_WRITE else (1, 1, 2, 5, 20)))
 
 
-def _crashes(rng: random.Random, words: Sequence[str], places: Sequence[str], limit_s: float) -> list[Step]:
-    """Return crashes in the middle of what a node does, in some runs many."""
-    deadly = [word for word in DEADLY if word in words]
+def _crashes(rng: random.Random, words: Sequence[str], failpoints: Sequence[str], limit_s: float) -> list[Step]:
+    """Return crashes at failpoints, in some runs many."""
+    crash_faults = [kind for kind in CRASH_FAULTS if kind in words]
     steps: list[Step] = []
-    for number in range(rng.choice((0, 0, 5, 15)) if deadly else 0):
-        word, node = rng.choice(deadly), rng.choice(("leader", "one"))
-        when = _in_the_middle(rng, places, node)
+    for number in range(rng.choice((0, 0, 5, 15)) if crash_faults else 0):
+        kind, node = rng.choice(crash_faults), rng.choice(("leader", "one"))
+        when = _random_failpoint(rng, failpoints, node)
         at_s, duration_s = rng.uniform(BEGIN_S, limit_s - END_S), rng.uniform(0.005, 0.6)
-        steps.append(Step(round(at_s, 3), round(duration_s, 3), word, 100 + number, KNOWN[word](node), when))
+        steps.append(Step(round(at_s, 3), round(duration_s, 3), kind, 100 + number, FAULT_CLASSES[kind](node), when))
     return steps
 
 
-def _depositions(
+def _leader_partitions(
     rng: random.Random, words: Sequence[str], limit_s: float, numbers: Sequence[int] = (0, 0, 2, 5)
 ) -> list[Step]:
     """Return partitions after which two nodes believe that they lead."""
@@ -220,16 +220,21 @@ def _hand_overs(rng: random.Random, words: Sequence[str], limit_s: float) -> lis
     return steps
 
 
-def _successions(rng: random.Random, words: Sequence[str], limit_s: float) -> list[Step]:
+def _leader_chains(rng: random.Random, words: Sequence[str], limit_s: float) -> list[Step]:
     """Return faults that hit several leaders, each soon after its election, and bring them back.
 
     So logs differ and must be repaired (Raft paper, Figures 7 and 8), which single faults rarely cause. A change of
     members or a snapshot may be under way.
     """
-    falls = [word for word in ("partition", "partition", "partition", *DEADLY, "pause-process") if word in words]
+    leader_faults = [
+        kind for kind in ("partition", "partition", "partition", *CRASH_FAULTS, "pause-process") if kind in words
+    ]
     steps: list[Step] = []
-    for row in range(rng.choice((0, 1, 2, 4)) if falls else 0):
-        at_s, only = round(rng.uniform(BEGIN_S, limit_s - 1), 3), rng.choice((falls, [rng.choice(falls)]))
+    for row in range(rng.choice((0, 1, 2, 4)) if leader_faults else 0):
+        at_s, only = (
+            round(rng.uniform(BEGIN_S, limit_s - 1), 3),
+            rng.choice((leader_faults, [rng.choice(leader_faults)])),
+        )
         change = rng.choice(("", "", "of a new leader", "cut off", "cut off")) if "remove-member" in words else ""
         if change:
             order_s, back_s = at_s, rng.choice((0.005, 0.02, 0.5))
@@ -238,40 +243,40 @@ def _successions(rng: random.Random, words: Sequence[str], limit_s: float) -> li
                 order_s += rng.uniform(0.0, 0.2)
             else:  # the leader must refuse it until it has committed an entry
                 soon = BecomesLeader(delay_ms=rng.choice((0.0, 0.0, 20.0)), within_s=4.0, nth=rng.randint(1, 3))
-            fault = KNOWN["remove-member"](rng.choice(("leader", "follower")))
+            fault = FAULT_CLASSES["remove-member"](rng.choice(("leader", "follower")))
             steps.append(Step(round(order_s, 3), back_s, "remove-member", 200 + 10 * row, fault, soon))
         if "snapshot" in words and rng.random() < 0.4:  # then the old leader's log differs where the new one's begins
             elected = BecomesLeader(delay_ms=rng.choice((5.0, 20.0, 50.0)), within_s=4.0, nth=rng.randint(1, 3))
-            steps.append(Step(at_s, 0.1, "snapshot", 200 + 10 * row, KNOWN["snapshot"]("leader"), elected))
+            steps.append(Step(at_s, 0.1, "snapshot", 200 + 10 * row, FAULT_CLASSES["snapshot"]("leader"), elected))
         for number in range(rng.randint(2, 5)):
-            word, duration_s = rng.choice(only), round(rng.uniform(0.3, 2.0), 3)
+            kind, duration_s = rng.choice(only), round(rng.uniform(0.3, 2.0), 3)
             if change == "cut off" and not number and "partition" in words:
-                word = "partition"
+                kind = "partition"
             when = BecomesLeader(delay_ms=rng.choice((0.0, 0.0, 10.0, 50.0, 300.0)), within_s=4.0, nth=number)
             until = BecomesLeader(delay_ms=rng.choice((0.0, 50.0, 300.0))) if rng.random() < 0.5 else None
-            fault = Partition("leader", rng.choice(SHAPES)) if word == "partition" else KNOWN[word]("leader")
+            fault = Partition("leader", rng.choice(SHAPES)) if kind == "partition" else FAULT_CLASSES[kind]("leader")
             steps.append(
-                Step(at_s, duration_s, word, 200 + 10 * row + number, fault, when if number else None, until=until)
+                Step(at_s, duration_s, kind, 200 + 10 * row + number, fault, when if number else None, until=until)
             )
     return steps
 
 
-def _fault(rng: random.Random, word: str, target: str) -> Any:
-    if word == "partition":
+def _fault(rng: random.Random, kind: str, target: str) -> Any:
+    if kind == "partition":
         return Partition(target if target in ("leader", "one", "minority") else "one", rng.choice(SHAPES))
-    if word == "shape":
+    if kind == "shape":
         late: dict[str, Any] = {"delay_ms": 210.0, "jitter_ms": 190.0, "reorder": rng.choice((1.0, 0.95, 0.7))}
         return Shaping("all", loss=rng.choice((0.0, 0.05, 0.2)), duplicate=rng.choice((0.0, 0.1, 0.3)), **late)
-    if word == "time-rate":
+    if kind == "time-rate":
         return RateTime(target, rng.choice((0.5, 0.9, 1.1, 2.0)))
-    if word in ("remove-member", "transfer-leader"):
-        target = "leader" if target == "leader" and word == "remove-member" else "follower"
-    if word in ("bit-flip", "dead-disk", "fail-fsync", "full-disk", "pause-disk", "pause-process", "slow-disk"):
+    if kind in ("remove-member", "transfer-leader"):
+        target = "leader" if target == "leader" and kind == "remove-member" else "follower"
+    if kind in ("bit-flip", "dead-disk", "fail-fsync", "full-disk", "pause-disk", "pause-process", "slow-disk"):
         target = target if target in ("leader", "one", "minority") else "one"
-    return KNOWN[word](target)
+    return FAULT_CLASSES[kind](target)
 
 
-def _troubled(rng: random.Random, words: Sequence[str], kinds: Sequence[str], limit_s: float) -> list[Step]:
+def _message_faults(rng: random.Random, words: Sequence[str], kinds: Sequence[str], limit_s: float) -> list[Step]:
     """Return faults that last for the whole load, each for the messages of one kind.
 
     Some kinds are always spared. If all messages of a library with few kinds were late, no request would succeed.
@@ -281,6 +286,6 @@ def _troubled(rng: random.Random, words: Sequence[str], kinds: Sequence[str], li
     hit = rng.sample(hit, min(len(hit), 2 * len(kinds) // 3))
     duration_s = round(limit_s - BEGIN_S, 3)
     return [
-        Step(BEGIN_S, duration_s, "messages", nth, Messages("all", type=kind, **rng.choice(LATE)))
+        Step(BEGIN_S, duration_s, "messages", nth, Messages("all", type=kind, **rng.choice(MESSAGE_FAULTS)))
         for nth, kind in enumerate(hit)
     ]

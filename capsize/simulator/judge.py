@@ -1,8 +1,9 @@
-"""The verdict on a finished run, by the same checkers as for real runs."""
+"""Checks a finished run, with the same checkers as for real runs."""
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import replace
 
 from capsize.checker.budget import Budget
@@ -17,88 +18,100 @@ from capsize.diagnosis.crash_output import shortened, signature
 from capsize.diagnosis.disagreement import why_entries_differ
 from capsize.diagnosis.elections import why_both_led
 from capsize.history.columns import History
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict, merge
 from capsize.simulator.run import Run
+from capsize.simulator.world import Crash
 from capsize.trace.causality import SOME_APPLIED, EventKind
 from capsize.trace.events import one_by_one
 
 BUDGET = Budget(steps=30_000)
 """Enough for nearly every key. The few others would take longer than many runs."""
-FACTS: set[EventKind] = {("recover", None), ("become_leader", None), SOME_APPLIED, ("snapshot_installed", None)}
-"""What the judge of Raft's rules can expect of a core. Rules that need more are not checked."""
+REPORTED_EVENTS: set[EventKind] = {
+    ("recover", None),
+    ("become_leader", None),
+    SOME_APPLIED,
+    ("snapshot_installed", None),
+}
+"""The trace events of a core without its own trace. Invariants that need more are not checked."""
 NEVER = "never-succeeded"
 
 
 def judge(run: Run) -> Verdict:
-    """Return the verdict: on the answers to clients, Raft's rules, recovery and crashes."""
-    rules = InvariantChecker(kinds=None if run.about.traces else {node.name: FACTS for node in run.nodes.values()})
-    numbers: Counter[tuple[str, int]] = Counter()
-    for fact in run.facts:
-        if run.about.traces:
-            for single in one_by_one(fact) if fact.ev == "apply" else (fact,):
-                rules.feed(single)
-        elif fact.ev not in ("send", "recv"):  # a gap in the numbers would mean that facts were lost
-            numbers[fact.node, fact.inc] += 1
-            rules.feed(replace(fact, lc=numbers[fact.node, fact.inc]))
-    answers = check_linearizable(History.of(run.clients.history), MODELS["kv"](), budget=BUDGET)
-    judged = _with_causes(rules.verdict(), run)
-    parts = [judged, answers] if judged.figures["judged"] else [answers]
-    return merge("simulation", [*parts, _health(run)])
+    """Check linearizability, Raft's invariants, recovery and crashes."""
+    invariants = _check_invariants(run)
+    linearizability = check_linearizable(History.of(run.clients.history), MODELS["kv"](), budget=BUDGET)
+    parts = [invariants, linearizability] if invariants.figures["judged"] else [linearizability]
+    return merge("simulation", [*parts, _check_health(run)])
 
 
-def _with_causes(verdict: Verdict, run: Run) -> Verdict:
+def _check_invariants(run: Run) -> Verdict:
+    if run.about.traces:
+        checker = InvariantChecker()
+        for event in run.facts:
+            for single in one_by_one(event) if event.ev == "apply" else (event,):
+                checker.feed(single)
+        return checker.verdict()
+    checker = InvariantChecker(kinds={node.name: REPORTED_EVENTS for node in run.nodes.values()})
+    counts: Counter[tuple[str, int]] = Counter()
+    for event in run.facts:
+        if event.ev not in ("send", "recv"):  # renumber the rest: a gap would mean that events were lost
+            counts[event.node, event.inc] += 1
+            checker.feed(replace(event, lc=counts[event.node, event.inc]))
+    return _add_causes(checker.verdict(), run)
+
+
+def _add_causes(verdict: Verdict, run: Run) -> Verdict:
     """Add to terms with two leaders, and to indexes with two entries, how that could happen."""
-    if run.about.traces or not verdict.anomalies:
+    anomalies: list[Anomaly] = []
+    extended: dict[str, str] = {}
+    for anomaly in verdict.anomalies:
+        cause = _find_cause(anomaly, run)
+        if not cause:
+            anomalies.append(anomaly)
+            continue
+        reason, *others = anomaly.because
+        extended[reason] = f"{reason} {cause}"
+        facts = anomaly.facts
+        if facts is not None and facts.summary is not None:
+            facts = replace(facts, summary=f"{facts.summary} {cause}")
+        anomalies.append(replace(anomaly, because=(extended[reason], *others), facts=facts))
+    if not extended:
         return verdict
-    anomalies, longer = list(verdict.anomalies), dict[str, str]()
-    for place, anomaly in enumerate(anomalies):
-        if why := _cause(anomaly, run):
-            reason = longer[anomaly.because[0]] = f"{anomaly.because[0]} {why}"
-            anomalies[place] = replace(anomaly, because=(reason, *anomaly.because[1:]))
     axes = {
-        axis: replace(finding, because=tuple(longer.get(reason, reason) for reason in finding.because))
+        axis: replace(finding, because=tuple(extended.get(reason, reason) for reason in finding.because))
         for axis, finding in verdict.axes.items()
     }
     return replace(verdict, axes=axes, anomalies=tuple(anomalies))
 
 
-def _cause(anomaly: Anomaly, run: Run) -> str:
-    """Return what made an anomaly possible; "" if that is not clear."""
-    elected = {} if run.changes_members else run.elected
+def _find_cause(anomaly: Anomaly, run: Run) -> str | None:
+    """Return what made an anomaly possible, if that is clear."""
+    recorder = run.world.recorder
+    elected = {} if run.changes_members else recorder.elected
     if anomaly.name == ElectionSafety.name:
         leaders = dict.fromkeys((event["node"], event["st"]["term"]) for event in anomaly.events)
         first, second = map(elected.get, leaders) if len(leaders) == 2 else (None, None)
-        return why_both_led(first, second, len(run.nodes)) if first and second else ""
+        return why_both_led(first, second, len(run.nodes)) if first and second else None
     if anomaly.name == AppliedAgreement.name and "entries" in anomaly.details:
         (index, *first), (_, *second) = anomaly.details["entries"]
-        return why_entries_differ(run.reports, index, [tuple(first), tuple(second)], elected, len(run.nodes))
-    return ""
+        return why_entries_differ(recorder.reports, index, [tuple(first), tuple(second)], elected, len(run.nodes))
+    return None
 
 
-def _health(run: Run) -> Verdict:
-    """Judge recovery, crashes, and whether the run proved anything."""
-    anomalies: list[Anomaly] = []
-    for crash in run.crashes:
-        because = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {shortened(crash.words)}"
-        details = {"node": crash.node, "signature": signature(crash.words)}
-        anomalies.append(Anomaly("crashed", (because,), details=details))
+def _check_health(run: Run) -> Verdict:
+    """Check for crashes and stalls, and whether enough operations succeeded to prove anything."""
+    crashes = [_crash_anomaly(crash) for crash in run.world.crashes]
     stalls = [as_anomaly(stall) for stall in run.liveness.stalls]
-    stuck = [run.stuck] if run.stuck else [stall.because[0] for stall in stalls]
-    axes = {Axis.LIVENESS: Finding(False, tuple(stuck)) if stuck else Finding(True)}
-    if anomalies:
-        axes[Axis.SAFETY] = Finding(False, tuple(anomaly.because[0] for anomaly in anomalies))
-    if run.stuck:
-        anomalies.append(Anomaly(DID_NOT_RECOVER, (run.stuck,)))
-    anomalies += stalls
+    not_recovered = [Anomaly(DID_NOT_RECOVER, (run.not_recovered,))] if run.not_recovered else []
+    never_succeeded: list[Anomaly] = []
+    if (required := run.settings.must_succeed) in run.successes.fruitless:
+        reason = run.successes.describe_failure(required)
+        never_succeeded.append(Anomaly(NEVER, (reason,), details={"signature": required}))
     succeeded = sum(operation.outcome == "ok" for operation in run.clients.history)
-    fruitless = {f: run.successes.sentence(f) for f in run.successes.fruitless}
-    enough = run.enough if run.settings.load.only is None else 1  # a shrunk trial has few requests
-    missing = [f"only {succeeded} of {len(run.clients.history)} operations succeeded"] if succeeded < enough else []
-    missing += fruitless.values()
-    axes[Axis.COVERAGE] = Finding("unknown", tuple(missing)) if missing else Finding(True)
-    if why := fruitless.get(run.settings.must_succeed):
-        axes[Axis.LIVENESS] = Finding(False, (why,))
-        anomalies.append(Anomaly(NEVER, (why,), details={"signature": run.settings.must_succeed}))
+    axes = {Axis.LIVENESS: _finding(never_succeeded or not_recovered or stalls)}
+    if crashes:
+        axes[Axis.SAFETY] = _finding(crashes)
+    axes[Axis.COVERAGE] = _check_coverage(run, succeeded)
     figures = {
         "succeeded": succeeded,
         "operations": len(run.clients.history),
@@ -106,4 +119,24 @@ def _health(run: Run) -> Verdict:
         "virtual_s": round(run.now / 1e6, 3),
         "events": run.asked,
     }
-    return Verdict("health", axes, tuple(anomalies), figures)
+    return Verdict("health", axes, (*crashes, *not_recovered, *stalls, *never_succeeded), figures)
+
+
+def _crash_anomaly(crash: Crash) -> Anomaly:
+    reason = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {shortened(crash.output)}"
+    details = {"node": crash.node, "signature": signature(crash.output)}
+    facts = Facts(kind="crashed", nodes=(crash.node,), time_ns=crash.at_us * 1000)
+    return Anomaly("crashed", (reason,), details=details, facts=facts)
+
+
+def _finding(anomalies: Sequence[Anomaly]) -> Finding:
+    return Finding(not anomalies, tuple(anomaly.because[0] for anomaly in anomalies))
+
+
+def _check_coverage(run: Run, succeeded: int) -> Finding:
+    gaps: list[str] = []
+    needed = run.min_successes if run.settings.load.only is None else 1  # a shrunk trial has few requests
+    if succeeded < needed:
+        gaps.append(f"only {succeeded} of {len(run.clients.history)} operations succeeded")
+    gaps += map(run.successes.describe_failure, run.successes.fruitless)
+    return Finding("unknown", tuple(gaps)) if gaps else Finding(True)

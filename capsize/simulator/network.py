@@ -20,30 +20,30 @@ from capsize.raft.runtime.network_conditions import NetworkConditions
 
 Disturbance = tuple[int, int, str, int, tuple[int, ...]]
 """(from, to, kind, ms, delays in µs): the fate of the messages that are sent on a link at this time. No delay: lost."""
-FATES = 4096
-"""A power of two: the size of the table of random numbers."""
-REMEMBERED = 6
-"""So many messages of a kind are remembered for each receiver, to be repeated."""
-REPEATED = 4
-"""At most so many kinds are repeated together, one message of each."""
-SOON_US = 20_000
-ARRIVED = 64
-"""So many of the latest messages that reached a node are remembered. A replaced leader receives them again."""
-REPLACED_US = 1_000_000
-"""They come within this time."""
+RANDOM_TABLE_SIZE = 4096
+"""A power of two."""
+MAX_REMEMBERED = 6
+"""Messages of one kind that are remembered for each receiver, for echoes."""
+MAX_ECHOED_KINDS = 4
+"""An echo has one message of each of these kinds."""
+MAX_ECHO_DELAY_US = 20_000
+MAX_ARRIVED = 64
+"""The latest messages that reached a node are remembered. A replaced leader receives them again."""
+MAX_REPLACED_DELAY_US = 1_000_000
+"""Those copies begin within this time."""
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class MessageFault:
     """What one fault does to messages: of one kind or all, on the links of some nodes or all."""
 
-    weather: NetworkConditions
+    conditions: NetworkConditions
     kind: str = ""
     nodes: frozenset[int] | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Old:
+class SentMessage:
     """A message that may be repeated."""
 
     frm: int
@@ -68,70 +68,72 @@ class Network:
         self._seed = seed
         self.echoes = echoes if fixed is None else 0.0
         """How likely a node receives old messages again when it has a new role."""
-        self._old: dict[int, dict[str, deque[Old]]] = {}
+        self._old: dict[int, dict[str, deque[SentMessage]]] = {}
         """By receiver and kind, the latest messages, also those that were lost."""
-        self._arrived: dict[int, deque[tuple[str, Old]]] = {}
+        self._arrived: dict[int, deque[tuple[str, SentMessage]]] = {}
         """By receiver, the latest messages of all kinds that were not lost."""
         rng = random.Random(f"{seed} network")
-        self._fates = [rng.random() for _ in range(FATES)]
+        self._random_table = [rng.random() for _ in range(RANDOM_TABLE_SIZE)]
         self._low, self._span = range_ms[0] * 1000, (range_ms[1] - range_ms[0]) * 1000
         self._cuts: dict[int, Mapping[int, frozenset[int]]] = {}
         """By number of the fault: receiver -> the senders it does not hear."""
-        self._closed: set[tuple[int, int]] = set()
+        self._cut_links: set[tuple[int, int]] = set()
         """Links (from, to) that are cut."""
         self.changed: Callable[[], None] = lambda: None
         """Called after each fault and each heal."""
-        self._troubles: dict[int, Trouble] = {}
+        self._faults: dict[int, MessageFault] = {}
         self._fixed = None if fixed is None else {tuple(item[:4]): tuple(item[4]) for item in fixed}
         self.recorded: list[Disturbance] | None = [] if record else None
         """With `record`: what was disturbed."""
         self.quiet = False
         """Whether every message takes its usual time now: `delay`, not `delays`."""
-        self._close()
+        self._update()
 
     def cut(self, number: int, cuts: Mapping[int, frozenset[int]]) -> None:
         """Cut links on behalf of a fault."""
         self._cuts[number] = cuts
-        self._close()
+        self._update()
 
     def heal(self, number: int) -> None:
         """Undo the cuts of a fault."""
         self._cuts.pop(number, None)
-        self._close()
+        self._update()
 
     def is_cut(self, frm: int, to: int) -> bool:
         """Return whether no message gets from one node to another."""
-        return (frm, to) in self._closed
+        return (frm, to) in self._cut_links
 
-    def disturb(self, number: int, trouble: Trouble) -> None:
+    def disturb(self, number: int, fault: MessageFault) -> None:
         """Disturb messages on behalf of a fault."""
-        self._troubles[number] = trouble
-        self._close()
+        self._faults[number] = fault
+        self._update()
 
-    def calm(self, number: int) -> None:
+    def stop_disturbing(self, number: int) -> None:
         """End the disturbances of a fault."""
-        self._troubles.pop(number, None)
-        self._close()
+        self._faults.pop(number, None)
+        self._update()
 
     def heal_all(self) -> None:
-        """Undo everything. Old messages end, too: a candidate that always hears an old leader would always give up."""
+        """Undo everything. Echoes end, too: a candidate that always hears an old leader would always give up."""
         self.echoes = 0.0
         self._cuts.clear()
-        self._troubles.clear()
-        self._close()
+        self._faults.clear()
+        self._update()
 
-    def _close(self) -> None:
-        self._closed = {(frm, to) for cuts in self._cuts.values() for to, senders in cuts.items() for frm in senders}
-        self.quiet = not self._closed and not self._troubles and self._fixed is None and self.recorded is None
+    def _update(self) -> None:
+        self._cut_links = {(frm, to) for cuts in self._cuts.values() for to, senders in cuts.items() for frm in senders}
+        self.quiet = not self._cut_links and not self._faults and self._fixed is None and self.recorded is None
         self.changed()
 
     def delay(self, frm: int, to: int, now: int) -> int:
         """Return how long an undisturbed message takes, in µs."""
-        return int(self._low + self._span * self._fates[(now // 1000 * 61 + frm * 1009 + to * 211) % FATES])
+        return int(
+            self._low + self._span * self._random_table[(now // 1000 * 61 + frm * 1009 + to * 211) % RANDOM_TABLE_SIZE]
+        )
 
     def delays(self, frm: int, to: int, kind: str, now: int) -> Sequence[int]:
         """Return when the copies of a message arrive, in µs from now; nothing if it is lost."""
-        if (frm, to) in self._closed:
+        if (frm, to) in self._cut_links:
             return ()
         usual = self.delay(frm, to, now)
         message = frm, to, kind, now // 1000
@@ -141,19 +143,19 @@ class Network:
                 self.recorded.append((*message, fixed))
             return (usual,) if fixed is None else fixed
         delays: tuple[int, ...] = (usual,)
-        for number, trouble in self._troubles.items():
-            if trouble.kind in ("", kind) and (trouble.nodes is None or frm in trouble.nodes or to in trouble.nodes):
-                delays = self._disturbed(trouble.weather, delays, zlib.crc32(f"{number} {message}".encode()))
+        for number, fault in self._faults.items():
+            if fault.kind in ("", kind) and (fault.nodes is None or frm in fault.nodes or to in fault.nodes):
+                delays = self._apply_fault(fault.conditions, delays, zlib.crc32(f"{number} {message}".encode()))
         if self.recorded is not None and delays != (usual,):
             self.recorded.append((*message, delays))
         return delays
 
     def remember(self, frm: int, to: int, kind: str, data: Any, now: int, delays: Sequence[int]) -> None:
         """Keep a message that `echo` may repeat."""
-        kinds, old = self._old.setdefault(to, {}), Old(frm, data, now, tuple(delays))
-        kinds.setdefault(kind, deque(maxlen=REMEMBERED)).append(old)
+        kinds, old = self._old.setdefault(to, {}), SentMessage(frm, data, now, tuple(delays))
+        kinds.setdefault(kind, deque(maxlen=MAX_REMEMBERED)).append(old)
         if delays:
-            self._arrived.setdefault(to, deque(maxlen=ARRIVED)).append((kind, old))
+            self._arrived.setdefault(to, deque(maxlen=MAX_ARRIVED)).append((kind, old))
 
     def echo(self, to: int, now: int) -> list[tuple[int, Any, int]]:
         """Return old messages that a node with a new role receives again: the sender, the data, and the delay."""
@@ -161,9 +163,9 @@ class Network:
         if not kinds or rng.random() >= self.echoes:
             return []
         echoes: list[tuple[int, Any, int]] = []
-        for kind in rng.sample(sorted(kinds), min(len(kinds), REPEATED)):
-            old, delay = rng.choice(kinds[kind]), rng.randrange(SOON_US)
-            if (old.frm, to) not in self._closed:
+        for kind in rng.sample(sorted(kinds), min(len(kinds), MAX_ECHOED_KINDS)):
+            old, delay = rng.choice(kinds[kind]), rng.randrange(MAX_ECHO_DELAY_US)
+            if (old.frm, to) not in self._cut_links:
                 echoes.append((old.frm, old.data, delay))
                 if self.recorded is not None:  # for a run that repeats it, this is a late copy
                     late = (*old.delays, now - old.sent_us + delay)
@@ -179,7 +181,7 @@ class Network:
         if not arrived or rng.random() >= self.echoes:
             return []
         echoes: list[tuple[int, Any, int]] = []
-        begin, delay = arrived[0][1].sent_us, rng.randrange(REPLACED_US)
+        begin, delay = arrived[0][1].sent_us, rng.randrange(MAX_REPLACED_DELAY_US)
         for kind, old in arrived:
             late = delay + old.sent_us - begin + old.delays[0]
             echoes.append((old.frm, old.data, late))
@@ -187,15 +189,17 @@ class Network:
                 self.recorded.append((old.frm, to, kind, old.sent_us // 1000, (*old.delays, now - old.sent_us + late)))
         return echoes
 
-    def _disturbed(self, weather: NetworkConditions, delays: tuple[int, ...], draw: int) -> tuple[int, ...]:
-        """Return the delays after one fault; `draw` selects the random numbers."""
-        lost, late, doubled, first, second = (self._fates[(draw >> shift) % FATES] for shift in (0, 4, 8, 12, 16))
-        if lost < weather.loss:
+    def _apply_fault(self, conditions: NetworkConditions, delays: tuple[int, ...], bits: int) -> tuple[int, ...]:
+        """Return the delays after one fault; `bits` selects the random numbers."""
+        lost, late, doubled, first, second = (
+            self._random_table[(bits >> shift) % RANDOM_TABLE_SIZE] for shift in (0, 4, 8, 12, 16)
+        )
+        if lost < conditions.loss:
             return ()
-        low, high = weather.late_ms
-        if late < weather.late:
+        low, high = conditions.late_ms
+        if late < conditions.late:
             delays = (int(1000 * (low + (high - low) * first)),)
-        if doubled < weather.doubled:  # half of the copies come at once, the others late
+        if doubled < conditions.doubled:  # half of the copies come at once, the others late
             copy = (
                 self._low + self._span * 2 * second if second < 0.5 else 1000 * (low + (high - low) * (2 * second - 1))
             )

@@ -1,4 +1,4 @@
-"""What the simulator knows about one node: its disk, its clock, and what waits for it."""
+"""The state of one simulated node: its disk, its clock, its failpoints, and the events that wait for it."""
 
 from __future__ import annotations
 
@@ -10,14 +10,31 @@ from capsize.diagnosis.elections import Candidacy
 from capsize.simulator.disk import Disk
 from capsize.trace.events import NodeState
 
+RARE_WRITE = "rare_write"
+"""Only the first write of each kind reaches this failpoint: `nth` 3 waits for the third kind. So it finds votes,
+truncations and snapshots between many appends, without knowledge of the core."""
+FAILPOINTS = ("before_append", "after_append", "after_fsync", "before_send", "before_reply", RARE_WRITE)
+"""The failpoints of every core: they lie between its effects. At `after_append`, the write is not synced yet."""
+_WITHOUT_DIGITS = str.maketrans("", "", "0123456789")
 
-class Failpoint:
-    """A place in what a node does, where a fault strikes."""
 
-    __slots__ = ("kinds", "left", "place", "strike")
+def write_kind(batch: Mapping[str, Any]) -> str:
+    """Return the kind of a write: its keys without numbers, with "-" before those that it deletes.
 
-    def __init__(self, place: str, nth: int, strike: Callable[[], None]) -> None:
-        self.place, self.left, self.strike = place, nth, strike
+    >>> write_kind({"entry 17": None, "entry 18": None})
+    '-entry '
+    """
+    keys = (("-" if data is None else "") + key.translate(_WITHOUT_DIGITS) for key, data in batch.items())
+    return " ".join(dict.fromkeys(keys))
+
+
+class ArmedFailpoint:
+    """A fault that waits until its node reaches a failpoint for the nth time."""
+
+    __slots__ = ("inject", "kinds", "left", "name")
+
+    def __init__(self, name: str, nth: int, inject: Callable[[], None]) -> None:
+        self.name, self.left, self.inject = name, nth, inject
         self.kinds: set[str] = set()
         """The kinds of writes that were counted."""
 
@@ -33,30 +50,30 @@ class SimulatedNode:
         "base_us",
         "busy",
         "candidacy",
-        "caused",
+        "client_syncs",
         "commit",
         "disk",
-        "facts",
         "for_client",
         "gone",
         "id",
         "inbox",
+        "incarnation",
         "last_applied",
-        "life",
         "name",
         "number",
         "paused",
         "queue",
         "rate",
-        "reached",
         "role",
         "since_us",
         "skewed",
         "state",
+        "steps_done",
         "tick_for",
         "ticked",
         "ticking",
-        "unheard",
+        "traced",
+        "unannounced",
         "up",
         "wake",
     )
@@ -64,9 +81,12 @@ class SimulatedNode:
     def __init__(self, number: int, handle: int, seed: int) -> None:
         self.number, self.name, self.id = number, f"n{number}", handle + number
         self.disk = Disk(f"{seed} disk {number}")
-        self.up = self.busy = self.paused = self.gone = False
-        """Whether its process runs; whether it carries out an answer; is stopped for a while; never comes back."""
-        self.life = 0
+        self.up = self.paused = False
+        self.busy = False
+        """Whether the effects of an answer are being executed."""
+        self.gone = False
+        """Whether it must not boot again."""
+        self.incarnation = 0
         """Number of its boots."""
         self.inbox: list[Any] = []
         """Messages that wait until it is free: from, data, from, data …"""
@@ -74,19 +94,19 @@ class SimulatedNode:
         """Other events that wait."""
         self.for_client = False
         """Whether what it does now follows from a client's request; only known if the run is recorded."""
-        self.caused: set[Any] = set()
+        self.client_syncs: set[Any] = set()
         """The tokens of syncs that followed from a client's request."""
         self.answer: Mapping[str, Any] = {}
-        """What it does now, as its core answered."""
+        """The latest answer of its core."""
         self.answered_us = 0
         """When its core answered."""
-        self.reached = 0
-        """How many steps of it were certainly carried out."""
-        self.armed: list[Failpoint] = []
+        self.steps_done = 0
+        """How many effects of the answer were certainly executed."""
+        self.armed: list[ArmedFailpoint] = []
         self.state = NodeState()
         """Its term and role, as its core reported them."""
         self.role: str | None = None
-        self.unheard = False
+        self.unannounced = False
         """Whether it leads a new term in which it has sent nothing: a single voter can, before it syncs the term."""
         self.candidacy: Candidacy | None = None
         """What it heard since it became a candidate, if it is one."""
@@ -94,20 +114,21 @@ class SimulatedNode:
         """Whether it answers a tick now."""
         self.commit: int | None = None
         self.last_applied: int | None = None
-        """The last index that it applied in this life, as far as its core reported it."""
+        """The last index that it applied in this incarnation, as far as its core reported it."""
         self.applied: list[dict[str, Any]] = []
-        """Entries that it applied, and that are not noted yet."""
-        self.facts = 0
-        """Facts of this life that were noted."""
+        """Entries that it applied, and that are not in the trace yet."""
+        self.traced = 0
+        """The number of trace events of this incarnation."""
         self.wake, self.ticking, self.tick_for = 0, False, 0
         """When it wants its next tick, in its own time; whether one is queued, and for which time."""
         self.rate, self.base_us, self.since_us, self.skewed = 1.0, 0, 0, False
+        """If `skewed`, its clock showed `base_us` at `since_us`, and runs at `rate` since then."""
 
     def start(self) -> None:
-        """Begin a new life."""
-        self.up, self.busy, self.paused, self.unheard = True, False, False, False
-        self.life += 1
-        self.facts = 0
+        """Begin a new incarnation."""
+        self.up, self.busy, self.paused, self.unannounced = True, False, False, False
+        self.incarnation += 1
+        self.traced = 0
         self.last_applied = None
         self.wake, self.ticking = 0, False
 
@@ -124,9 +145,9 @@ class SimulatedNode:
         """Return its own time."""
         return self.base_us + int((now - self.since_us) * self.rate) if self.skewed else now
 
-    def when(self, its_us: int, now: int) -> int:
+    def when(self, own_us: int, now: int) -> int:
         """Return when its clock will show this time."""
-        return now + int((its_us - self.clock(now)) / self.rate)
+        return now + int((own_us - self.clock(now)) / self.rate)
 
     def run_at(self, rate: float, now: int) -> None:
         """Let its clock run at another speed, without a jump."""

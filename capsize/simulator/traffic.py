@@ -1,18 +1,17 @@
 """Notices nodes that flood each other with messages, as when a leader and a follower answer each other without end.
 
-Such a run would take minutes. So it ends early, and is judged like any other.
+Such a run would take minutes. So it ends early, and is checked like any other.
 """
 
 from __future__ import annotations
 
 from operator import itemgetter
 
-LOOK_US = 50_000
-"""How often the messages are judged."""
-FREELY = 1_500
-"""So many messages of a kind per second are usual from one node to another: some libraries send heartbeats every ms."""
-FOR_REQUEST = 4
-"""So many more are usual for each request."""
+CHECK_INTERVAL_US = 50_000
+USUAL_PER_S = 1_500
+"""Messages of one kind per second on one link: some libraries send a heartbeat every millisecond."""
+USUAL_PER_REQUEST = 4
+"""Further messages that are usual for each request."""
 
 
 class Flood(Exception):
@@ -25,26 +24,26 @@ class Traffic:
     def __init__(self, rate: float) -> None:
         """`rate`: requests per second."""
         self.sent: dict[tuple[int, int, str], int] = {}
-        """By sender, receiver and kind, the messages since the last look."""
-        self.usual = int(FREELY + FOR_REQUEST * rate)
-        """So many messages per second are usual."""
+        """By sender, receiver and kind, the messages since the last check."""
+        self.usual = int(USUAL_PER_S + USUAL_PER_REQUEST * rate)
+        """The usual number of messages per second."""
         self._limit = self.usual
-        """At most so many more may come."""
-        self._more = 0
+        """The greatest `_excess` that is no flood."""
+        self._excess = 0
         """How many more than usual the busiest sender sent lately."""
 
-    def healed(self) -> None:
-        """Allow twice as many more: what is on its way when the faults end may still need answers."""
+    def reset(self) -> None:
+        """Start anew with twice the limit: messages in flight when the faults end may still need answers."""
         self.sent.clear()
-        self._more, self._limit = 0, 2 * self.usual
+        self._excess, self._limit = 0, 2 * self.usual
 
-    def look(self) -> None:
-        """Compare the messages since the last look with what is usual. Raises Flood."""
+    def check(self) -> None:
+        """Compare the messages since the last check with what is usual. Raises Flood."""
         if not self.sent:
             return
         (frm, to, kind), count = max(self.sent.items(), key=itemgetter(1))
-        self._more = max(0, self._more + count - self.usual * LOOK_US // 1_000_000)
-        if self._more > self._limit:
-            many = f"n{frm} sent n{to} {count:,} {kind} messages within {LOOK_US // 1_000} ms"
+        self._excess = max(0, self._excess + count - self.usual * CHECK_INTERVAL_US // 1_000_000)
+        if self._excess > self._limit:
+            many = f"n{frm} sent n{to} {count:,} {kind} messages within {CHECK_INTERVAL_US // 1_000} ms"
             raise Flood(f"{many}, as if they answered each other without end")
         self.sent.clear()

@@ -18,7 +18,8 @@ from capsize.nemesis.schedule import Schedule
 from capsize.simulator.drivers.batch import SideBySide, Start
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Settings
 from capsize.trace.events import TraceEvent, one_by_one
 
 MAX_SEEDS = 80

@@ -167,7 +167,7 @@ def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pyt
 
     with planted(Raising) as bug:
         assert "crashed-keyerror" in examine(bug, [1], NO_SCENARIOS).random
-        monkeypatch.setattr(judge, "_health", satisfied)
+        monkeypatch.setattr(judge, "_check_health", satisfied)
         assert "crashed-keyerror" not in examine(bug, [1], NO_SCENARIOS).random
 
 
@@ -182,6 +182,7 @@ def test_the_clean_core_and_the_negative_controls_are_not_accused(name: str) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name", ["quorum.minority", "disk.ack_before_fsync", "leader.append_after_stepdown", "sm.random"]
 )

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 from capsize.errors import AdapterError, UsageError
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide, Start
 from capsize.simulator.drivers.core import Driver, about_from
 from capsize.simulator.drivers.determinism import execute_twice
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 PROGRAM = shlex.join([sys.executable, str(Path(__file__).parents[1] / "fakes" / "primary_core.py")])
 

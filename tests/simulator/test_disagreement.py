@@ -16,10 +16,10 @@ from capsize.diagnosis.disagreement import Applied, Leadership, Loss, Reports, w
 from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 CORE = f"{sys.executable} {Path(__file__).parents[1] / 'fakes' / 'sloppy_core.py'}"
 POWER = [{"at_s": 0.9, "duration_s": 5, "fault": {"fault": "slow-disk", "target": "all"}}]

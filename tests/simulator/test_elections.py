@@ -9,11 +9,11 @@ from primary_core import HELLO, Primary
 
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, parse
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 CRASH = '{"steps": [{"at_s": 0.1, "duration_s": 0.05, "fault": {"fault": "kill", "target": "n2"}}]}'
 

@@ -12,12 +12,12 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.simulator import liveness
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import PROTOCOL, about_from
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 CORE = {"pre_vote": True, "check_quorum": True, "snapshot_every": 10}
 BASE = Settings(seed=1, nodes=5, time_limit_s=2.0, load=Load(clients=10, rate=60), converges=True)
@@ -25,7 +25,7 @@ BASE = Settings(seed=1, nodes=5, time_limit_s=2.0, load=Load(clients=10, rate=60
 
 @pytest.fixture(autouse=True)
 def short_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(liveness, "LIMIT_US", 4_000_000)
+    monkeypatch.setattr(liveness, "MAX_STALL_US", 4_000_000)
 
 
 def killing(target: str) -> Schedule:

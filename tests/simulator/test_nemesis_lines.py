@@ -14,11 +14,11 @@ from capsize.campaign.testbeds import simulated_store
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 ABOUT = about_from({**HELLO, "requests": ["read", "write", "members"]})
 STEPS: list[dict[str, Any]] = [

@@ -11,12 +11,12 @@ from primary_core import HELLO, Primary
 from capsize.errors import AdapterError
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.generator import draw
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 WITH_MEMBERS = {**HELLO, "requests": ["read", "write", "members"]}
 REMOVE = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "remove-member", "target": "n2"}}

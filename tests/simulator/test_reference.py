@@ -13,12 +13,13 @@ import pytest
 from capsize.errors import UsageError
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
-from capsize.simulator.clients import Clients, Load
+from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.determinism import execute_twice
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 
 LEADER_CUT = {"fault": "partition", "target": "leader", "shape": "isolate"}
 
@@ -45,7 +46,7 @@ def most_arrivals(run: Run) -> int:
     return max(Counter((fact.node, fact.msg["id"]) for fact in run.facts if fact.ev == "recv").values())
 
 
-def test_it_survives_faults_and_all_of_rafts_rules_are_judged() -> None:
+def test_it_survives_faults_and_all_of_rafts_invariants_are_checked() -> None:
     words = ["kill", "power-loss", "pause-process", "pause-disk", "fail-fsync", "time-rate", "transfer-leader"]
     steps = [
         {"at_s": 0.5 + 0.2 * n, "duration_s": 0.1, "fault": {"fault": word, "target": "one"}}

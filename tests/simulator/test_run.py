@@ -13,11 +13,11 @@ from capsize.checker.invariants import RaftInvariants
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import About, about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 from capsize.trace.events import parse_trace
 
 ABOUT = about_from(HELLO)
@@ -134,7 +134,7 @@ def test_entries_that_a_core_does_not_report_are_not_held_against_it(
     assert {anomaly.name for anomaly in stored.anomalies} == accused, "`capsize check` reads the stored facts"
 
 
-def test_a_core_that_stops_itself_is_reported_with_its_last_words() -> None:
+def test_a_core_that_stops_itself_is_reported_with_its_crash_output() -> None:
     _, verdict = execute([], mistake="panic")
     (crash, *_) = verdict.anomalies
     assert crash.name == "crashed"
@@ -146,7 +146,7 @@ def test_a_cluster_that_never_serves_again_did_not_recover() -> None:
     assert verdict.valid is True, "node 1 reports no role, so it is not taken away"
     run.nodes[1].gone = True
     gone, verdict = execute([{"at_s": 0.5, "duration_s": 9, "fault": {"fault": "fail-fsync", "target": "n1"}}])
-    assert gone.stuck == ""
+    assert gone.not_recovered is None
     assert verdict.valid is True
 
 

@@ -67,7 +67,7 @@ def test_a_script_alone_shows_the_mistake_that_it_was_written_for(mutant: str, s
 def test_a_broken_disk_holds_no_copy_until_it_is_mended() -> None:
     run = run_of("lead 1\ncut 3 + break 2\nwrite a on 1 + wait\nkill 1\nmend\nlead 1\nwrite b")
     assert (outcomes(run, "a"), outcomes(run, "b")) == (["info"], ["ok"])
-    assert any(line["f"] == "fail-fsync" for line in run.nemesis.lines.events)
+    assert any(line["f"] == "fail-fsync" for line in run.nemesis.log.events)
 
 
 def test_a_single_failed_sync_shows_that_its_error_is_ignored() -> None:
@@ -97,7 +97,7 @@ def test_the_node_of_lead_is_the_only_one_that_is_elected_whenever_the_timers_of
     testbed = core(pre_vote="true", protect_leader="true")
     for ms in range(300, 600, 13):
         run = run_of(f"nodes 5\ncut 1 + cut 2 + cut 3 + cut 4 for {ms} ms\njoin + lead 1", testbed)
-        assert [leader.node for leader in run.reports.led] == ["n1"], ms
+        assert [leader.node for leader in run.world.recorder.reports.led] == ["n1"], ms
 
 
 def test_commit_ends_at_the_moment_when_the_leader_has_a_majority() -> None:
@@ -128,7 +128,7 @@ def test_a_removed_node_returns_under_a_new_number_if_the_core_asks_for_that(
     testbed = replace(core(), says=replace(core().says, fresh_numbers=fresh))
     run = run_of(own_scripts()["members"].text, testbed)
     assert run.nemesis.operator.confirmed == members
-    assert run.nemesis.leader()[0] == f"n{leader}"
+    assert run.world.leader_name() == f"n{leader}"
 
 
 def test_a_script_that_needs_too_many_fresh_numbers_is_refused() -> None:
@@ -139,7 +139,9 @@ def test_a_script_that_needs_too_many_fresh_numbers_is_refused() -> None:
 def test_two_leaders_are_explained_by_the_restart_between_the_votes() -> None:
     testbed = core("vote.no_persist")
     run = run_of(own_scripts()["forgotten-vote"].text, testbed)
-    assert sorted(candidacy.voters["n3"] for (name, _), candidacy in run.elected.items() if name != "n3")[:2] == [1, 2]
+    assert sorted(
+        candidacy.voters["n3"] for (name, _), candidacy in run.world.recorder.elected.items() if name != "n3"
+    )[:2] == [1, 2]
 
 
 SCENARIOS = """first_election isolated_leader_returns no_quorum_no_leader write_through_five_servers figure_8

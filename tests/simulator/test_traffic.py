@@ -8,12 +8,12 @@ import pytest
 from primary_core import HELLO, Primary
 
 from capsize.history.verdict import Verdict
-from capsize.simulator.clients import Load
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
-from capsize.simulator.run import Run, Settings
-from capsize.simulator.traffic import FREELY, LOOK_US, Flood, Traffic
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
+from capsize.simulator.traffic import CHECK_INTERVAL_US, USUAL_PER_S, Flood, Traffic
 
 
 class Quarrel(Primary):
@@ -62,8 +62,8 @@ def test_a_flood_that_ends_is_not_held_against_a_core() -> None:
 def test_a_heartbeat_every_millisecond_is_no_flood() -> None:
     traffic = Traffic(rate=100)
     for _ in range(1_000):
-        traffic.sent[1, 2, "Heartbeat"] = LOOK_US // 1_000
-        traffic.look()
-    traffic.sent[1, 2, "Heartbeat"] = 3 * FREELY
+        traffic.sent[1, 2, "Heartbeat"] = CHECK_INTERVAL_US // 1_000
+        traffic.check()
+    traffic.sent[1, 2, "Heartbeat"] = 3 * USUAL_PER_S
     with pytest.raises(Flood, match="n1 sent n2 4,500 Heartbeat messages within 50 ms"):
-        traffic.look()
+        traffic.check()

@@ -1,4 +1,4 @@
-"""Carries out many runs side by side in one core: one line of the protocol holds an event of each.
+"""Executes many runs side by side in one core: one line of the protocol holds an event of each.
 
 If the core's process dies, each run that was under way is repeated alone, to find the one that killed it.
 """
@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
-from capsize.simulator.drivers.core import Answer, Core, CoreDied, Driver, Event
-from capsize.simulator.run import MAX_NODES, Crash, Run
+from capsize.simulator.drivers.core import MAX_NODES, Answer, Core, CoreDied, Driver, Event
+from capsize.simulator.run import Run
 
 WIDTH = 16
 """Runs that share one line of the protocol."""
@@ -17,7 +17,7 @@ Start = Callable[[int], Run]
 
 
 class SideBySide:
-    """Carries out runs in a driver, which it starts anew after a crash.
+    """Executes runs in a driver, which it starts anew after a crash.
 
     It calls `meanwhile` between any two events, and while the driver computes. That may raise an exception to give up.
     """
@@ -42,18 +42,18 @@ class SideBySide:
         self._meanwhile()
         if self._asking:
             self.reopen()
-        going: list[tuple[Start, Run]] = []
+        active: list[tuple[Start, Run]] = []
         events: list[Event] = []
         """The next event of each run, and below the function that takes the answer."""
         answered: list[Callable[[Answer], Event]] = []
         while True:
-            while len(going) < width and (start := next(left, None)) is not None:
+            while len(active) < width and (start := next(left, None)) is not None:
                 run = self._begin(start)
                 steps = run.events()
-                going.append((start, run))
+                active.append((start, run))
                 events.append(next(steps))
                 answered.append(steps.send)
-            if not going:
+            if not active:
                 return
             ended: list[int] = []
             try:
@@ -62,23 +62,25 @@ class SideBySide:
                     self._asking = True
                     answers = self.core.exchange(events)
                     self._asking = False
-                    for place, answer in enumerate(answers):
+                    for index, answer in enumerate(answers):
                         try:
-                            events[place] = answered[place](answer)
+                            events[index] = answered[index](answer)
                         except StopIteration:
-                            ended.append(place)
+                            ended.append(index)
             except CoreDied as died:
                 self.reopen()
-                if len(going) == 1:
-                    yield _ended(going[0][1], events[0], str(died))
+                if len(active) == 1:
+                    _, run = active[0]
+                    run.abort(events[0], str(died))
+                    yield run
                 else:
-                    for start, _ in going:
+                    for start, _ in active:
                         yield from self.execute([start], 1)
-                going, events, answered = [], [], []
+                active, events, answered = [], [], []
                 continue
-            for place in reversed(ended):
-                _, run = going.pop(place)
-                del events[place], answered[place]
+            for index in reversed(ended):
+                _, run = active.pop(index)
+                del events[index], answered[index]
                 yield run
 
     def _begin(self, start: Start) -> Run:
@@ -89,12 +91,3 @@ class SideBySide:
         """Start the core anew."""
         self.core.close()
         self._start()
-
-
-def _ended(run: Run, event: Event, words: str) -> Run:
-    """End a run in which the core's whole process died while it answered `event`."""
-    node = run.nodes[event[0] % MAX_NODES]
-    run.crashes.append(Crash(node.name, run.now, words))
-    for request in list(run.clients.open.values()):
-        run.clients.end(request, "info", None, "the run ended")
-    return run

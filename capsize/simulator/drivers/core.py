@@ -29,16 +29,18 @@ from capsize.diagnosis.crash_output import NOTHING
 from capsize.errors import AdapterError, UsageError
 
 PROTOCOL = 1
+MAX_NODES = 64
+"""Nodes of one run have numbers below this; so `node // 64` is the run."""
 Event = Sequence[Any]
-"""(node, now, word, …): see docs/simulate.md."""
+"""(node, now, kind, …): see docs/simulate.md."""
 Answer = Mapping[str, Any]
 REQUESTS = ("read", "write", "cas", "incr", "members", "snapshot", "transfer")
 ACCEPTS = ("damaged", "failed", "reordered", "repeated", "values")
-START_S = 300.0
+START_TIMEOUT_S = 300.0
 """How long a driver may take until its first answer: `go run .` compiles it before."""
-ANSWER_S = 20.0
+ANSWER_TIMEOUT_S = 20.0
 """How long it may compute each later line."""
-LOOK_S = 0.5
+POLL_S = 0.5
 MAX_CRASH_OUTPUT = 16_000
 """Bytes: enough for a report of AddressSanitizer."""
 READ_BYTES = 1 << 20
@@ -51,14 +53,14 @@ class About:
     name: str
     requests: tuple[str, ...] = ("read", "write")
     settings: Mapping[str, Sequence[Any]] = field(default_factory=dict[str, Sequence[Any]])
-    """By name, the values that runs draw from."""
+    """By name, the values that runs sample from."""
     accepts: tuple[str, ...] = ()
     kinds: tuple[str, ...] = ()
     """The kinds of messages that it sends, if it says so."""
     drift: float | None = None
-    """The greatest difference in speed between two clocks that it copes with; None: any."""
+    """The greatest difference in speed between two clocks that it tolerates; None: any."""
     places: tuple[str, ...] = ()
-    """Places in its code that it reports, so that faults can strike there."""
+    """The failpoints in its code that it reports."""
     traces: bool = False
     """Whether its answers have `facts`, the complete trace of the node. Only a core in this process can do that."""
     fresh_numbers: bool = False
@@ -73,7 +75,7 @@ class About:
 
 
 class CoreDied(Exception):
-    """The process of a core ended, or did not answer; the text has its last words."""
+    """The process of a core ended, or did not answer; the text has its crash output."""
 
 
 class Core(Protocol):
@@ -105,7 +107,7 @@ class Driver:
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (closed by `close`)
         try:
             self._process = subprocess.Popen(
-                _words(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr, bufsize=0
+                _argv(command), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._stderr, bufsize=0
             )
         except (OSError, ValueError, IndexError) as error:
             self._stderr.close()
@@ -116,7 +118,7 @@ class Driver:
         self._in, self._out = self._process.stdin.fileno(), self._process.stdout.fileno()
         self._ready = select.poll()
         self._ready.register(self._out, select.POLLIN)
-        self._patience_s = START_S
+        self._timeout_s = START_TIMEOUT_S
         try:
             self.about = about_from(self.exchange([(0, 0, "hello", {"protocol": PROTOCOL})])[0])
         except CoreDied as died:
@@ -125,7 +127,7 @@ class Driver:
         except AdapterError as error:
             self.close()
             raise AdapterError(f"--core: {command}: {error}") from None
-        self._patience_s = ANSWER_S
+        self._timeout_s = ANSWER_TIMEOUT_S
 
     def exchange(self, events: Sequence[Event]) -> Sequence[Answer]:
         """Send one line of events; return the answers."""
@@ -136,9 +138,9 @@ class Driver:
             while sent < len(line):
                 sent += os.write(self._in, line[sent:])
             while True:
-                part = os.read(self._out, READ_BYTES) if self._answers() else None
+                part = os.read(self._out, READ_BYTES) if self._wait_for_output() else None
                 if part is None:
-                    raise CoreDied(f"it did not answer within {self._patience_s:g} s. {self._crash_output()}")
+                    raise CoreDied(f"it did not answer within {self._timeout_s:g} s. {self._crash_output()}")
                 if not part:
                     raise CoreDied(self._crash_output())
                 parts.append(part)
@@ -155,10 +157,10 @@ class Driver:
             raise AdapterError(f"expected an array of {len(events)} answers, one for each event; got {_short(answer)}")
         return answers
 
-    def _answers(self) -> bool:
+    def _wait_for_output(self) -> bool:
         """Wait until the program writes; return False if it takes too long."""
-        for _ in range(math.ceil(self._patience_s / LOOK_S)):
-            if self._ready.poll(1000 * min(LOOK_S, self._patience_s)):
+        for _ in range(math.ceil(self._timeout_s / POLL_S)):
+            if self._ready.poll(1000 * min(POLL_S, self._timeout_s)):
                 return True
             self.meanwhile()
         return False
@@ -171,15 +173,12 @@ class Driver:
         code = self._process.returncode
         size = self._stderr.seek(0, os.SEEK_END)
         self._stderr.seek(max(0, size - MAX_CRASH_OUTPUT))
-        words = self._stderr.read().decode(errors="replace").strip()
-        ended = (
-            ""
-            if code is None
-            else f"The process ended with exit code {code}. "
-            if code >= 0
-            else (f"The process was ended by signal {-code}. ")
-        )
-        return f"{ended}{words or NOTHING}"
+        output = self._stderr.read().decode(errors="replace").strip() or NOTHING
+        if code is None:
+            return output
+        if code >= 0:
+            return f"The process ended with exit code {code}. {output}"
+        return f"The process was ended by signal {-code}. {output}"
 
     def show_messages(self) -> None:
         """Copy new messages of the program to capsize's stderr, if it `shows_messages`."""
@@ -214,24 +213,24 @@ class Driver:
         self.close()
 
 
-def _words(command: str) -> list[str]:
-    """Return the words of the command that starts a driver; for a module in WebAssembly, those of its host."""
-    words = shlex.split(command)
-    if len(words) == 1 and words[0].lower().endswith(".wasm"):
+def _argv(command: str) -> list[str]:
+    """Return the arguments of the command that starts a driver; for a module in WebAssembly, those of its host."""
+    argv = shlex.split(command)
+    if len(argv) == 1 and argv[0].lower().endswith(".wasm"):
         from capsize.simulator.drivers.wasm.compiled import host_command
 
-        return host_command(Path(words[0]))
-    return words
+        return host_command(Path(argv[0]))
+    return argv
 
 
 def about_from(data: Any) -> About:
-    """Return a core's answer to `hello`. Raises AdapterError with the mistake."""
+    """Return a core's answer to `hello`. Raises AdapterError with what is wrong."""
     if not isinstance(data, dict) or data.get("protocol") != PROTOCOL:
         raise AdapterError(f"the answer to 'hello' must have \"protocol\": {PROTOCOL}; got {_short(data)}")
     requests, settings = data.get("requests", ["read", "write"]), data.get("settings", {})
     accepts = data.get("accepts", [])
-    for key, words, known in (("requests", requests, REQUESTS), ("accepts", accepts, ACCEPTS)):
-        wrong = [word for word in words if word not in known] if isinstance(words, list) else [words]
+    for key, names, known in (("requests", requests, REQUESTS), ("accepts", accepts, ACCEPTS)):
+        wrong = [name for name in names if name not in known] if isinstance(names, list) else [names]
         if wrong:
             raise AdapterError(f"{key} names {wrong[0]!r}; expected some of {', '.join(known)}")
     if not {"read", "write"} <= set(requests):

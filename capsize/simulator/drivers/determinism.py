@@ -1,7 +1,7 @@
 """Checks that a core is deterministic: the same events must give the same answers, in every process.
 
-Runs are carried out side by side in one process, and then each alone in a new one. So a core fails that reads a clock
-or draws its own random numbers, and also one whose nodes share something that they should not.
+Runs are executed side by side in one process, and then each alone in a new one. So a core fails that reads a clock
+or generates its own random numbers, and also one whose nodes share something that they should not.
 """
 
 from __future__ import annotations
@@ -10,22 +10,22 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from capsize.simulator.drivers.batch import Start
-from capsize.simulator.drivers.core import Answer, Core, CoreDied, Event
-from capsize.simulator.run import MAX_NODES, Run
+from capsize.simulator.drivers.core import MAX_NODES, Answer, Core, CoreDied, Event
+from capsize.simulator.run import Run
 
 Exchange = tuple[Event, Answer]
 
 
 def execute_twice(
-    open_core: Callable[[], Core], starts: Sequence[Start], say: Callable[[Run], object] = lambda run: None
+    open_core: Callable[[], Core], starts: Sequence[Start], on_finished: Callable[[Run], object] = lambda run: None
 ) -> str:
-    """Carry out these runs twice; return the first difference in words, or "". `say` gets each run once.
+    """Execute these runs twice; describe the first difference, or return "". `on_finished` gets each run once.
 
     If the core's process ends, nothing can be compared: the runs that follow report the crash.
     """
     first = open_core()
     try:
-        journals = _side_by_side(first, starts, say)
+        journals = _side_by_side(first, starts, on_finished)
     except CoreDied:
         return ""
     finally:
@@ -42,28 +42,28 @@ def execute_twice(
     return ""
 
 
-def _side_by_side(core: Core, starts: Sequence[Start], say: Callable[[Run], object]) -> list[list[Exchange]]:
+def _side_by_side(core: Core, starts: Sequence[Start], on_finished: Callable[[Run], object]) -> list[list[Exchange]]:
     runs = [start(number * MAX_NODES) for number, start in enumerate(starts, 1)]
     journals: list[list[Exchange]] = [[] for _ in runs]
-    going: list[Any] = []
+    active: list[Any] = []
     for run, journal in zip(runs, journals, strict=True):
         events = run.events()
-        going.append((run, journal, events, next(events)))
-    while going:
+        active.append((run, journal, events, next(events)))
+    while active:
         still: list[Any] = []
-        answers = core.exchange([event for *_, event in going])
-        for (run, journal, events, event), answer in zip(going, answers, strict=True):
+        answers = core.exchange([event for *_, event in active])
+        for (run, journal, events, event), answer in zip(active, answers, strict=True):
             journal.append((event, answer))
             try:
                 still.append((run, journal, events, events.send(answer)))
             except StopIteration:
-                say(run)
-        going = still
+                on_finished(run)
+        active = still
     return journals
 
 
 def _compare(core: Core, run: Run, journal: Sequence[Exchange]) -> str:
-    """Carry out a run again; return the first answer that differs from the journal."""
+    """Execute a run again; return the first answer that differs from the journal."""
     events = run.events()
     event = next(events)
     for before, answered in journal:

@@ -2,7 +2,7 @@
 
     ReferenceRaft().exchange([(17, 0, "boot", {…})])  ->  [{"do": [["write", {…}], ["sync"]], "wake": 412000, …}]
 
-Its answers also have `facts`, the whole trace of a node, so all of Raft's rules are judged.
+Its answers also have `facts`, the whole trace of a node, so all of Raft's invariants are checked.
 """
 
 from __future__ import annotations
@@ -31,20 +31,20 @@ from capsize.raft.events import (
     WriteFailed,
 )
 from capsize.raft.messages import NAMES, TYPES
+from capsize.raft.persistence.failpoints import PLACES, Failpoints
 from capsize.raft.persistence.segments import SEGMENT_BYTES
 from capsize.raft.persistence.storage import DiskStorage
-from capsize.raft.runtime.failpoints import PLACES, Failpoints
 from capsize.raft.server import ROLE_NAMES
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
-from capsize.simulator import nemesis
 from capsize.simulator.drivers.core import ACCEPTS, REQUESTS, About, Answer
 from capsize.simulator.drivers.core import Event as ProtocolEvent
 from capsize.simulator.drivers.tracing import EventTracer, Shown
 from capsize.simulator.files import SimulatedFiles
+from capsize.simulator.node import FAILPOINTS
 
 WORD = "raft"
-"""The word for this core, where a command line stands for others."""
+"""The name of this core, where a command line stands for others."""
 SETTINGS: Mapping[str, Sequence[Any]] = {
     "append_bytes_max": (1 << 20, 1 << 20, 1000),
     "append_entries_max": (3, 16, 128),
@@ -63,13 +63,13 @@ SETTINGS: Mapping[str, Sequence[Any]] = {
     "snapshot_every": (0, 5, 15, 40, 200),
     "unacknowledged_max": (8192, 8192, 4),
 }
-CHANGE_AGAIN_US = (5_000, 50_000, 150_000)
+CHANGE_INTERVALS_US = (5_000, 50_000, 150_000)
 """How long operators wait between two steps of a change of members. The core must refuse those that come too early."""
 DISK_FAILED = "the disk failed"
-OWN_PLACES = tuple(sorted(PLACES.difference(nemesis.PLACES)))
-"""Places in its code that other cores do not have."""
+OWN_PLACES = tuple(sorted(PLACES.difference(FAILPOINTS)))
+"""The failpoints that other cores do not have."""
 DATA = Path("/raft")
-NOTHING = "-"
+NO_KEYS = "-"
 """For a sync after which no more keys are durable than before."""
 
 
@@ -78,7 +78,7 @@ class ReferenceRaft:
 
     def __init__(self) -> None:
         self._nodes: dict[int, _Node] = {}
-        self._lives: dict[int, int] = {}
+        self._incarnations: dict[int, int] = {}
         self.about = About(
             "the reference Raft",
             REQUESTS,
@@ -95,15 +95,15 @@ class ReferenceRaft:
         """Return one answer for each event."""
         return [self._answer(*event) for event in events]
 
-    def _answer(self, node: int, now: int, word: str, *arguments: Any) -> Answer:
-        if word == "boot":
-            self._lives[node] = self._lives.get(node, 0) + 1
-            self._nodes[node] = _Node(arguments[0], self._lives[node])
-        elif word == "end":
+    def _answer(self, node: int, now: int, kind: str, *arguments: Any) -> Answer:
+        if kind == "boot":
+            self._incarnations[node] = self._incarnations.get(node, 0) + 1
+            self._nodes[node] = _Node(arguments[0], self._incarnations[node])
+        elif kind == "end":
             self._nodes.pop(node, None)
-            self._lives.pop(node, None)
+            self._incarnations.pop(node, None)
             return {}
-        return self._nodes[node].answer(now, word, arguments)
+        return self._nodes[node].answer(now, kind, arguments)
 
     def core(self, node: int) -> Core:
         """Return the core of a node, to look at."""
@@ -142,10 +142,10 @@ def check_settings(options: Mapping[str, Any]) -> None:
 
 
 class _Node:
-    """One life of a node."""
+    """One incarnation of a node."""
 
-    def __init__(self, boot: Mapping[str, Any], life: int) -> None:
-        self._boot, self._life = boot, life
+    def __init__(self, boot: Mapping[str, Any], incarnation: int) -> None:
+        self._boot, self._incarnation = boot, incarnation
         options = dict(boot["settings"])
         self._classes = classes_with(options.pop("mutant", ""))
         self._files = SimulatedFiles(boot["disk"])
@@ -153,7 +153,7 @@ class _Node:
             DATA,
             segment_bytes=options.pop("segment_bytes", SEGMENT_BYTES),
             files=self._files,
-            failpoints=_Places(self._files),
+            failpoints=_ReportedFailpoints(self._files),
         )
         self._settings = settings_from(options)
         self._core: Any = None
@@ -163,7 +163,7 @@ class _Node:
         self._members: tuple[str, set[str]] | None = None
         """A change of members that is under way: the request, and the voters that it wants."""
         self._change_at = 0
-        self._change_again_us = CHANGE_AGAIN_US[boot["seed"] % len(CHANGE_AGAIN_US)]
+        self._change_interval_us = CHANGE_INTERVALS_US[boot["seed"] % len(CHANGE_INTERVALS_US)]
 
     @property
     def core(self) -> Core:
@@ -171,17 +171,17 @@ class _Node:
         core: Core = self._core
         return core
 
-    def answer(self, now: int, word: str, arguments: Sequence[Any]) -> Answer:
+    def answer(self, now: int, kind: str, arguments: Sequence[Any]) -> Answer:
         """Handle an event; an exception ends the node."""
         self._now = now
         do: list[Any] = []
         try:
-            if word == "boot":
+            if kind == "boot":
                 effects = self._start()
                 self._write(None, do)  # message ids have the number of the boot
                 stop = self._execute(effects, do)
             else:
-                stop = next(filter(None, (self._step(event, do) for event in self._events(word, arguments))), None)
+                stop = next(filter(None, (self._step(event, do) for event in self._events(kind, arguments))), None)
                 stop = stop or self._change_members(do)
         except Exception as error:  # the core is under test
             return {"died": in_words(error), "facts": self._facts()}
@@ -204,28 +204,28 @@ class _Node:
             rng=random.Random(boot["seed"]),
             state_machine=make_machine(self._settings.sessions_max),
         )
-        self._tracer = EventTracer(self._core.name, self._life, lambda: self._now * 1000, Shown())
+        self._tracer = EventTracer(self._core.name, self._incarnation, lambda: self._now * 1000, Shown())
         effects: Effects = self._core.start(self._now * 1000, self._tracer)
         return effects
 
     def _facts(self) -> Sequence[Any]:
         return () if self._core is None else self._tracer.take()
 
-    def _events(self, word: str, arguments: Sequence[Any]) -> Sequence[Event]:
+    def _events(self, kind: str, arguments: Sequence[Any]) -> Sequence[Event]:
         """Return the core's events for one of the protocol."""
-        if word == "tick":
+        if kind == "tick":
             return (Tick(),)
-        if word == "message":
+        if kind == "message":
             return [MessageReceived(message) for message in arguments[1::2]]
-        if word == "synced":
+        if kind == "synced":
             return (Persisted(arguments[0]),)
-        if word == "failed":
+        if kind == "failed":
             return (WriteFailed(arguments[0], "I/O error"),)
-        assert word == "request", word
+        assert kind == "request", kind
         id, f, key, value = arguments
         self._requests += 1
-        rid = f"{id}/{self._life}.{self._requests}"
-        if f == "admin":  # one step of an operator, as tests order it
+        rid = f"{id}/{self._incarnation}.{self._requests}"
+        if f == "admin":  # one step of an operator, as tests request it
             return (AdminRequest(rid, key, value),)
         if f == "transfer":
             return (AdminRequest(rid, "transfer", f"n{value}"),)
@@ -254,7 +254,7 @@ class _Node:
     def _write(self, token: int | None, do: list[Any]) -> None:
         """Add what the storage did to `do`. It ends with a sync, perhaps one that does not block."""
         steps = self._files.take()
-        last = steps.pop()[1] if steps and steps[-1][0] == "order" else NOTHING
+        last = steps.pop()[1] if steps and steps[-1][0] == "order" else NO_KEYS
         do += [*steps, ["sync", token, last]]
 
     # -- an operator -------------------------------------------------------------------------------------------------
@@ -266,7 +266,7 @@ class _Node:
         if not self._core.is_leader():
             self._members = None
             return None
-        self._change_at = self._now + self._change_again_us
+        self._change_at = self._now + self._change_interval_us
         action = _next_change(self._core.configuration, wanted)
         if action is None:
             if not self._core.change_under_way():
@@ -274,7 +274,7 @@ class _Node:
                 do.append(["reply", id, "ok"])
             return None
         self._requests += 1
-        return self._step(AdminRequest(f"change/{self._life}.{self._requests}", *action), do)
+        return self._step(AdminRequest(f"change/{self._incarnation}.{self._requests}", *action), do)
 
     def _wake(self) -> int:
         deadline = -(-self._core.deadline_ns // 1000)
@@ -282,7 +282,7 @@ class _Node:
 
 
 def _next_change(members: Configuration, wanted: set[str]) -> tuple[str, str] | None:
-    """Return the next order of an operator who wants these voters; None if there are no others."""
+    """Return the next request of an operator who wants these voters; None if there are no others."""
     voters, learners = members
     for name in sorted(wanted.difference(voters)):
         return ("add_voter" if name in learners else "add_learner"), name
@@ -291,8 +291,8 @@ def _next_change(members: Configuration, wanted: set[str]) -> tuple[str, str] | 
     return None
 
 
-class _Places(Failpoints):
-    """The places that the storage reaches, as steps of the protocol."""
+class _ReportedFailpoints(Failpoints):
+    """The failpoints that the storage reaches, as steps of the protocol."""
 
     def __init__(self, files: SimulatedFiles) -> None:
         super().__init__()

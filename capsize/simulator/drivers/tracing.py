@@ -1,4 +1,4 @@
-"""Keeps what a core of the reference Raft traces as events for the judge of Raft's rules."""
+"""Collects the trace of a node of the reference Raft as events for the invariant checker."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.raft.log import Entry
 from capsize.raft.messages import Message, describe
-from capsize.raft.runtime.trace import Tracer, seen_of, shown_entry, state_of
+from capsize.raft.trace import Tracer, seen_of, shown_entry, state_of
 from capsize.trace.events import NOTHING, OWN_CLOCK, NodeState, TraceEvent
 
 MAX_SHOWN = 4096

@@ -1,1 +1,8 @@
-"""Scripts (docs/scripts.md): their text, their player, and the single faults that are tried at each line."""
+"""Runs that follow a script (docs/scripts.md).
+
+parser         reads the text of a script
+player         plays its lines: requests, elections, cuts
+messages       drops, holds back and replays messages for the player
+nemesis        injects the single fault of a run, and records where else one could be injected
+single_faults  the faults that are possible, and the order in which they are tried
+"""

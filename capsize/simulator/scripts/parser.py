@@ -28,9 +28,9 @@ SCENARIO_NAMES = {
 WITH_KEY = ("write", "add", "delete", "read")
 WITH_NODES = ("cut", "lead", "campaign", "kill", "members", "break", "hang", "copy")
 ALL_WITHOUT_NODES = ("join", "mend", "replay")
-ON = (*WITH_KEY, "members", "snapshot")
+REQUESTS = (*WITH_KEY, "members", "snapshot")
 """Requests: `on 2` sends them to a node."""
-WORDS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "commit", "wait")
+VERBS = (*WITH_KEY, *WITH_NODES, *ALL_WITHOUT_NODES, "snapshot", "retire", "commit", "wait")
 SIZES = ("nodes", "voters")
 MAX_NODES = 15
 """As for `--nodes`."""
@@ -45,7 +45,7 @@ _DURATION = re.compile(r"\bfor (\d{1,5}) ?ms$")
 class Action:
     """One thing that is done."""
 
-    word: str
+    verb: str
     key: str = ""
     nodes: tuple[int, ...] = ()
     on: tuple[int, ...] = ()
@@ -74,17 +74,17 @@ class Script:
     lines: tuple[Line, ...]
     nodes: int = 3
     voters: int = 0
-    """So many nodes are members from the beginning; 0: all."""
+    """The number of initial members; 0: all nodes."""
     weak: frozenset[int] = frozenset()
     """The lines that end with `?`: there, single faults are tried first."""
 
     @property
     def changes_members(self) -> bool:
         """Return whether nodes join or leave."""
-        return self.voters > 0 or any(action.word == "members" for line in self.lines for action in line.actions)
+        return self.voters > 0 or any(action.verb == "members" for line in self.lines for action in line.actions)
 
     def with_fresh_numbers(self) -> Script:
-        """Return the script for a core whose removed members never return: a spare node takes the place of each.
+        """Return the script for a core whose removed members never return: a spare node replaces each.
 
         A node counts as removed as soon as a request leaves it out. Raises UsageError if that needs too many nodes.
 
@@ -100,7 +100,7 @@ class Script:
             for _ in range(line.times):
                 actions: list[Action] = []
                 for action in line.actions:
-                    if action.word == "members":
+                    if action.verb == "members":
                         for number in sorted(removed.intersection(action.nodes)):
                             numbers[number] = nodes = nodes + 1
                         members, removed = set(action.nodes), (removed | members).difference(action.nodes)
@@ -142,7 +142,7 @@ def parse(text: str, name: str) -> Script:
     """Return the script in a text. Raises UsageError with the line and what was expected.
 
     >>> script = parse("nodes 5\\nwrite a on 1 + cut 1 2 for 4 ms ?", "mine")
-    >>> script.nodes, script.weak, script.lines[0].ms, [action.word for action in script.lines[0].actions]
+    >>> script.nodes, script.weak, script.lines[0].ms, [action.verb for action in script.lines[0].actions]
     (5, frozenset({2}), 4, ['write', 'cut'])
     """
     sizes = {"nodes": 3, "voters": 0}
@@ -169,32 +169,32 @@ def parse(text: str, name: str) -> Script:
         if marked:
             weak.add(number)
     if not lines:
-        raise UsageError(f"{name}: no line that does something; expected some of {', '.join(WORDS)}")
+        raise UsageError(f"{name}: no line that does something; expected some of {', '.join(VERBS)}")
     return Script(name, text, tuple(lines), **sizes, weak=frozenset(weak))
 
 
-def _size(words: list[str], most: int) -> int:
+def _size(words: list[str], maximum: int) -> int:
     """Return a number of nodes or times. Raises ValueError with what was expected."""
-    if len(words) != 1 or not words[0].isdecimal() or not 0 < int(words[0][:9]) <= most:
-        raise ValueError(f"a number from 1 to {most}")
+    if len(words) != 1 or not words[0].isdecimal() or not 0 < int(words[0][:9]) <= maximum:
+        raise ValueError(f"a number from 1 to {maximum}")
     return int(words[0])
 
 
 def _action(words: list[str], nodes: int) -> Action:
     """Return one action. Raises ValueError with what was expected."""
-    word, *rest = words or [""]
-    if word not in WORDS:
-        raise ValueError(f"one of {', '.join(WORDS)}")
-    key = rest.pop(0) if word in WITH_KEY and rest else ""
-    if word in WITH_KEY and key in ("", "on"):
-        raise ValueError(f"a key: {word} a")
-    ending = rest.pop() if rest and rest[-1] == ENDINGS.get(word) else ""
-    at = rest.index("on") if "on" in rest and word in ON else len(rest)
+    verb, *rest = words or [""]
+    if verb not in VERBS:
+        raise ValueError(f"one of {', '.join(VERBS)}")
+    key = rest.pop(0) if verb in WITH_KEY and rest else ""
+    if verb in WITH_KEY and key in ("", "on"):
+        raise ValueError(f"a key: {verb} a")
+    ending = rest.pop() if rest and rest[-1] == ENDINGS.get(verb) else ""
+    at = rest.index("on") if "on" in rest and verb in REQUESTS else len(rest)
     named, asked = rest[:at], rest[at + 1 :]
     if any(not each.isdecimal() or not 0 < int(each) <= nodes for each in (*named, *asked)):
         raise ValueError(f"numbers of nodes from 1 to {nodes}")
-    if (word in WITH_NODES and not named) or rest[-1:] == ["on"]:
+    if (verb in WITH_NODES and not named) or rest[-1:] == ["on"]:
         raise ValueError("the numbers of the nodes")
-    if named and word not in (*WITH_NODES, *ALL_WITHOUT_NODES):
-        raise ValueError(f"only {word}")
-    return Action(word, key, tuple(map(int, named)), tuple(map(int, asked)), ending)
+    if named and verb not in (*WITH_NODES, *ALL_WITHOUT_NODES):
+        raise ValueError(f"only {verb}")
+    return Action(verb, key, tuple(map(int, named)), tuple(map(int, asked)), ending)

@@ -1,6 +1,9 @@
-"""Every directed scenario passes on the clean reference Raft: nothing is out of place, and no judge objects."""
+"""Every directed scenario passes on the clean reference Raft: nothing is out of place, and no checker objects."""
 
 from __future__ import annotations
+
+import re
+from pathlib import Path
 
 import pytest
 from directed import SCENARIOS, Scenario, play
@@ -15,12 +18,18 @@ def test_a_correct_raft_passes(chosen: Scenario) -> None:
     played = play(chosen)
     assert played.unmet is None
     assert played.anomalies == ()
+    assert played.simulations, "a scenario that starts no cluster checks nothing"
     for sim in played.simulations:
         assert sim.verdict().axes[Axis.SAFETY].valid is True
 
 
-def test_every_scenario_tells_its_story() -> None:
-    assert all(len(chosen.story) > 40 and chosen.id.startswith("S") for chosen in SCENARIOS.values())
+def test_every_scenario_is_registered_with_an_id_and_its_own_description() -> None:
+    """A module that `directed` does not import, or a copied scenario, would shrink the suite unnoticed."""
+    sources = [path.read_text(encoding="utf-8") for path in (Path(__file__).parent / "directed").glob("*.py")]
+    defined = [found for source in sources for found in re.findall(r'^@scenario\("(S\d+)"\)\ndef (\w+)', source, re.M)]
+    assert sorted(defined) == sorted((chosen.id, chosen.name) for chosen in SCENARIOS.values())
+    descriptions = {chosen.story for chosen in SCENARIOS.values() if chosen.story}
+    assert len(descriptions) == len(SCENARIOS)
 
 
 FOUND_BY_ITS_SCENARIO = [

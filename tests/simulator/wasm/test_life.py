@@ -12,7 +12,7 @@ from capsize.simulator.disk import Disk
 from capsize.simulator.drivers.core import CoreDied, Driver
 from capsize.simulator.drivers.wasm.compiled import BUILD
 
-pytestmark = [pytest.mark.slow, pytest.mark.program("go")]
+pytestmark = [pytest.mark.slow, pytest.mark.long, pytest.mark.program("go")]
 
 
 @pytest.fixture(scope="module")

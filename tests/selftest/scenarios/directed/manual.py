@@ -6,7 +6,7 @@
     sim.deliver("AE", to="n2")          one kind of message reaches one node
     sim.settle("n1", "n2")              everything between these two, until nothing is left
 
-It is a run of the simulator without load and drawn faults. Disks sync at once unless frozen. Timers fire only by
+It is a run of the simulator without load and generated faults. Disks sync at once unless frozen. Timers fire only by
 `timeout` and `heartbeat`, unless the settings are others.
 """
 
@@ -26,11 +26,12 @@ from capsize.history.verdict import Anomaly, Verdict, merge
 from capsize.raft.core import Core
 from capsize.raft.messages import NAMES, Message
 from capsize.raft.runtime.network_conditions import NetworkConditions
-from capsize.simulator.clients import Clients, Load, Request
+from capsize.simulator.clients import Clients, Request
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.simulator.network import Trouble
+from capsize.simulator.network import MessageFault
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.run import Run, Settings
+from capsize.simulator.run import Run
+from capsize.simulator.settings import Load, Settings
 from capsize.trace.events import NOTHING, TraceEvent, one_by_one
 
 NEVER_MS = 10_000_000
@@ -42,7 +43,7 @@ STILL: Mapping[str, Any] = {
 """Settings under which no timer fires within a scenario."""
 READS = ("get", "read")
 AT_ONCE_MS = 0.001
-CUT, WEATHER = 0, 1
+CUT, MESSAGE_FAULT = 0, 1
 """The numbers of the scenario's own faults in the network."""
 
 
@@ -79,14 +80,16 @@ class Asked(Request):
 class _Requests(Clients):
     """Notes the answers to the requests of a scenario."""
 
-    def answer(self, request: Request, outcome: Outcome, result: Any = None, meta: Mapping[str, Any] = NOTHING) -> None:
+    def on_reply(
+        self, request: Request, outcome: Outcome, result: Any = None, meta: Mapping[str, Any] = NOTHING
+    ) -> None:
         assert isinstance(request, Asked)
         del self.open[request.id]
-        request.outcome, request.result, request.meta, request.return_us = outcome, result, meta, self.run.now
+        request.outcome, request.result, request.meta, request.return_us = outcome, result, meta, self.world.now
 
-    def broken(self, node: SimulatedNode) -> None:
+    def disconnect(self, node: SimulatedNode) -> None:
         for request in [request for request in self.open.values() if request.node is node]:
-            self.answer(request, "info")
+            self.on_reply(request, "info")
 
 
 class ManualSimulation(Run):
@@ -101,7 +104,7 @@ class ManualSimulation(Run):
         for number in range(size + 1, size + spare + 1):
             self.nodes[number] = SimulatedNode(number, 0, self.seed)
         self.names = tuple(node.name for node in self.nodes.values())
-        self.clients = _Requests(self, self.settings.load)
+        self.world.route = self._route
         self.holds: Callable[[Message], bool] | None = lambda message: True
         """Which messages wait for the scenario; None: time delivers all."""
         self.held: list[Message] = []
@@ -109,14 +112,19 @@ class ManualSimulation(Run):
         self.asked_for: list[Asked] = []
         self.start(*self.names)
 
+    def _create_clients(self) -> Clients:
+        return _Requests(self.world, self.successes)
+
     def node(self, name: str) -> SimulatedNode:
         """Return a node by its name."""
-        return self.nodes[int(name[1:])]
+        return self.world.node(name)
 
     def core(self, name: str) -> Core:
         """Return the core of a node, to look at."""
         if not self.node(name).up:
-            raise Unmet(f"{name} is down" + "".join(f": {crash.words}" for crash in self.crashes if crash.node == name))
+            raise Unmet(
+                f"{name} is down" + "".join(f": {crash.output}" for crash in self.world.crashes if crash.node == name)
+            )
         return self.raft.core(self.node(name).id)
 
     @property
@@ -138,7 +146,9 @@ class ManualSimulation(Run):
     # -- time --------------------------------------------------------------------------------------------------------
     def run_until(self, condition: Callable[[], object] | None = None, *, limit_ms: float = 10_000) -> bool:
         """Let time pass until `condition` holds, at most `limit_ms`; return whether it holds."""
-        events = self.until(self.now + int(limit_ms * 1000), None if condition is None else lambda: bool(condition()))
+        events = self.world.until(
+            self.now + int(limit_ms * 1000), None if condition is None else lambda: bool(condition())
+        )
         with suppress(StopIteration):
             event = next(events)
             while True:
@@ -170,15 +180,15 @@ class ManualSimulation(Run):
         self._give(name, "tick")
 
     def _give(self, name: str, *event: Any) -> None:
-        """Give an event to a node that runs, and carry out what follows at once."""
+        """Give an event to a node that runs, and execute what follows at once."""
         node = self.node(name)
-        self.after(0, lambda _: self.offer(node, event) if node.up else None)
+        self.world.after(0, lambda _: self.world.offer(node, event) if node.up else None)
         self.pass_ms()
 
     # -- messages ----------------------------------------------------------------------------------------------------
-    def _send(self, frm: int, to: int, data: Any, kind: str) -> None:
+    def _route(self, frm: int, to: int, data: Any, kind: str) -> None:
         if self.holds is None or not self.holds(data):
-            super()._send(frm, to, data, kind)
+            self.world.send(frm, to, data, kind)
         elif self._is_open(data):
             self.held.append(data)
 
@@ -252,9 +262,9 @@ class ManualSimulation(Run):
         """Undo all cuts."""
         self.network.heal(CUT)
 
-    def disturb(self, weather: NetworkConditions) -> None:
+    def disturb(self, conditions: NetworkConditions) -> None:
         """Lose, delay and double messages that time delivers."""
-        self.network.disturb(WEATHER, Trouble(weather))
+        self.network.disturb(MESSAGE_FAULT, MessageFault(conditions))
 
     # -- nodes -------------------------------------------------------------------------------------------------------
     def elect(self, name: str, *voters: str) -> None:
@@ -277,20 +287,20 @@ class ManualSimulation(Run):
     def start(self, *names: str) -> None:
         """Boot nodes that are down."""
         for name in names:
-            self.after(0, self.boot, self.node(name))
+            self.world.start(self.node(name))
         self.pass_ms()
 
     def kill(self, *names: str) -> None:
         """End processes. Their disks work again afterwards."""
         for name in names:
-            self.stop(self.node(name))
+            self.world.stop(self.node(name))
             self.node(name).disk.frozen = False
 
     def lose_power(self, *names: str) -> None:
         """End processes, and lose what their disks have not synced."""
         for name in names:
             self.node(name).disk.broken = True  # keeps nothing of it by chance
-            self.stop(self.node(name), power=True)
+            self.world.stop(self.node(name), power=True)
             self.node(name).disk.frozen = False
 
     def pause(self, name: str) -> None:
@@ -299,10 +309,7 @@ class ManualSimulation(Run):
 
     def resume(self, name: str) -> None:
         """Resume a paused process, with all events that waited."""
-        node = self.node(name)
-        node.paused = False
-        self.thaw(node)
-        self.after(0, self.next_event, node)
+        self.world.resume(self.node(name))
         self._give(name, "tick")
 
     def freeze_disk(self, name: str) -> None:
@@ -313,7 +320,7 @@ class ManualSimulation(Run):
         """Let the disk work again, or report an error for what it was to sync."""
         disk = self.node(name).disk
         disk.frozen, disk.failing = False, failing
-        self.thaw(self.node(name))
+        self.world.resume_syncs(self.node(name))
         self.pass_ms(50 if failing else AT_ONCE_MS)
         disk.failing = False
 
@@ -372,7 +379,7 @@ class ManualSimulation(Run):
         return History.of(merged.values())
 
     def verdict(self) -> Verdict:
-        """Return the verdict on Raft's rules and on the linearizability of the history."""
+        """Return the verdict on Raft's invariants and on the linearizability of the history."""
         rules = InvariantChecker()
         for event in self.recorded:
             rules.feed(event)
@@ -380,7 +387,9 @@ class ManualSimulation(Run):
 
     def anomalies(self) -> tuple[Anomaly, ...]:
         """Return the anomalies of the verdict, and the crashes."""
-        crashes = (Anomaly("crashed", (f"{crash.node} stopped itself: {crash.words}",)) for crash in self.crashes)
+        crashes = (
+            Anomaly("crashed", (f"{crash.node} stopped itself: {crash.output}",)) for crash in self.world.crashes
+        )
         return (*self.verdict().anomalies, *crashes)
 
 

@@ -1,0 +1,191 @@
+"""The operator of a simulated cluster: requests snapshots, transfers and changes of members, and records the results.
+
+A change of members has landed when a core replied `ok` to a list that includes it. With `fresh_numbers`, a removed
+member never returns: a new node replaces it, and the old one keeps running until all faults are healed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from capsize.simulator.nemesis.log import NemesisLog
+from capsize.simulator.node import SimulatedNode
+from capsize.simulator.successes import Successes
+from capsize.simulator.world import World
+
+ADMIN_REQUESTS = ("members", "snapshot", "transfer")
+REPEAT_INTERVAL_US = 200_000
+REPEATS = 5
+MAX_REPLACED = 5
+"""Replaced members of one run. They keep running, so more of them would thin out the faults."""
+LINGER_US = 1_000_000
+"""How long a removed node keeps running in a healed cluster: the others may need it until they know of its removal."""
+
+
+@dataclass(slots=True)
+class Change:
+    """A node that is to join or to leave, until a core confirms that."""
+
+    fault: int
+    node: int
+    joins: bool
+    requests: set[str] = field(default_factory=set[str])
+    """The requests that asked for it, and were not refused."""
+
+
+class Operator:
+    """Sends admin requests. `members` are the voters that it wants, `confirmed` those that a core confirmed last."""
+
+    def __init__(self, world: World, log: NemesisLog, successes: Successes) -> None:
+        self._world, self._log, self._successes = world, log, successes
+        self._fresh_numbers = world.settings.fresh_numbers
+        self.members = set(range(1, world.settings.initial_voters + 1))
+        self.confirmed = set(self.members)
+        self.settled = True
+        """Whether the last list of members was confirmed."""
+        self.landed = 0
+        """The number of confirmed changes."""
+        self._open: dict[str, tuple[str, Any]] = {}
+        """By id, the type and value of each request without a reply."""
+        self._changes: list[Change] = []
+        self._leaving: list[SimulatedNode] = []
+        """With fresh numbers: the nodes whose removal was requested."""
+        self._vacancies = self._requests = 0
+        self._repeating = self._retiring = False
+
+    def request(self, f: str, value: Any, node: SimulatedNode | None = None) -> None:
+        """Send a request to a node, by default to the leader, if the core supports its type."""
+        world = self._world
+        receiver = node or world.leader()
+        if receiver is None or f not in world.about.requests:
+            return
+        self._requests += 1
+        id = f"order.{self._requests}"
+        world.after(0, lambda _: world.offer(receiver, ("request", id, f, "", value)) if receiver.up else None)
+        self._open[id] = f, value
+        self._successes.count_request(f)
+        if f == "members":
+            self._log.record_members_request(id, value)
+            for change in self._changes:
+                if (change.node in value) == change.joins:
+                    change.requests.add(id)
+
+    def on_reply(self, id: str, outcome: str, result: Any = None) -> None:
+        """Handle a core's reply, if it belongs to an admin request."""
+        if id not in self._open:
+            return
+        f, value = self._open.pop(id)
+        self._log.record_members_reply(id, outcome)
+        if f == "members" and outcome == "ok":
+            self._on_members_confirmed(id, set(value))
+            return
+        self._successes.count_reply(f, outcome, result)
+        if outcome == "fail":
+            for change in self._changes:
+                change.requests.discard(id)
+
+    def _on_members_confirmed(self, id: str, members: set[int]) -> None:
+        if members != self.confirmed:  # a request that changes nothing is no success
+            self._successes.count_reply("members", "ok")
+        self.confirmed, self.settled = members, members == self.members
+        for change in [change for change in self._changes if id in change.requests]:
+            self._changes.remove(change)
+            if self._log.record_probe(change.fault, landed=True):
+                self.landed += 1
+        if self._retiring:
+            self._retire_removed()
+
+    # -- members -----------------------------------------------------------------------------------------------------
+    def add(self, node: SimulatedNode, fault: int) -> None:
+        """Let a node join that is not an initial member; `fault` is the number of this change in the history."""
+        self.members.add(node.number)
+        self._changes.append(Change(fault, node.number, joins=True))
+        self.request_members(REPEATS)
+
+    def remove(self, node: SimulatedNode, fault: int) -> bool:
+        """Request the removal of a node. Return False if it is not a member, or if too few would be left."""
+        size = self._world.settings.nodes
+        if (size - len(self.members) + 1) * 2 >= size:
+            return False
+        is_member = node.number in self.members
+        if self._fresh_numbers:
+            if not is_member or len(self._world.nodes) + self._vacancies >= size + MAX_REPLACED:
+                return False
+            self._vacancies += 1
+            self._leaving.append(node)
+        if is_member:
+            self.members.remove(node.number)
+            self._changes.append(Change(fault, node.number, joins=False))
+        self.request_members()
+        return is_member
+
+    def bring_back(self, node: SimulatedNode, *, removed: bool) -> None:
+        """Undo `remove`, which returned `removed`: the node returns, or a new one replaces it."""
+        if not self._fresh_numbers:
+            self.members.add(node.number)
+            self.request_members()
+        elif removed and self._vacancies:
+            self._fill_vacancy()
+            self.request_members()
+
+    def _fill_vacancy(self) -> None:
+        self._vacancies -= 1
+        self.members.add(self._world.add_node().number)
+
+    def restore_members(self) -> None:
+        """Request a cluster of the full size."""
+        size = self._world.settings.nodes
+        if len(self.members) < size:
+            for _ in range(self._vacancies):
+                self._fill_vacancy()
+            self.members.update(set(range(1, size + 1)).difference(node.number for node in self._leaving))
+            self.request_members(REPEATS)
+
+    def request_members(self, repeats: int = 0) -> None:
+        """Send the wanted members to the leader; `settled` becomes True when it confirms them."""
+        self.settled = False
+        self.request("members", sorted(self.members))
+        if self._fresh_numbers:
+            if not self._repeating:  # a removed node must go eventually, as it disturbs the others
+                self._repeating = True
+                self._world.after(REPEAT_INTERVAL_US, self._repeat_until_settled)
+        elif repeats:
+            self._world.after(REPEAT_INTERVAL_US, self.request_members, repeats - 1)
+
+    def _repeat_until_settled(self, _: object) -> None:
+        self._repeating = False
+        if not self.settled:
+            self.request_members()
+
+    def begin_retiring(self) -> None:
+        """From now on, shut nodes down soon after their removal is confirmed."""
+        self._retiring = True
+        self._retire_removed()
+
+    def _retire_removed(self) -> None:
+        unconfirmed = {change.node for change in self._changes if not change.joins}
+        for node in self._leaving:
+            if node.number not in unconfirmed and not node.gone:
+                self._world.after(LINGER_US, self._world.retire, node)
+
+    # -- the end -----------------------------------------------------------------------------------------------------
+    def retry(self, f: str, attempt: int) -> None:
+        """Send a simple request of this type: for `members` the wanted ones, or else one follower fewer."""
+        leader = self._world.leader_name()
+        followers = sorted(number for number in self.members if f"n{number}" != leader)
+        if f == "snapshot":
+            self.request(f, None)
+        elif f == "transfer" and followers and self.members == self.confirmed:
+            self.request(f, followers[attempt % len(followers)])
+        elif f == "members" and leader is not None:
+            if self.members == self.confirmed and followers:
+                self.members.remove(followers[-1])
+            if self.members != self.confirmed:
+                self.request(f, sorted(self.members))
+
+    def end(self) -> None:
+        """Record the changes that certainly did not happen. One without a reply remains "not proven"."""
+        for change in self._changes:
+            if not change.requests:
+                self._log.record_probe(change.fault, landed=False, why="no leader accepted the change")
