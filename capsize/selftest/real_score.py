@@ -2,7 +2,7 @@
 
 A profile is a workload, faults, a cluster size and settings. An attempt is an ordinary run:
 `capsize run --system raft --opt mutant=…`. Every mutant, the clean core and the harmless controls go through the same
-profiles in the same order. No profile is made for one mutant, and the judges do not know what they judge. Attempts at a
+profiles in the same order. No profile is made for one mutant, and the checkers do not know the mutant. Attempts at a
 mutant end when it is caught or its minutes are used up. Mutants take turns, so there is a score at any moment. Every
 attempt is one line of a record, from which an interrupted score continues.
 """
@@ -30,9 +30,9 @@ from capsize.run.plan.planner import OpenPlace, open_real
 from capsize.run.runner import Finished, run
 
 CLEAN = "(clean)"
-CALMER = {"election_timeout_ms": "300-600", "heartbeat_ms": "50"}
-HASTY = {"election_timeout_ms": "150-300", "heartbeat_ms": "30"}
-TRUSTING = {"pre_vote": "off", "protect_leader": "off", "check_quorum": "off"}
+SLOW_TIMERS = {"election_timeout_ms": "300-600", "heartbeat_ms": "50"}
+FAST_TIMERS = {"election_timeout_ms": "150-300", "heartbeat_ms": "30"}
+PLAIN_RAFT = {"pre_vote": "off", "protect_leader": "off", "check_quorum": "off"}
 """Raft as in the paper, without the thesis's extensions: candidates disturb leaders, and old leaders stay."""
 
 
@@ -66,7 +66,7 @@ class Profile:
             rate=self.rate,
             backend=backend,
             name=f"mutants-{self.name}",
-            options={**HASTY, **self.options, **chosen},
+            options={**FAST_TIMERS, **self.options, **chosen},
             timeout_s=self.timeout_s,
             recovery_timeout_s=15.0,
             disk=self.disk,
@@ -78,8 +78,8 @@ PROFILES = (
     Profile("snapshots", 3, ("isolate-leader", "kill", "one-way"),
          {"snapshot_every": "15", "append_max": "3", "retries": "2"}, rate=400.0, concurrency=4),
     Profile("reads", 5, ("isolate-leader", "pause-process", "bridge"),
-         {**TRUSTING, "apply_delay_ms": "15"}, workload="register", timeout_s=0.3),
-    Profile("even", 4, ("halves", "ring", "power-loss"), {**TRUSTING, **CALMER, "snapshot_every": "40"}),
+         {**PLAIN_RAFT, "apply_delay_ms": "15"}, workload="register", timeout_s=0.3),
+    Profile("even", 4, ("halves", "ring", "power-loss"), {**PLAIN_RAFT, **SLOW_TIMERS, "snapshot_every": "40"}),
     Profile("disks", 3, ("dead-disk", "power-loss"), {"disk_stall_ms": "0", "append_max": "3"}),
     Profile("torn", 3, ("torn-tail", "kill-all"), {"snapshot_every": "0"}),
     Profile("handovers", 5, ("transfer-leader", "pause-process", "rolling-restart"), {"snapshot_every": "20"}),
@@ -87,9 +87,9 @@ PROFILES = (
          {"check_quorum": "off", "snapshot_every": "60"}),
     Profile("flips", 5, ("bit-flip", "kill-leader"), {"snapshot_every": "0"}),
     Profile("tails", 5, ("isolate-leader", "halves", "one-way"),
-         {**TRUSTING, "append_max": "1", "snapshot_every": "25"}, rate=200.0),
+         {**PLAIN_RAFT, "append_max": "1", "snapshot_every": "25"}, rate=200.0),
     Profile("weather", 5, ("isolate-leader", "halves", "kill-leader"),
-         {**TRUSTING, **CALMER, "weather": "rough", "append_max": "1", "snapshot_every": "0"}),
+         {**PLAIN_RAFT, **SLOW_TIMERS, "weather": "rough", "append_max": "1", "snapshot_every": "0"}),
     Profile("power", 3, ("power-loss", "slow-disk", "isolate-leader"),
          {"check_quorum": "off", "parallel_append": "on", "snapshot_every": "0"}),
     Profile("crashes", 5, ("crash-in-write", "crash-before-reply", "crash-after-append"),
@@ -105,7 +105,7 @@ PROFILES = (
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One run of one mutant. `checks` has the names of anomalies and numbers of rules that caught it."""
+    """One run of one mutant. `checks` has the names of anomalies and numbers of invariants that caught it."""
 
     name: str
     profile: str
@@ -145,7 +145,7 @@ class RealScore:
 
     @property
     def seconds(self) -> float:
-        """Wall time of all attempts, including setup, judging and clean-up."""
+        """Wall time of all attempts, including setup, checking and clean-up."""
         return sum(attempt.seconds for attempt in self.attempts)
 
 
@@ -172,17 +172,17 @@ def score_on_nodes(
     known = {name: [attempt for attempt in read_record(record) if attempt.name == name] for name in names}
     scores = {name: RealScore(name, tuple(attempts)) for name, attempts in known.items()}
 
-    def wanted(round_: int, profile: Profile) -> Iterator[str]:
+    def pending(round_: int, profile: Profile) -> Iterator[str]:
         for name, so_far in scores.items():
             made = [attempt for attempt in so_far.attempts if attempt.profile == profile.name and not attempt.error]
-            if not (between.is_set() or so_far.caught or so_far.seconds >= minutes * 60 or len(made) > round_):
+            if not (interruption.is_set() or so_far.caught or so_far.seconds >= minutes * 60 or len(made) > round_):
                 yield name
 
-    with interruptible() as between:
-        between.gentle = True
+    with interruptible() as interruption:
+        interruption.gentle = True
         for round_, profile in itertools.product(range(rounds), profiles):
-            task = Attempting(store, profile, seed + round_, backend, open_place, stamp or {})
-            for name, future in in_order(workers or InProcess(), task, wanted(round_, profile)):
+            task = AttemptTask(store, profile, seed + round_, backend, open_place, stamp or {})
+            for name, future in in_order(workers or InProcess(), task, pending(round_, profile)):
                 attempt = future.result()
                 attempt = replace(attempt, folder=attempt.folder and str(store / attempt.folder))
                 scores[name] = RealScore(name, (*scores[name].attempts, attempt))
@@ -190,13 +190,13 @@ def score_on_nodes(
                     with explained(record, "add to the record"), record.open("a", encoding="utf-8") as file:
                         file.write(json.dumps(attempt.to_json()) + "\n")
                 tell(attempt)
-        if between.is_set():
-            raise EndedEarly(f"interrupted by {between.by}; the record has all finished attempts")
+        if interruption.is_set():
+            raise EndedEarly(f"interrupted by {interruption.by}; the record has all finished attempts")
     return list(scores.values())
 
 
 @dataclass(frozen=True, slots=True)
-class Attempting:
+class AttemptTask:
     """The task of one attempt at a mutant."""
 
     root: Path

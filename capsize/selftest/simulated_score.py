@@ -1,6 +1,6 @@
 """Count the mutants that the simulator catches, with scripts and random runs.
 
-The judges are those of any other run, and do not know which mutant they judge.
+The checkers are those of any other run, and do not know the mutant.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class SimulatedScore:
 
     @property
     def found(self) -> bool:
-        """Whether a judge caught it: Raft's rules, linearizability, recovery, or a node that stopped itself."""
+        """Whether a checker caught it: Raft's invariants, linearizability, recovery, or a node that stopped itself."""
         return self.caught > 0 or bool(self.directed)
 
     @property
@@ -92,7 +92,7 @@ class SimulatedScore:
         )
 
 
-def examine(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> SimulatedScore:
+def score_mutant(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> SimulatedScore:
     """Run one mutant, or the clean core, through scripts as they are, and through random runs."""
     began = time.perf_counter()
     names = [] if name == CLEAN else [name]
@@ -142,7 +142,7 @@ def score(
     played = list(all_scripts()) if scenarios is None else list(scenarios)
     mutants.find(names)
     rows: list[SimulatedScore] = []
-    task = Examination(range(first_seed, first_seed + runs), tuple(played))
+    task = ScoreTask(range(first_seed, first_seed + runs), tuple(played))
     for _, future in in_order(workers or InProcess(), task, [CLEAN, *names]):
         rows.append(future.result())
         tell(rows[-1])
@@ -150,15 +150,15 @@ def score(
 
 
 @dataclass(frozen=True, slots=True)
-class Examination:
-    """The task of examining one mutant, with the same seeds and scenarios as all others."""
+class ScoreTask:
+    """The task of scoring one mutant, with the same seeds and scenarios as all others."""
 
     seeds: range
     scenarios: tuple[str, ...]
 
     def execute(self, name: str) -> SimulatedScore:
         """Return the score of one mutant."""
-        return examine(name, self.seeds, self.scenarios)
+        return score_mutant(name, self.seeds, self.scenarios)
 
 
 def all_names() -> list[str]:
@@ -167,13 +167,14 @@ def all_names() -> list[str]:
     return list(mutants.MUTANTS)
 
 
-def directed_words(directed: Mapping[str, tuple[str, ...]], *, most: int = 2) -> str:
+def directed_words(directed: Mapping[str, tuple[str, ...]], *, limit: int = 2) -> str:
     """Return the scripts that caught a mutant, with their checks; those with the fewest come first.
 
     >>> directed_words({"figure_8": ("I7", "I6")})
     'figure_8 (I7, I6)'
     """
     ranked = sorted(directed.items(), key=lambda item: len(item[1]))
-    shown = [f"{name} ({', '.join(alarms[:3])})" for name, alarms in ranked[:most]]
-    more = len(directed) - len(shown)
-    return "; ".join(shown) + (f"; {more} more" if more > 0 else "") if shown else "–"
+    shown = [f"{name} ({', '.join(alarms[:3])})" for name, alarms in ranked[:limit]]
+    if len(directed) > limit:
+        shown.append(f"{len(directed) - limit} more")
+    return "; ".join(shown) or "–"

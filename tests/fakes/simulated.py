@@ -37,7 +37,7 @@ class Simulated:
 
 
 def executed(start: Start) -> Simulated:
-    """Carry out a run, and judge it."""
+    """Execute a run, and check it."""
     (run,) = SideBySide(ReferenceRaft).execute([start])
     recorded = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]
     return Simulated(run, judge(run), History.of(run.clients.history), recorded)
@@ -49,7 +49,7 @@ def healed_at_once(trial: Trial) -> Trial:
 
 
 def simulated(bugs: Sequence[str], seed: int, *, lasting: bool = True, **chosen: int) -> Simulated:
-    """Return a drawn run of the mutants, perhaps with a chosen number of `nodes` or `operations`."""
+    """Return a generated run of the mutants, perhaps with a chosen number of `nodes` or `operations`."""
     testbed = simulated_core("raft", fixed={"mutant": ",".join(bugs)}, **chosen)
     trial = testbed.draw(seed)
     return executed(testbed.start(trial if lasting else healed_at_once(trial)))

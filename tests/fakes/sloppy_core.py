@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import capsize.cli
+import capsize.cli.scaffold
 
-sys.path.insert(0, str(Path(capsize.cli.__file__).parent / "templates" / "cores" / "python"))
+sys.path.insert(0, str(Path(capsize.cli.scaffold.__file__).parent / "templates" / "cores" / "python"))
 
 from core import Raft
 from protocol import serve

@@ -1,4 +1,4 @@
-"""The score is honest: it comes from the judges, and falls when a judge is replaced by one that is always satisfied."""
+"""The score is honest: it comes from the checkers, and falls when a checker is replaced by one that is always satisfied."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from capsize.raft.events import ClientRequest
 from capsize.raft.messages import AppendEntries, Forward
 from capsize.raft.mutants import MUTANTS
 from capsize.raft.server import LEADER
-from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, examine
+from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, score_mutant
 from capsize.simulator import judge
 from capsize.simulator.scripts.parser import all_scripts
 
@@ -41,9 +41,9 @@ CAUGHT_ONLY_BY = [
 
 @pytest.mark.parametrize(("bug", "scenario", "check"), CAUGHT_ONLY_BY)
 def test_without_its_rule_the_score_falls(bug: str, scenario: str, check: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    before = examine(bug, [], [scenario]).directed[scenario]
+    before = score_mutant(bug, [], [scenario]).directed[scenario]
     monkeypatch.setattr(INVARIANTS[check], "report", lambda *_, **__: None)
-    after = examine(bug, [], [scenario]).directed.get(scenario, ())
+    after = score_mutant(bug, [], [scenario]).directed.get(scenario, ())
     assert check in before
     assert check not in after
 
@@ -93,7 +93,7 @@ class Raising(Core):
 def refusing_now_and_then() -> tuple[str, ...]:
     """Let followers refuse what fits."""
     with planted(RefusesNowAndThen) as bug:
-        return tuple(examine(bug, [1], NO_SCENARIOS).random)
+        return tuple(score_mutant(bug, [1], NO_SCENARIOS).random)
 
 
 def asked_again_after_a_refusal() -> tuple[str, ...]:
@@ -154,11 +154,11 @@ def test_without_linearizability_lost_writes_are_not_found(monkeypatch: pytest.M
     def satisfied(*_: Any, **__: Any) -> Verdict:
         return Verdict("linearizability", {Axis.SAFETY: Finding(True)})
 
-    assert examine("reply.index_only", [], ["isolated_leader_returns"]).directed == {
+    assert score_mutant("reply.index_only", [], ["isolated_leader_returns"]).directed == {
         "isolated_leader_returns": ("lost-write",)
     }
     monkeypatch.setattr(judge, "check_linearizable", satisfied)
-    assert not examine("reply.index_only", [], ["isolated_leader_returns"]).found
+    assert not score_mutant("reply.index_only", [], ["isolated_leader_returns"]).found
 
 
 def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -166,15 +166,15 @@ def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pyt
         return Verdict("health", {Axis.LIVENESS: Finding(True), Axis.COVERAGE: Finding(True)})
 
     with planted(Raising) as bug:
-        assert "crashed-keyerror" in examine(bug, [1], NO_SCENARIOS).random
+        assert "crashed-keyerror" in score_mutant(bug, [1], NO_SCENARIOS).random
         monkeypatch.setattr(judge, "_check_health", satisfied)
-        assert "crashed-keyerror" not in examine(bug, [1], NO_SCENARIOS).random
+        assert "crashed-keyerror" not in score_mutant(bug, [1], NO_SCENARIOS).random
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [CLEAN, *(name for name in all_names() if MUTANTS[name].control)])
-def test_the_clean_core_and_the_negative_controls_are_not_accused(name: str) -> None:
-    row = examine(name, range(3), list(all_scripts()))
+def test_the_clean_core_and_the_negative_controls_raise_no_alarm(name: str) -> None:
+    row = score_mutant(name, range(3), list(all_scripts()))
     assert row.directed == {}
     assert not [played for played in SCENARIOS.values() if play(played, [] if name == CLEAN else [name]).alarms]
     assert row.caught == 0
@@ -187,7 +187,7 @@ def test_the_clean_core_and_the_negative_controls_are_not_accused(name: str) -> 
     "name", ["quorum.minority", "disk.ack_before_fsync", "leader.append_after_stepdown", "sm.random"]
 )
 def test_easy_bugs_are_found_by_a_few_random_runs(name: str) -> None:
-    assert examine(name, range(6), NO_SCENARIOS).caught > 0
+    assert score_mutant(name, range(6), NO_SCENARIOS).caught > 0
 
 
 def test_the_track_record_is_the_page_of_its_data() -> None:
@@ -209,7 +209,7 @@ def test_a_missed_bug_is_exit_code_1(capsys: pytest.CaptureFixture[str]) -> None
     assert "MISSED commit.old_term" in capsys.readouterr().out
 
 
-def test_a_control_is_accused_by_broken_safety_only() -> None:
+def test_a_control_fails_only_if_it_breaks_safety() -> None:
     slow = SimulatedScore("c", "harmless", True, 3, 1, {"did-not-recover": 1})
     assert slow.as_it_should
     assert not SimulatedScore("c", "harmless", True, 3, 1, {"I1": 1}).as_it_should

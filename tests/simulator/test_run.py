@@ -1,4 +1,4 @@
-"""Runs of a small core in this process: what is judged, and what faults do to it."""
+"""Runs of a small core in this process: what is checked, and what faults do to it."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ class Reporting(Primary):
 
 
 @pytest.mark.parametrize(
-    ("applied", "accused"),
+    ("applied", "expected"),
     [
         ({"n1": "1a 3c 4d", "n2": "1a 2b 3c 4d"}, set[str]()),
         ({"n1": "1a 2b 2c"}, {"applied-different-entries", "applied-out-of-order"}),
@@ -125,13 +125,13 @@ class Reporting(Primary):
     ],
 )
 def test_entries_that_a_core_does_not_report_are_not_held_against_it(
-    applied: dict[str, str], accused: set[str]
+    applied: dict[str, str], expected: set[str]
 ) -> None:
     run, verdict = execute([], core=Reporting(**applied))
-    assert {anomaly.name for anomaly in verdict.anomalies} == accused
+    assert {anomaly.name for anomaly in verdict.anomalies} == expected
     lines = {node: [fact.to_json() for fact in run.facts if fact.node == node] for node in ("n1", "n2", "n3")}
     stored = RaftInvariants([list(parse_trace(trace)) for trace in lines.values()]).check()
-    assert {anomaly.name for anomaly in stored.anomalies} == accused, "`capsize check` reads the stored facts"
+    assert {anomaly.name for anomaly in stored.anomalies} == expected, "`capsize check` reads the stored facts"
 
 
 def test_a_core_that_stops_itself_is_reported_with_its_crash_output() -> None:

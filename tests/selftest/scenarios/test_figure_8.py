@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from retry import expect_verdict
 
 from capsize.config import RunConfig
 from capsize.history.verdict import Axis, Verdict
@@ -16,6 +17,8 @@ from capsize.nemesis.faults.process import Kill
 from capsize.testing.fixture import ClusterUnderTest
 
 from .test_real_nodes import traced
+
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 AS_IN_THE_FIGURES = {"pre_vote": "off", "protect_leader": "off", "check_quorum": "off", "append_max": "1"}
 
@@ -76,19 +79,17 @@ def figure_8(play: ClusterUnderTest) -> tuple[Verdict, str, str]:
     return play.finish(), s1, s5
 
 
-@pytest.mark.slow
 def test_an_entry_of_an_earlier_term_is_committed_by_one_of_the_new_term_and_overwrites_its_rival(
     tmp_path: Path,
 ) -> None:
     with cluster(tmp_path) as play:
         verdict, _, s5 = figure_8(play)
-    assert verdict.axes[Axis.SAFETY].valid is True, verdict.axes
+    expect_verdict(verdict.axes[Axis.SAFETY].valid, True, verdict.axes)
     assert [anomaly.name for anomaly in verdict.anomalies] == []
     events = traced(play.folder)
     assert any(event.node == s5 and event.ev == "truncate" for event in events), "S5's rival entry was not cut off"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("bug", ["commit.old_term"])
 def test_counting_copies_of_an_earlier_term_is_found(bug: str, tmp_path: Path) -> None:
     """Section 5.4.2: the rule is broken although no client ever notices."""

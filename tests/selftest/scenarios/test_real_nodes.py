@@ -5,14 +5,17 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from retry import expect_verdict
 
-from capsize.analysis import evidence
+from capsize.analysis import raft_checks
 from capsize.analysis.analyze import judge
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.run.runner import Finished, run
 from capsize.trace.causality import causal_order
 from capsize.trace.events import Entry, TraceEvent, parse_trace
+
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 
 def traced(folder: Path) -> list[TraceEvent]:
@@ -34,7 +37,6 @@ def crashed(tmp_path_factory: pytest.TempPathFactory) -> Finished:
     return run(config, tmp_path_factory.mktemp("store"))
 
 
-@pytest.mark.slow
 def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_nothing_that_was_told(
     crashed: Finished,
 ) -> None:
@@ -42,7 +44,7 @@ def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_n
 
     The core syncs before it sends: at the failpoint no AppendEntries with the entry has left.
     """
-    assert crashed.verdict.valid is True, crashed.verdict.axes
+    expect_verdict(crashed.verdict.valid, True, crashed.verdict.axes)
     events = traced(crashed.folder)
     deaths = [event for event in events if event.ev == "recover" and event.inc > 1]
     assert deaths, "no leader died"
@@ -58,7 +60,6 @@ def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_n
         assert held == after, f"{alone} had reached {held[0].node} before {death.node} died"
 
 
-@pytest.mark.slow
 def test_its_client_was_not_told_that_it_was_done(crashed: Finished) -> None:
     """Raft paper §8: the outcome is unknown, neither ok nor fail; so the checker may place it or leave it out."""
     history = load_history(crashed.folder / "history.jsonl")
@@ -73,9 +74,9 @@ def last_append(events: list[TraceEvent]) -> Entry:
     return next(event for event in reversed(events) if event.ev == "append").entries()[-1]
 
 
-def test_long_traces_are_judged_from_their_files_and_the_verdict_is_the_same(
+def test_long_traces_are_checked_from_their_files_and_the_verdict_is_the_same(
     crashed: Finished, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     held = judge(crashed.folder)
-    monkeypatch.setattr(evidence, "HELD_BYTES", 0)
+    monkeypatch.setattr(raft_checks, "MAX_HELD_BYTES", 0)
     assert judge(crashed.folder).to_json() == held.to_json()

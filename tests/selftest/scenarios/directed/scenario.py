@@ -48,7 +48,7 @@ def scenario(number: str) -> Callable[[Callable[[NewSimulation], None]], Callabl
 
 @dataclass(frozen=True, slots=True)
 class Played:
-    """The result of a scenario: the judges' anomalies, and the expectation that was not met, if any."""
+    """The result of a scenario: the checkers' anomalies, and the expectation that was not met, if any."""
 
     scenario: Scenario
     anomalies: tuple[Anomaly, ...]
@@ -58,13 +58,13 @@ class Played:
 
     @property
     def alarms(self) -> tuple[str, ...]:
-        """The checks that raised an alarm: numbers of Raft's rules, names of other anomalies, and "expectation"."""
+        """The checks that raised an alarm: numbers of Raft's invariants, names of other anomalies, and "expectation"."""
         checks = [str(anomaly.details.get("invariant", anomaly.name)) for anomaly in self.anomalies]
         return tuple(dict.fromkeys([*checks, *(["expectation"] if self.unmet else [])]))
 
 
 def play(chosen: Scenario, bugs: Sequence[str] = ()) -> Played:
-    """Play a scenario on a Raft with these mutants, and judge it."""
+    """Play a scenario on a Raft with these mutants, and check it."""
     began = time.perf_counter()
     simulations: list[ManualSimulation] = []
 
