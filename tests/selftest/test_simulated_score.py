@@ -1,4 +1,4 @@
-"""The score is honest: it comes from the checkers, and falls when a checker is replaced by one that is always satisfied."""
+"""The score comes from the checkers: it falls when a checker is replaced by one that always passes."""
 
 from __future__ import annotations
 

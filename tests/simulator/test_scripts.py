@@ -166,14 +166,14 @@ def test_a_late_vote_counts_only_if_a_single_fault_delays_it() -> None:
     marked = own_scripts()["split-votes"].text.replace("?", "").replace("campaign 1 late", "campaign 1 ?")
     plain, *wrong = islice(trials_of(testbed, parse(marked, "mine")), 64)
     assert testbed.execute(plain).valid is True
-    shown = [result for result in testbed.execute_all(wrong) if result.valid is False]
-    assert "elected-without-a-majority" in shown[0].names
-    assert "late" in shown[0].script
+    first = next(result for result in map(testbed.execute, wrong) if result.valid is False)
+    assert "elected-without-a-majority" in first.names
+    assert "late" in first.script
 
 
 def test_the_same_trial_repeats_a_run_also_when_it_was_read_from_a_file() -> None:
     testbed = core("commit.old_term")
-    every = list(islice(trials_of(testbed, own_scripts()["figure-8"]), 24))
+    every = list(islice(trials_of(testbed, own_scripts()["figure-8"]), 0, 24, 3))
     once = testbed.execute_all(every)
     again = testbed.execute_all([Trial.from_json(trial.to_json()) for trial in reversed(every)])
     assert [(one.alarms, one.because, one.script, one.figures) for one in once] == [

@@ -45,7 +45,7 @@ def test_a_missing_wasmtime_is_named_with_the_command_that_installs_it(monkeypat
 
 
 def test_the_cache_keeps_the_modules_that_were_used_last(tmp_path, monkeypatch):
-    monkeypatch.setattr(compiled, "KEPT", 2)
+    monkeypatch.setattr(compiled, "MAX_CACHED", 2)
     for number in range(4):
         path = tmp_path / f"driver{number}.wasm"
         path.write_bytes(wat2wasm(f'(module {EMPTY} (func (export "room")) (func (export "step")))'))

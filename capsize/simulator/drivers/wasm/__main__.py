@@ -10,7 +10,7 @@ from typing import Any
 
 import orjson
 
-from capsize.simulator.drivers.wasm.incarnation import Ended, Life, Program, Spinning
+from capsize.simulator.drivers.wasm.incarnation import Ended, Incarnation, Program, Spinning
 
 SPIN_S = 3.0
 """CPU time after which one event counts as a loop without an end. A usual event takes 0.1 ms."""
@@ -21,28 +21,28 @@ class Host:
 
     def __init__(self, program: Program) -> None:
         self._program = program
-        self._lives: dict[int, Life] = {}
+        self._incarnations: dict[int, Incarnation] = {}
         self._events = 0
 
     def answer(self, event: list[Any]) -> bytes:
         """Return the answer to one event, as JSON. Raises Spinning."""
-        node, word = event[0], event[2]
+        node, kind = event[0], event[2]
         self._events += 1
-        if word in ("boot", "hello", "end") and node in self._lives:
-            self._lives.pop(node).close()
-        if word == "end":
+        if kind in ("boot", "hello", "end") and node in self._incarnations:
+            self._incarnations.pop(node).close()
+        if kind == "end":
             return b"{}"
         try:
-            if word in ("boot", "hello"):
-                life = self._lives[node] = Life(self._program, event[1], event[3])
-                event[3]["disk"] = life.keys
-                life.start()
-            return self._lives[node].step(event)
+            if kind in ("boot", "hello"):
+                incarnation = self._incarnations[node] = Incarnation(self._program, event[1], event[3])
+                event[3]["disk"] = incarnation.keys
+                incarnation.start()
+            return self._incarnations[node].step(event)
         except Ended as ended:
-            self._lives.pop(node).close()
-            if word == "hello":
+            self._incarnations.pop(node).close()
+            if kind == "hello":
                 sys.exit(1)  # stderr has the reason
-            return orjson.dumps({ended.word: str(ended)})
+            return orjson.dumps({ended.key: str(ended)})
 
     def watch(self) -> None:
         """Interrupt an event that computes for too long. Runs in a thread until then."""

@@ -17,8 +17,8 @@ from capsize.simulator.drivers.wasm.signals import without_signal_loop
 
 BUILD = "GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -o driver.wasm ."
 WASMTIME = "51"
-"""The major version of wasmtime whose private interface `life` calls."""
-KEPT = 12
+"""The major version of wasmtime whose private interface `incarnation` calls."""
+MAX_CACHED = 12
 """Compiled modules in the cache. Each has tens of megabytes, and each build of a driver makes a new one."""
 MODULE = "module"
 
@@ -67,5 +67,5 @@ def _forget_old(used: Path) -> None:
     """Remove the modules that were not used for the longest time. A host that has opened one can go on."""
     with contextlib.suppress(OSError):  # another process may do the same
         os.utime(used)
-        for folder in sorted(used.parent.iterdir(), key=lambda folder: folder.stat().st_mtime)[:-KEPT]:
+        for folder in sorted(used.parent.iterdir(), key=lambda folder: folder.stat().st_mtime)[:-MAX_CACHED]:
             shutil.rmtree(folder)

@@ -74,7 +74,7 @@ class Open:
 
 
 class FileCalls:
-    """The open files of one life of a node. Each method is the call of that name."""
+    """The open files of one incarnation of a node. Each method is the call of that name."""
 
     def __init__(self, disk: Mapping[str, Any], memory: Memory, show: Callable[[bytes], None]) -> None:
         """Read what survived on the disk. `show` gets what is written to stdout and stderr."""
@@ -96,8 +96,8 @@ class FileCalls:
     def take(self) -> list[list[Any]]:
         """Return what happened since the last time, as steps of the protocol."""
         return [
-            ["sync", None, what] if word == "order" else [word, {key: _text(data) for key, data in what.items()}]
-            for word, what in self._files.take()
+            ["sync", None, what] if step == "order" else [step, {key: _text(data) for key, data in what.items()}]
+            for step, what in self._files.take()
         ]
 
     # -- contents ----------------------------------------------------------------------------------------------------
@@ -219,10 +219,10 @@ class FileCalls:
         if after == 0:
             folder.listing = sorted(entries)
         listing = b""
-        for place, name in enumerate(folder.listing[after:], after + 1):
+        for index, name in enumerate(folder.listing[after:], after + 1):
             if name in entries:
-                word, inside = name.encode(), entries[name]
-                listing += struct.pack("<QQIB3x", place, _inode(inside), len(word), _kind(inside)) + word
+                encoded, inside = name.encode(), entries[name]
+                listing += struct.pack("<QQIB3x", index, _inode(inside), len(encoded), _kind(inside)) + encoded
         self._memory.write(to, listing[:room])
         self._put(size_to, "I", min(room, len(listing)))
 
@@ -239,7 +239,7 @@ class FileCalls:
         return file
 
     def _written(self, fd: int, end: int) -> Open:
-        """Return an open file that may be written up to this place."""
+        """Return an open file that may be written up to this offset."""
         file = self._file(fd)
         if not file.writes:
             raise Refused(BADF)

@@ -1,6 +1,6 @@
-"""One life of a node: an instance of the driver's module. A crash drops it with all its goroutines and variables.
+"""One incarnation of a node: an instance of the driver's module. A crash drops it with all its goroutines.
 
-An event is written into the instance's memory, and `step` of the package `live` carries it out.
+An event is written into the instance's memory, and `step` of the package `live` executes it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ import orjson
 import wasmtime
 from wasmtime import Config, Engine, Func, FuncType, ImportType, Instance, Module, Store, Trap, TrapCode, ValType
 
-from capsize.simulator.drivers.core import MAX_CRASH_OUTPUT
 from capsize.simulator.drivers.wasm.file_calls import CALLS, FileCalls, Memory
 
 EXPORTS = frozenset({"_initialize", "memory", "room", "step"})
@@ -24,17 +23,19 @@ ROOM = 1 << 16
 ARGUMENTS = 9
 """Of the call of WASI that has the most."""
 NOT_SUPPORTED = 52
+MAX_CRASH_OUTPUT = 16_000
+"""Characters of a panic that the answer `died` carries."""
 PANIC = re.compile(r"^(panic: |fatal error: )", re.MULTILINE)
 ffi: Any = sys.modules["wasmtime._ffi"]
 """A call through it takes 3 µs, one through `Func` 30. It is private, so pyproject.toml pins the version."""
 
 
 class Ended(Exception):
-    """The node's program ended; the text has its last words."""
+    """The node's program ended; the text has its crash output."""
 
-    def __init__(self, words: str, word: str = "died") -> None:
-        super().__init__(words)
-        self.word = word
+    def __init__(self, output: str, key: str = "died") -> None:
+        super().__init__(output)
+        self.key = key
         """The key of the answer: `died`, or `stopped`."""
 
 
@@ -65,7 +66,7 @@ class Program:
         self.world = Module(self.engine, _world(calls))
 
 
-class Life:
+class Incarnation:
     """One running node."""
 
     def __init__(self, program: Program, now_us: int, boot: Mapping[str, Any]) -> None:
@@ -74,7 +75,7 @@ class Life:
         """What the node wrote through `live`; the rest of its disk is its files."""
         self._name, self._now_us = f"n{boot.get('name', 0)}", now_us
         self._exit_code: int | None = None
-        self._words = self._line = b""
+        self._output = self._line = b""
         """What it wrote to stdout and stderr lately, and the unfinished line of that."""
         self._failed = False
         """Whether this event says that a sync failed. Then it may end itself."""
@@ -135,11 +136,11 @@ class Life:
         self._store.close()
 
     def _with_files(self, line: bytes) -> bytes:
-        """Return the answer with the steps of the files, each at its place among the others."""
+        """Return the answer with the steps of the files, each at its index among the others."""
         answer = orjson.loads(line)
         steps = answer.get("do", [])
-        for place, between in reversed(self._file_steps):
-            steps[place:place] = between
+        for index, between in reversed(self._file_steps):
+            steps[index:index] = between
         self._file_steps.clear()
         return orjson.dumps(answer)
 
@@ -151,7 +152,7 @@ class Life:
 
     def _print(self, text: bytes) -> None:
         """Keep what the node prints, and copy whole lines to stderr with its name and time."""
-        self._words = self._words[-16 * MAX_CRASH_OUTPUT :] + text
+        self._output = self._output[-16 * MAX_CRASH_OUTPUT :] + text
         *lines, self._line = (self._line + text).split(b"\n")
         begin = f"{self._now_us / 1e6:7.3f} s {self._name}: ".encode()
         sys.stderr.buffer.write(b"".join(begin + line + b"\n" for line in lines))
@@ -169,13 +170,13 @@ class Life:
                 f"A goroutine loops without waiting{f', in {own[0]}' if own else ''}. The clock stands still until all "
                 "goroutines wait, so each loop needs a sleep, a timer, a channel or a condition."
             )
-        words = self._words.decode(errors="replace")
-        if panic := PANIC.search(words):
-            words = words[panic.start() :][:MAX_CRASH_OUTPUT].strip()
+        output = self._output.decode(errors="replace")
+        if panic := PANIC.search(output):
+            output = output[panic.start() :][:MAX_CRASH_OUTPUT].strip()
         else:
             how = str(error) if self._exit_code is None else f"The program ended with exit code {self._exit_code}."
-            words = f"{words[-MAX_CRASH_OUTPUT // 2 :].strip()}\n{how}".strip()
-        return Ended(words, "stopped" if self._failed or self._exit_code == 0 else "died")
+            output = f"{output[-MAX_CRASH_OUTPUT // 2 :].strip()}\n{how}".strip()
+        return Ended(output, "stopped" if self._failed or self._exit_code == 0 else "died")
 
 
 def _types(call: ImportType) -> tuple[list[str], str]:
@@ -186,12 +187,12 @@ def _types(call: ImportType) -> tuple[list[str], str]:
 
 
 def _door(calls: Mapping[str, ImportType]) -> str:
-    """Return a module with the functions that a driver imports; each calls its place in a table."""
+    """Return a module with the functions that a driver imports; each calls its index in a table."""
     functions = ""
-    for place, (name, call) in enumerate(calls.items()):
+    for index, (name, call) in enumerate(calls.items()):
         params, signature = _types(call)
         gets = " ".join(f"(local.get {number})" for number in range(len(params)))
-        functions += f'(func (export "{name}") {signature} (call_indirect {signature} {gets} (i32.const {place})))\n'
+        functions += f'(func (export "{name}") {signature} (call_indirect {signature} {gets} (i32.const {index})))\n'
     return f'(module (table (export "table") {len(calls)} funcref)\n{functions})'
 
 
@@ -199,7 +200,7 @@ def _world(calls: Mapping[str, ImportType]) -> str:
     """Return `wasi.wat` with what it lacks: calls that go on to `FileCalls` or are refused, and the table."""
     text = Path(__file__).with_name("wasi.wat").read_text(encoding="utf-8")
     known = set(re.findall(r"\(func \$(\w+)", text))
-    for place, (name, call) in enumerate(calls.items()):
+    for index, (name, call) in enumerate(calls.items()):
         params, signature = _types(call)
         if name not in known and name in CALLS:
             gets = [
@@ -210,5 +211,5 @@ def _world(calls: Mapping[str, ImportType]) -> str:
             text += f"(func ${name} {signature} (call $host (i32.const {CALLS.index(name)}) {' '.join(gets)}))\n"
         elif name not in known:
             text += f"(func ${name} {signature} (i32.const {NOT_SUPPORTED}))\n"
-        text += f"(elem (i32.const {place}) ${name})\n"
+        text += f"(elem (i32.const {index}) ${name})\n"
     return text + ")"

@@ -58,7 +58,7 @@ class Played:
 
     @property
     def alarms(self) -> tuple[str, ...]:
-        """The checks that raised an alarm: numbers of Raft's invariants, names of other anomalies, and "expectation"."""
+        """The checks that raised an alarm: numbers of invariants, names of other anomalies, and "expectation"."""
         checks = [str(anomaly.details.get("invariant", anomaly.name)) for anomaly in self.anomalies]
         return tuple(dict.fromkeys([*checks, *(["expectation"] if self.unmet else [])]))
 
