@@ -29,6 +29,8 @@ SILENT_US = 1_500_000
 """A node whose trace ends this long before the run's end was down from then on."""
 SILENT_POLLED_NS = 5_000_000_000
 """After this long without an answer to a poll, a node's role is unknown."""
+MAX_GAP_WITH_CHANGE_NS = 1_000_000_000
+"""The same if the next poll shows another role or term: it may have changed at any time in between."""
 
 MARKS = {
     "recover": "started",
@@ -205,7 +207,9 @@ def _read_polls(node: NodeTimeline, statuses: list[Status]) -> list[tuple[int, s
         at, role, term = status.time_ns // 1000, visible(status.role or "unknown", 30), _number(status.term)
         if role in ("leader", "candidate") and (not changes or changes[-1][1:] != (role, term)):
             node.marks.append((at, f"become_{role}", f"reported role {role}{_term(term)}"))
-        if changes and status.last_call_ns and status.call_ns - status.last_call_ns >= SILENT_POLLED_NS:
+        changed = bool(changes) and changes[-1][1:] != (role, term)
+        max_gap_ns = MAX_GAP_WITH_CHANGE_NS if changed else SILENT_POLLED_NS
+        if changes and status.last_call_ns and status.call_ns - status.last_call_ns >= max_gap_ns:
             changes.append((max(status.last_call_ns // 1000, changes[-1][0]), "unknown", -1))
         if not changes or changes[-1][1:] != (role, term):
             changes.append((at, role, term))

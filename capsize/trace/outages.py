@@ -11,6 +11,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
+from typing import NamedTuple
 
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import RecordedFault, Timeline
@@ -45,10 +46,38 @@ def outages_of(timeline: Timeline) -> list[Outage]:
     return [list(same)[-1] for _, same in groupby(outages, key=lambda outage: outage.since_ns)]
 
 
+class UnprobedCut(NamedTuple):
+    """A period in which a fault cut links or paused nodes, while the outages do not say which."""
+
+    name: str
+    targets: tuple[str, ...]
+    start_ns: int
+    end_ns: int | None
+
+
+def unprobed_cuts(timeline: Timeline) -> Iterator[UnprobedCut]:
+    """Yield what `outages_of` lacks for real nodes: cuts that no probe lists, and cuts before the line `inject`.
+
+    Some faults isolate a node for seconds before they kill or pause it, and write that line only then.
+    """
+    if timeline.lines("outages"):
+        return
+    for fault in timeline.faults.values():
+        kind = str(fault.plan.get("fault") or fault.name)
+        cuts = "partition" in kind or kind in CHANGING or bool(fault.detail("intend").get("cuts"))
+        if not (fault.landed or fault.recorded) or not (cuts or kind in PAUSES):
+            continue
+        probed = bool(fault.landed) and kind not in CHANGING and (not cuts or "dropped" in fault.detail("probe"))
+        if probed and not cuts:
+            continue
+        end_ns = fault.time_ns("inject" if probed else "heal")
+        yield UnprobedCut(visible(fault.name), tuple(map(visible, fault.targets)), fault.start_ns, end_ns)
+
+
 def outage_at(outages: Sequence[Outage], at_ns: int) -> Outage:
     """Return the outage after all changes up to this time."""
-    place = bisect_right(outages, at_ns, key=lambda outage: outage.since_ns)
-    return outages[place - 1] if place else Outage()
+    position = bisect_right(outages, at_ns, key=lambda outage: outage.since_ns)
+    return outages[position - 1] if position else Outage()
 
 
 def _links(seen: JsonObject) -> frozenset[Link]:
@@ -59,10 +88,10 @@ def _links(seen: JsonObject) -> frozenset[Link]:
 def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
     spans: list[tuple[Outage, int | None]] = []
     for fault in faults:
-        start_ns, word = fault.time_ns("inject"), fault.plan.get("fault")
-        if fault.landed and start_ns is not None and word not in CHANGING:
+        start_ns, kind = fault.time_ns("inject"), fault.plan.get("fault")
+        if fault.landed and start_ns is not None and kind not in CHANGING:
             down = frozenset(node for node in fault.targets if ended_process(fault, node))
-            paused = frozenset(fault.targets if word in PAUSES else ())
+            paused = frozenset(fault.targets if kind in PAUSES else ())
             if (cut := _links(JsonObject(fault.detail("probe")))) or down or paused:
                 spans.append((Outage(start_ns, cut, down, paused), fault.time_ns("heal")))
     for at_ns in sorted({one.since_ns for one, _ in spans} | {end for _, end in spans if end is not None}):

@@ -9,6 +9,7 @@ from capsize.diagnosis.kinds import PARTIAL_TRANSFERS, UNAVAILABILITY
 from capsize.diagnosis.root_cause.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
 from capsize.report.html.anomaly.accounts import accounts, banking_text
 from capsize.report.html.anomaly.difference import Difference, difference, name_the_gaps
@@ -22,6 +23,7 @@ from capsize.report.stored import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 from capsize.text.formatting import visible
 from capsize.trace.node_timeline import NodeTimeline
+from capsize.trace.outages import unprobed_cuts
 from capsize.trace.recording import Traces
 
 DID_NOT_ANSWER = "The system did not answer again."
@@ -95,4 +97,5 @@ def small_timeline(
     meanwhile = next(network, "")
     if meanwhile and any(outage.exact for outage in traces.outages):
         meanwhile += "; the simulator can also replay much older messages"
-    return scene(steps, nodes, faults, traces.outages, last_us), meanwhile
+    cuts = list(unprobed_cuts(Timeline.of(traces.history)))
+    return scene(steps, nodes, faults, traces.outages, cuts, last_us), meanwhile

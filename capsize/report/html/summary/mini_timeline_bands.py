@@ -9,7 +9,7 @@ from typing import NamedTuple
 from capsize.diagnosis.traces.step import Step
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.trace.node_timeline import NodeTimeline
-from capsize.trace.outages import PAUSES, Link, Outage, listed
+from capsize.trace.outages import PAUSES, Link, Outage, UnprobedCut, listed
 
 ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")
 """Parts of the names of faults that end a process at once."""
@@ -25,11 +25,14 @@ class Band(NamedTuple):
     short: str = ""
     x: float = 0.0
     width: float = 0.0
+    term: int = -1
 
 
 def roles_of(node: NodeTimeline, hits: Sequence[FaultRow], outages: Sequence[Outage], last_us: int) -> list[Band]:
     """Return a node's roles and downtimes. A trace only shows when it last did something; outages know when it died."""
-    downs = [(start, end) for start, end, _ in _periods(outages, lambda o: "down" * (node.name in o.down), last_us)]
+    downs = [
+        (start, end) for start, end, _ in _periods(outages, lambda o: "down" if node.name in o.down else "", last_us)
+    ]
     exact = any(outage.exact for outage in outages)
     bands: list[Band] = []
     for start, end, role, term in node.spans:
@@ -40,16 +43,32 @@ def roles_of(node: NodeTimeline, hits: Sequence[FaultRow], outages: Sequence[Out
                 bands[-1] = bands[-1]._replace(end_us=died)
             downs += [] if exact else [(died, end)]
         elif role != "unknown" and (end > start or role == "leader"):
-            text, short = role + f", term {term}" * (term >= 0), role[0].upper() + str(term) * (term >= 0)
-            bands.append(Band(start, end, role.removeprefix("pre-"), text, short))
+            text, short = (f"{role}, term {term}", f"{role[0].upper()}{term}") if term >= 0 else (role, role[0].upper())
+            bands.append(Band(start, end, role.removeprefix("pre-"), text, short, term=term))
     up_us = 0  # a fault that struck before the node's last start has not ended it this time
     for start, end in _joined(downs):
         bands = [part for band in bands for part in _outside(band, start, end)]
         during = [fault.name for fault in hits if up_us <= fault.start_us <= end and _end(fault, last_us) > start]
         up_us = end + 1
-        names = ", ".join(dict.fromkeys(name for name in during if any(word in name for word in ENDINGS)))
+        names = ", ".join(dict.fromkeys(name for name in during if any(kind in name for kind in ENDINGS)))
         bands.append(Band(start, end, "down", f"down: {names}" if names else "down", "down"))
     return sorted(bands)
+
+
+def until_newer_terms(bands: Iterable[Band], responses: Iterable[tuple[int, int]]) -> list[Band]:
+    """Return polled roles, each ended where the node responded in a newer term; `responses` are (call in µs, term).
+
+    The next poll may come seconds later. Until then only the term is known.
+    """
+    result = list(bands)
+    for call_us, term in sorted(responses):
+        for position, band in enumerate(result):
+            if 0 <= band.term < term and band.start_us <= call_us < band.end_us:
+                newer = Band(call_us, band.end_us, "unknown", f"term {term}, role unknown", f"?{term}", term=term)
+                older = [band._replace(end_us=call_us)] if band.start_us < call_us else []
+                result[position : position + 1] = [*older, newer]
+                break
+    return result
 
 
 def _joined(periods: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
@@ -68,9 +87,11 @@ def _outside(band: Band, start_us: int, end_us: int) -> list[Band]:
     return [part for part in parts if part.start_us < part.end_us]
 
 
-def _periods(outages: Sequence[Outage], words: Callable[[Outage], str], last_us: int) -> Iterator[tuple[int, int, str]]:
-    """Yield the periods in which `words` says the same about the outages, unless that is ""."""
-    changes = [(next(same).since_ns // 1000, text) for text, same in groupby(outages, key=words)]
+def _periods(
+    outages: Sequence[Outage], describe: Callable[[Outage], str], last_us: int
+) -> Iterator[tuple[int, int, str]]:
+    """Yield the periods in which `describe` says the same about the outages, unless that is ""."""
+    changes = [(next(same).since_ns // 1000, text) for text, same in groupby(outages, key=describe)]
     yield from ((start, end, text) for (start, text), (end, _) in pairwise([*changes, (last_us, "")]) if text)
 
 
@@ -78,7 +99,7 @@ def outages_of_node(node: str, nodes: Sequence[str], outages: Sequence[Outage], 
     """Yield the periods in which a node was cut off or paused."""
     for start, end, text in _periods(outages, lambda outage: _cut_text(node, nodes, outage.cut), last_us):
         yield Band(start, end, "cut", text, "cut off")
-    for start, end, text in _periods(outages, lambda outage: "paused" * (node in outage.paused), last_us):
+    for start, end, text in _periods(outages, lambda outage: "paused" if node in outage.paused else "", last_us):
         yield Band(start, end, "cut", text, text)
 
 
@@ -95,16 +116,22 @@ def _cut_text(node: str, nodes: Sequence[str], cut: frozenset[Link]) -> str:
     return f"cut off: {'; '.join([*ways, f'cannot reach {listed(mute)}'] if mute else ways)}"
 
 
-def faults_of(hits: Sequence[FaultRow], steps: Sequence[Step], outages: bool, last_us: int) -> Iterator[Band]:
-    """Yield a node's faults that were active at one of its steps. Without `outages`, also partitions and pauses."""
+def unprobed_cuts_of_node(node: str, cuts: Sequence[UnprobedCut], last_us: int) -> Iterator[Band]:
+    """Yield the faults that cut a node's links at times for which the outages lack the links."""
+    for cut in cuts:
+        if node in cut.targets or not cut.targets:
+            end_us = last_us if cut.end_ns is None else cut.end_ns // 1000
+            yield Band(cut.start_ns // 1000, end_us, "cut", cut.name, cut.name)
+
+
+def faults_of(hits: Sequence[FaultRow], steps: Sequence[Step], last_us: int) -> Iterator[Band]:
+    """Yield a node's faults that were active at one of its steps, except those that other bands show."""
     for fault in hits:
-        start, end, word = fault.start_us, _end(fault, last_us), fault.plan.get("fault") or fault.name
-        if "partition" in str(word) or word in PAUSES:
-            yield from [] if outages else [Band(start, end, "cut", fault.name, fault.name)]
-        elif word == "messages" or any(ending in fault.name for ending in ENDINGS):
+        start, end, kind = fault.start_us, _end(fault, last_us), str(fault.plan.get("fault") or fault.name)
+        if "partition" in kind or kind in (*PAUSES, "messages") or any(ending in fault.name for ending in ENDINGS):
             continue
-        elif any(start <= step.at_ns // 1000 <= end for step in steps):
-            rate = fault.plan.get("rate") if word == "time-rate" else None
+        if any(start <= step.at_ns // 1000 <= end for step in steps):
+            rate = fault.plan.get("rate") if kind == "time-rate" else None
             text = f"{fault.name} × {rate:g}" if isinstance(rate, int | float) else fault.name
             yield Band(start, end, "fault", text, fault.name)
 

@@ -17,7 +17,7 @@ from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.recording import Traces
 from capsize.trace.trail import Trail
 
-MAX_OPERATIONS, MAX_EVENTS = 6, 4
+MAX_OPERATIONS, MAX_EVENTS, MAX_POLLED = 6, 4, 7
 LOST = frozenset({"lost-write", "lost-element"})
 
 
@@ -35,7 +35,7 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeTimeline
     if events := traces.on_run_clock(anomaly.events):
         steps += violation_steps(anomaly, events[-MAX_EVENTS:], trail)
     elif timed := [event for event in shown.events if event.at_s is not None]:  # what polls have seen
-        steps += [Step(e.node, int((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MAX_EVENTS:]]
+        steps += [Step(e.node, round((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MAX_POLLED:]]
     elif anomaly.name == "crashed":
         steps += crash_steps(anomaly, trail)
     if "stall" in anomaly.details:

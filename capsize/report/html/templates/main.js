@@ -124,4 +124,4 @@ const tests = {
     try { paintNode(pen, { node: { spans: [[0, 40, role, 3]], commits: [], marks: [] } }, 2, gutter() + 1000); } finally { [view.t0, view.t1] = [t0, t1]; }
   })),
 };
-window.capsize = { ...tests, orders: (a) => raw.anomalies[a].orders, moments: (a) => raw.anomalies[a].moments, view, showMoment, zoom, pan, setWindow, paint: paintAll, count: N };
+window.capsize = { ...tests, orders: (a) => raw.anomalies[a].orders, moments: (a) => raw.anomalies[a].moments, rows, view, showMoment, zoom, pan, setWindow, paint: paintAll, count: N };

@@ -148,10 +148,32 @@ function paintFaultShades(pen, width) {
 const mostCommitted = Math.max(1, ...raw.nodes.map((node) => (node.commits.length ? node.commits[node.commits.length - 1][1] : 0)));
 const ROLE_BOX = { leader: [3, 16], down: [3, 16], candidate: [7, 10], 'pre-candidate': [9, 6] };
 
+function markersOf(row, width) {                        // [from, to] of each glyph and ring on a node's lane, from left to right
+  const glyphs = row.node.marks.map(([t]) => [xOf(t, width) - 7, xOf(t, width) + 8]);
+  const moments = raw.anomalies.flatMap((anomaly) => anomaly.moments).filter(([, name]) => name === row.name);
+  const rings = moments.map(([t]) => [xOf(t, width) - 12, xOf(t, width) + 12]);
+  return [...glyphs, ...rings].filter(([from, to]) => to > 0 && from < width).sort((a, b) => a[0] - b[0]);
+}
+
+function freeRoom(markers, from, to, needed) {          // the first gap between markers that is wide enough, else the widest
+  let widest = [from, from];
+  let start = from;
+  for (const [left, right] of [...markers, [to, Infinity]]) {
+    const end = Math.min(left, to);
+    if (end - start >= needed) return [start, end];
+    if (end - start > widest[1] - widest[0]) widest = [start, end];
+    if (left >= to) break;
+    start = Math.max(start, right);
+  }
+  return widest;
+}
+
 function paintNode(pen, row, y, width) {
   const left = gutter();
   if (!row.node) { pen.fillStyle = ink.line; pen.fillRect(left, y + 11, width - left, 1); return; }
   paintCommits(pen, row.node, y, width, left);
+  const markers = row.markers = markersOf(row, width);
+  row.labels = [];
   for (const [from, to, role, term] of row.node.spans) {
     const x0 = Math.max(left, xOf(from, width));
     const x1 = Math.min(width, xOf(to, width));
@@ -162,12 +184,15 @@ function paintNode(pen, row, y, width) {
     pen.fillRect(x0, y + box[0], Math.max(x1 - x0, 1), box[1]);
     if (role === 'down') { pen.lineWidth = 1; pen.strokeStyle = ink.down; pen.strokeRect(x0 + 0.5, y + 3.5, x1 - x0 - 1, 15); }
     if (x1 - x0 < 40) continue;
-    const text = fits(pen, role === 'down' || term < 0 ? role : `${role} · term ${term}`, x1 - x0 - 18);
+    const label = role === 'down' || term < 0 ? role : `${role} · term ${term}`;
+    const [start, end] = freeRoom(markers, x0 + 9, x1 - 3, pen.measureText(label).width + 6);
+    const text = end - start < 28 ? '' : fits(pen, label, end - start - 6);
     if (!text) continue;
+    row.labels.push([start + 3, start + 3 + pen.measureText(text).width]);
     const middle = y + (ROLE_BOX[role] ? 11.5 : 9);
-    if (role === 'down' || stands) { pen.fillStyle = ink.card; pen.fillRect(x0 + 9, y + 5, pen.measureText(text).width + 6, 12); }
+    if (role === 'down' || stands) { pen.fillStyle = ink.card; pen.fillRect(start, y + 5, pen.measureText(text).width + 6, 12); }
     pen.fillStyle = role === 'leader' ? ink.leader_ink : role === 'down' ? ink.ink : ink.muted;
-    pen.fillText(text, x0 + 12, middle);
+    pen.fillText(text, start + 3, middle);
   }
   let lastX = -10;
   for (const [t, event] of row.node.marks) {

@@ -13,6 +13,7 @@ from typing import Any
 
 import numpy as np
 
+from capsize.diagnosis.fault_elections import elections_by_fault
 from capsize.history.columns import OK, History
 from capsize.history.timeline import RecordedFault, Timeline
 from capsize.text.formatting import visible
@@ -42,12 +43,17 @@ class FaultRow:
     recovery_us: int | None = None
     target_recovery_us: int | None = None
     leader_after_us: int | None = None
+    """The time until a new leader was seen, if this fault led to the election."""
 
 
 def fault_rows(history: History) -> list[FaultRow]:
     """Return the faults that the nemesis recorded, in order of their start."""
     rows = sorted(map(_row, Timeline.of(history).faults.values()), key=lambda row: row.start_us)
     measure_effects(rows, history)
+    elections = {(fault.name, fault.start_ns // 1000): at_ns for fault, at_ns in elections_by_fault(history).items()}
+    for row in rows:
+        if (elected_ns := elections.get((row.name, row.start_us))) is not None:
+            row.leader_after_us = elected_ns // 1000 - row.start_us
     return rows
 
 
@@ -89,7 +95,6 @@ def measure_effects(faults: list[FaultRow], history: History) -> None:
     calls, ends, ok = columns.call_ns // 1000, columns.return_ns // 1000, columns.outcome == OK
     answered = np.flatnonzero(ok)
     answered = answered[np.argsort(ends[answered], kind="stable")]
-    leaders = [leader.time_ns // 1000 for leader in Timeline.of(history).leaders if leader.node]
     for fault in faults:
         if not fault.landed:
             continue
@@ -98,7 +103,6 @@ def measure_effects(faults: list[FaultRow], history: History) -> None:
         fault.called, fault.answered = last - first, int(np.count_nonzero(ok[first:last]))
         inside = [end for end in ends[answered].tolist() if start <= end < stop]
         fault.silence_us = max((after - before for before, after in pairwise([start, *inside, stop])), default=0)
-        fault.leader_after_us = next((at - start for at in leaders if at > start), None)
         if fault.healed_us is not None:
             later = answered[(ends[answered] >= stop) & (calls[answered] >= stop)]
             targets = [code for code, node in enumerate(history.nodes) if visible(str(node)) in fault.targets]

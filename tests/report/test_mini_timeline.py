@@ -1,0 +1,144 @@
+"""The small timeline and the table of faults for real nodes, which have polls and probes instead of traces."""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capsize.history.formats import read_history
+from capsize.report.html.page import render, write_html
+from capsize.report.html.timeline.faults import fault_rows
+
+Line = dict[str, Any]
+NODES = ("n1", "n2", "n3")
+CUTS = {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}
+
+
+def ns(seconds: float) -> int:
+    return round(seconds * 1e9)
+
+
+def nemesis(at_s: float, f: str, **value: Any) -> Line:
+    return {"time_ns": ns(at_s), "process": "nemesis", "type": "info", "f": f, "value": value}
+
+
+def fault(name: str, node: str, intend: float, inject: float, heal: float, **details: Any) -> list[Line]:
+    common = {"id": f"{name} {intend}", "targets": [node], "fault": {"fault": name}}
+    return [
+        nemesis(intend, name, **common, phase="intend", detail=details.get("intended", {})),
+        nemesis(inject, name, **common, phase="inject"),
+        nemesis(inject, name, **common, phase="probe", landed=True, detail=details.get("probed", {})),
+        nemesis(heal, name, **common, phase="heal"),
+    ]
+
+
+def poll(at_s: float, node: str, role: str, term: int, last_s: float = 0) -> Line:
+    return nemesis(at_s, "status", node=node, role=role, term=term, call_ns=ns(at_s), last_call_ns=ns(last_s))
+
+
+def store(folder: Path, lines: list[Line], events: tuple[Line, ...] = (), **meta: Any) -> Path:
+    """Write a run whose anomaly is a write on n2 from 5.0 s to 5.4 s. n1 leads term 2 at first."""
+    write = {"process": 0, "f": "write", "key": 0, "value": 1, "node": "n2"}
+    lines = [
+        *(poll(1, node, "leader" if node == "n1" else "follower", 2) for node in NODES),
+        write | {"time_ns": ns(5), "type": "invoke"},
+        write | {"time_ns": ns(5.4), "type": "ok"},
+        *lines,
+        nemesis(20, "phase", phase="done"),
+    ]
+    ordered = [{"capsize": "history", "version": 1}, *sorted(lines, key=lambda line: line["time_ns"])]
+    (folder / "history.jsonl").write_text("".join(json.dumps(line) + "\n" for line in ordered))
+    operation = write | {"call_ns": ns(5), "return_ns": ns(5.4), "outcome": "ok", "meta": meta}
+    anomaly = {"name": "acknowledged-before-durable", "because": ["x."], "operations": [operation], "events": events}
+    verdict = {"valid": False, "axes": {"safety": {"valid": False}}, "anomalies": [anomaly]}
+    (folder / "verdict.json").write_text(json.dumps(verdict))
+    (folder / "run.json").write_text(json.dumps({"nodes": NODES}))
+    return folder
+
+
+def lanes(folder: Path) -> dict[str, str]:
+    """Return the markup of each node's lane."""
+    page = render(folder)
+    figure = html.unescape(page[page.index('<figure class="scene"') : page.index("<figcaption>Time runs")])
+    return {lane.partition("<")[0]: lane for lane in figure.split('<div class="node"><b>')[1:]}
+
+
+def bands(lane: str) -> list[str]:
+    return re.findall(r'title="([^"]*), [\d.]+ s to [\d.]+ s"', lane)
+
+
+def test_a_step_that_names_its_time_shows_it_once(tmp_path: Path) -> None:
+    synced = {"node": "n3", "ev": "had last synced at 5.299 s", "at_s": 5.299}
+    shown = lanes(store(tmp_path, [], (synced,)))
+    assert re.sub(r"<[^>]+>", "", shown["n3"]).count("5.299 s") == 1
+    assert "5.000 s" in re.sub(r"<[^>]+>", "", shown["n2"])
+
+
+@pytest.mark.parametrize(
+    ("name", "inject_s", "details"),
+    [
+        ("power-loss:isolated", 7, {"intended": {"cuts": CUTS}, "probed": {"dropped": CUTS}}),
+        ("kill:isolated", 4, {"intended": {"cuts": CUTS}}),
+        ("flapping", 4, {"probed": {"dropped": CUTS}}),
+    ],
+)
+def test_a_cut_is_shown_although_no_probe_lists_its_links_for_that_time(
+    name: str, inject_s: float, details: Line, tmp_path: Path
+) -> None:
+    later = fault("partition", "n3", 12, 12.1, 13, probed={"dropped": CUTS})
+    shown = lanes(store(tmp_path, [*fault(name, "n1", 3, inject_s, 8, **details), *later]))
+    assert bands(shown["n1"]) == ["leader, term 2", name]
+    assert bands(shown["n3"]) == ["follower, term 2"]
+
+
+def test_a_probed_partition_is_shown_once_with_its_links(tmp_path: Path) -> None:
+    partition = fault("partition", "n1", 3, 3.1, 8, intended={"cuts": CUTS}, probed={"dropped": CUTS})
+    assert bands(lanes(store(tmp_path, partition))["n1"]) == ["leader, term 2", "cut off from n2 and n3"]
+
+
+def test_a_node_that_responds_in_a_newer_term_is_not_shown_in_the_polled_one(tmp_path: Path) -> None:
+    assert bands(lanes(store(tmp_path, [], term=3))["n2"]) == ["term 3, role unknown"]
+    assert bands(lanes(store(tmp_path, [], term=2))["n2"]) == ["follower, term 2"]
+    assert bands(lanes(store(tmp_path, [], term=3, served_by="n3"))["n2"]) == ["follower, term 2"]
+
+
+def test_a_role_that_changed_in_a_gap_between_polls_is_not_shown_in_the_gap(tmp_path: Path) -> None:
+    shown = lanes(store(tmp_path, [poll(6, "n2", "leader", 3, last_s=4), poll(6, "n3", "follower", 2, last_s=4)]))
+    assert bands(shown["n2"]) == []
+    assert bands(shown["n3"]) == ["follower, term 2"]
+
+
+def test_an_election_stands_only_beside_the_fault_that_led_to_it(tmp_path: Path) -> None:
+    lines = [
+        nemesis(1, "leader", leader="n1", term=2),
+        *fault("snapshot", "n1", 2, 2, 2.1),
+        *fault("slow-disk", "n3", 3, 3, 10),
+        *fault("kill", "n1", 7, 7, 9),
+        *fault("snapshot", "n1", 8, 8, 8.5),
+        nemesis(8.2, "leader", leader="n2", term=3),
+        *fault("pause-process", "n3", 11, 11, 13),
+        nemesis(12, "leader", leader=None, term=None),
+        nemesis(12.5, "leader", leader="n2", term=3),
+    ]
+    rows = fault_rows(read_history(store(tmp_path, lines) / "history.jsonl"))
+    assert {row.name: row.leader_after_us for row in rows if row.leader_after_us} == {"kill": 1_200_000}
+
+
+@pytest.mark.slow
+@pytest.mark.browser
+def test_no_marker_covers_the_label_of_a_role(tmp_path: Path, open_page: Callable[..., Any]) -> None:
+    events = tuple({"node": node, "ev": "was polled", "at_s": 1.7} for node in NODES)
+    page = open_page(write_html(store(tmp_path, [], events)))
+    page.locator("#fit").click()
+    page.evaluate("capsize.paint()")
+    rows = page.evaluate("capsize.rows.filter((row) => row.node).map((row) => [row.labels, row.markers])")
+    assert len(rows) == len(NODES)
+    for ((start, end),), markers in rows:
+        assert markers
+        assert all(right <= start or end <= left for left, right in markers)
