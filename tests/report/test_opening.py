@@ -1,16 +1,18 @@
-"""The first screen: it opens with the finding, says what a client suffered, and fits at every width."""
+"""The first screen: it opens with the finding, names the client impact, and fits at every width."""
 
 from __future__ import annotations
 
 import html
 import json
 import re
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
-from simulated import keep, simulated
+from simulated import keep
+from stored_trials import stored_run
 
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.issue import open_report_with
@@ -29,6 +31,13 @@ def header(page: str) -> list[str]:
     return [html.unescape(re.sub(r"<[^>]+>", "", line)) for line in lines]
 
 
+def diagnosis(folder: Path) -> list[dict[str, Any]]:
+    """Return the stored diagnosis, after checking that the page shows its first line."""
+    lines: list[dict[str, Any]] = read_json(folder / "verdict.json")["diagnosis"]
+    assert header(render(folder))[1] == f"{lines[0]['label']}: {lines[0]['text']}"
+    return lines
+
+
 def first_anomaly(page: str) -> str:
     return re.findall(r"<article[^>]*>\s*<h3>([\w-]+)", page)[0]
 
@@ -37,7 +46,7 @@ def first_anomaly(page: str) -> str:
 def lost(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The report of a run in which a leader answers too early, and a write is lost."""
     folder = tmp_path_factory.mktemp("hunt") / "lost-write"
-    keep(simulated(["reply.before_commit"], 1), folder)
+    keep(stored_run("reply.before_commit", "lost-write"), folder)
     return write_html(folder)
 
 
@@ -46,20 +55,22 @@ def test_a_simulated_run_opens_with_the_finding_that_the_terminal_names_and_then
     headline, cause = header(page)
     assert first_anomaly(page) == "lost-write"
     assert re.match(r"Client p\d+ on n\d wrote ", headline)
-    assert re.match(r"Earlier, and able to cause it: .* before they were committed\. First: n\d confirmed entry", cause)
+    assert [line["kind"] for line in diagnosis(lost.parent)] == ["likely-cause"]
+    assert re.search(r"before they were committed\. First: n\d confirmed entry", cause)
     assert "0x" not in cause
 
 
 def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> None:
     result = TrialResult(Trial(1, {}, Schedule((), 1)), False, ("I14",))
     finding = HuntFinding(tmp_path / "findings" / "promised-before-durable", result)
-    keep(simulated(["reply.before_commit"], 1), finding.run(result))
+    keep(stored_run("reply.before_commit", "lost-write"), finding.run(result))
     report = write_html(finding.run(result))
     open_report_with(finding)
-    headline, suffered = header(report.read_text())
+    headline, impact = header(report.read_text())
     assert first_anomaly(report.read_text()) == "promised-before-durable"
     assert headline.endswith("confirmed writes to clients before they were committed.")
-    assert re.match(r"What a client suffered: Client p\d+ on n\d wrote ", suffered)
+    assert [line["kind"] for line in diagnosis(report.parent)] == ["client-impact"]
+    assert re.search(r"Client p\d+ on n\d wrote ", impact)
 
 
 def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_nothing(
@@ -78,23 +89,31 @@ def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_not
 
 
 @pytest.mark.slow
-def test_a_rule_that_was_broken_after_the_wrong_answer_is_not_called_earlier(tmp_path: Path) -> None:
-    keep(simulated(["dedup.none"], 204), tmp_path)
-    assert header(render(tmp_path))[1].startswith("Seen later, perhaps from the same bug: All nodes applied requests")
+def test_a_violation_after_the_wrong_response_is_not_called_its_cause(tmp_path: Path) -> None:
+    keep(stored_run("dedup.none", "violation-after-response"), tmp_path)
+    assert diagnosis(tmp_path)[0]["kind"] == "seen-later"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("bug", "seed", "false"),
+    ("bug", "case", "false"),
     [
-        ("dedup.none", 302, "only as a part of a snapshot"),  # it applied both entries itself, and later replayed one
-        ("read.index_no_wait_apply", 302, "wrote 40001"),  # the answer to that write names the entry of its repeat
-        ("reply.index_only", 311, "as a follower"),  # the follower had applied more than the missing write
-        ("log.no_tail_truncate", 401, "Earlier"),  # one event broke both rules
+        (
+            "dedup.none",
+            "replayed-repeat",
+            "only as a part of a snapshot",
+        ),  # it applied both entries itself, and later replayed one
+        (
+            "read.index_no_wait_apply",
+            "repeated-write",
+            "wrote 40001",
+        ),  # the answer to that write names the entry of its repeat
+        ("reply.index_only", "follower-ahead", "as a follower"),  # the follower had applied more than the missing write
+        ("log.no_tail_truncate", "one-event", "Likely cause"),  # one event broke both rules
     ],
 )
-def test_the_first_lines_blame_no_innocent_part(bug: str, seed: int, false: str, tmp_path: Path) -> None:
-    keep(simulated([bug], seed), tmp_path)
+def test_the_first_lines_blame_no_innocent_part(bug: str, case: str, false: str, tmp_path: Path) -> None:
+    keep(stored_run(bug, case), tmp_path)
     lines = header(render(tmp_path))
     assert lines
     assert [line for line in lines if false in line] == []
@@ -102,16 +121,29 @@ def test_the_first_lines_blame_no_innocent_part(bug: str, seed: int, false: str,
 
 @pytest.mark.slow
 def test_a_counter_that_is_too_high_is_shown_with_the_failed_increment_that_was_applied(tmp_path: Path) -> None:
-    keep(simulated(["reply.timeout_as_fail"], 401), tmp_path)
+    keep(stored_run("reply.timeout_as_fail", "double-increment"), tmp_path)
     page = render(tmp_path)
     assert first_anomaly(page) == "double-increment"
-    assert re.match(r"The answer and the log: n\d answered #\d+ with fail .* applied it", header(page)[1])
+    line = diagnosis(tmp_path)[0]
+    assert line["kind"] == "response-contradicts-log"
+    assert re.match(r"n\d answered #\d+ with fail .* applied it", line["text"])
     assert "It would fit if changes that failed took effect" in page
 
 
 def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:
-    keep(simulated(["commit.regress"], 1), tmp_path)
-    assert header(render(tmp_path))[1].startswith("What a client suffered: No wrong answer was found")
+    keep(stored_run("commit.regress", "no-client-impact"), tmp_path)
+    assert diagnosis(tmp_path)[0]["kind"] == "no-client-impact"
+
+
+def test_the_page_diagnoses_only_a_verdict_that_has_no_diagnosis(lost: Path, tmp_path: Path) -> None:
+    folder = Path(shutil.copytree(lost.parent, tmp_path / "run"))
+    verdict = read_json(folder / "verdict.json")
+    write_json(folder / "verdict.json", verdict | {"diagnosis": [{"kind": "new", "label": "Stored", "text": "As is."}]})
+    assert header(render(folder))[1:] == ["Stored: As is."]
+    write_json(folder / "verdict.json", verdict | {"diagnosis": []})
+    assert header(render(folder))[1:] == []
+    write_json(folder / "verdict.json", {name: value for name, value in verdict.items() if name != "diagnosis"})
+    assert header(render(folder)) == header(lost.read_text())
 
 
 def test_the_text_to_copy_is_the_issue_and_never_that_of_another_verdict(

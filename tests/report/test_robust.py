@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import random
 import re
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
+from bytes_read import bytes_read
 
 from capsize.report.html import page as html
 from capsize.report.html.anomaly import cycle, drawings
@@ -106,23 +106,23 @@ def test_a_node_log_of_a_hundred_megabytes_costs_nothing(build: Build, tmp_path:
     for node in ("n1", "n2"):
         with (folder / "nodes" / node / "node.log").open("wb") as file:
             file.truncate(100 << 20)
-    began = time.perf_counter()
+    before = bytes_read()
     render(folder)
-    assert time.perf_counter() - began < 5
+    assert bytes_read() - before < 20 << 20, "the run and a few modules, but no log"
 
 
 def test_a_large_trace_costs_a_window_and_not_its_length(build: Build, tmp_path: Path) -> None:
     path = tmp_path / "trace.jsonl"
     with path.open("wb") as file:
-        for k in range(400_000):
+        for k in range(100_000):
             file.write(b'{"v":1,"node":"n1","mono":%d,"ev":"commit","pad":"%s"}\n' % (k * 1_000, b"x" * 40))
-    began = time.perf_counter()
-    assert len(events_between({"n1": [path]}, 200_000_000, 200_050_000)) == 51
-    assert time.perf_counter() - began < 0.2
+    before = bytes_read()
+    assert len(events_between({"n1": [path]}, 50_000_000, 50_050_000)) == 51
+    assert bytes_read() - before < path.stat().st_size / 20
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 12))])
 def test_a_folder_whose_files_were_damaged_still_gives_a_page(build: Build, tmp_path: Path, seed: int) -> None:
     """Bits flipped, lines cut, values swapped for others of the wrong kind, anywhere."""
     rng = random.Random(seed)

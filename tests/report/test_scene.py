@@ -35,8 +35,11 @@ def first_screen(page: str) -> str:
 CAUSES = {
     "commit.regress": ["✗ its commit index falls from", r"receives from n\d: AppendEntries.* ms earlier"],
     "log.no_prev_check": [r"receives from n\d: AppendEntries.*\(after entry.*its log ends at", "has no entry 56"],
-    "vote.reply_before_persist": [r"(?s)✗ sends n\d: vote granted.*syncs term \d+ and its vote", "Synced too late"],
-    "term.no_persist": ["Not late, but missing: n2 never stored term 1 with its vote", "in memory it has term 1"],
+    "vote.reply_before_persist": [
+        r"(?s)✗ sends n\d: vote granted.*syncs term \d+ and its vote",
+        "Vote persisted too late",
+    ],
+    "term.no_persist": ["Vote never persisted: n2 never stored term 1 with its vote", "in memory it has term 1"],
     "vote.write_error_ignored": ["while it was starting", r"made to fail .* reported \d+ syncs", "is ended and start"],
     "read.quorum_minus_one": ["Also, perhaps from the same bug: n2 served reads under a lease"],
     "read.follower_local": ["as a follower", r"#\d+ ✗ read → "],
@@ -64,7 +67,7 @@ CAUSES = {
     "sm.local_error": ["always after a restart of that node"],
     "sm.random": ["as follower and leader, also without any restart"],
     "apply.twice_after_restart": [r"(?s)restarts in term .* its log ends at entry (\d+) .*✗ applies entry \1 "],
-    "vote.carried_to_new_term": ["Not in memory either"],
+    "vote.carried_to_new_term": ["Vote missing in memory"],
     "vote.count_duplicates": ["vote granted, term 1, the same message again"],
 }
 """What the first screen must show of a mutant."""
@@ -73,10 +76,11 @@ SEEDS = dict.fromkeys((
     "log.ack_own_last_index", "log.no_tail_truncate", "vote.count_duplicates",
 ), 2) | {"snap.boundary_ae": 4, "recover.append_after_torn_tail": 11}  # fmt: skip
 """The first seed at which a mutant shows, if that is not 1."""
+LONG = (pytest.mark.slow, pytest.mark.long)
 QUICK = ("commit.regress", "log.no_prev_check", "vote.reply_before_persist")
 
 
-@pytest.mark.parametrize("bug", [pytest.param(bug, marks=[] if bug in QUICK else pytest.mark.slow) for bug in CAUSES])
+@pytest.mark.parametrize("bug", [pytest.param(bug, marks=[] if bug in QUICK else LONG) for bug in CAUSES])
 def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path: Path) -> None:
     page = page_of(bug, tmp_path)
     words = first_screen(page)

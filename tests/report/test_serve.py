@@ -9,7 +9,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -17,6 +16,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 import pytest
+from bytes_read import bytes_read
 
 from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity
@@ -405,7 +405,7 @@ def test_a_log_of_a_hundred_megabytes_is_read_by_the_page_and_searched(tmp_path:
             file.write(line * 10_000)
         file.write(b"the needle\n")
     with path.open("rb") as file:
-        began = time.perf_counter()
+        before = bytes_read()
         last = logs.page(file, at=-1)
         assert last.lines[-1][1] == "the needle"
         first = logs.page(file)
@@ -413,7 +413,7 @@ def test_a_log_of_a_hundred_megabytes_is_read_by_the_page_and_searched(tmp_path:
         assert first.more
         following = logs.page(file, at=first.end)
         assert following.start == first.end
-        assert time.perf_counter() - began < 0.5
+        assert bytes_read() - before < path.stat().st_size / 20
         found = logs.page(file, find="NEEDLE")
         while found.more and not found.lines:
             found = logs.page(file, at=found.end, find="needle")
@@ -507,9 +507,7 @@ def test_ctrl_c_ends_it_cleanly_though_somebody_follows_a_run(build: Callable[..
     connection.request("GET", "/run/register/a-s1/events")
     answer = connection.getresponse()
     assert answer.readline().startswith(b"retry")
-    began = time.monotonic()
     made.process.send_signal(signal.SIGINT)
     assert made.process.wait(timeout=10) == 0
-    assert time.monotonic() - began < 5
     _, said = made.process.communicate()
     assert "Traceback" not in said

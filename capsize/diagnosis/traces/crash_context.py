@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capsize.diagnosis.kinds import line
+from capsize.diagnosis.legacy import facts_of
 from capsize.diagnosis.recorded import landed_faults
-from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.diagnosis.traces.commits import commits_of, how_leaders_counted
 from capsize.diagnosis.traces.event_text import vote_text
 from capsize.diagnosis.traces.leases import lease_use
@@ -22,7 +22,7 @@ from capsize.trace.requests import open_requests, request_ids, session_of
 from capsize.trace.tolerant import read_event
 
 ROUNDED_NS = 500_000
-"""Sentences have times to the millisecond."""
+"""Old verdicts have the time of a crash to the millisecond."""
 REACH_NS = 30_000_000_000
 FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
 DAMAGES = {"bit-flip": "it changes a bit in a file", "torn-tail": "it leaves half a write at the end of a file"}
@@ -37,7 +37,7 @@ MAX_NAMES = 3
 
 def circumstances(anomaly: Anomaly, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the lines that complete the anomaly's own sentence."""
-    if anomaly.name == "crashed" and (at_ns := crash_ns(anomaly)) is not None:
+    if anomaly.name == "crashed" and (at_ns := facts_of(anomaly).time_ns) is not None:
         node = JsonObject(anomaly.details).text("node")
         starting = at_its_start(node, at_ns, traces)
         if starting is not None:
@@ -67,12 +67,6 @@ def circumstances(anomaly: Anomaly, traces: Traces) -> Iterator[Diagnosis]:
             since_ns = traces.time_ns(anomaly.events[0]) or 0
             yield from _damage(restart.node, since_ns, restart.at_ns, traces)
             yield from _lost_writes(restart.node, since_ns, restart.at_ns, traces)
-
-
-def crash_ns(anomaly: Anomaly) -> int | None:
-    named = (float(part.target) for text in anomaly.because[:1] for part in parts_of(text) if part.kind == "time")
-    at_s = JsonObject(anomaly.details).number("at_s") or next(named, None)
-    return None if at_s is None else round(at_s * 1e9)
 
 
 def at_its_start(node: str, at_ns: int, traces: Traces) -> bool | None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from capsize.diagnosis.traces.crash_context import ROUNDED_NS, at_its_start, crash_ns
+from capsize.diagnosis.legacy import facts_of
+from capsize.diagnosis.legacy_times import truncations_at_s
+from capsize.diagnosis.traces.crash_context import ROUNDED_NS, at_its_start
 from capsize.diagnosis.traces.event_text import state_text
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.history.json_object import JsonObject
@@ -20,7 +22,7 @@ from capsize.trace.trail import SAME_INSTANT, SECOND_NS, Trail
 
 def crash_steps(anomaly: Anomaly, trail: Trail) -> Iterator[Step]:
     """Yield the end of a server, and its last sync and last event before that."""
-    node, at_ns = visible(JsonObject(anomaly.details).text("node")), crash_ns(anomaly)
+    node, at_ns = visible(JsonObject(anomaly.details).text("node")), facts_of(anomaly).time_ns
     if at_ns is None:
         return
     if at_its_start(node, at_ns, trail.traces):
@@ -77,9 +79,8 @@ def final_steps(nodes: Sequence[NodeTimeline], trail: Trail) -> Iterator[Step]:
 
 def truncation_steps(anomaly: Anomaly, nodes: Sequence[NodeTimeline]) -> Iterator[Step]:
     """Yield the truncations that the checker names: there a write was lost."""
-    truncations = JsonObject(anomaly.details).children("truncations")
-    named = {(each.text("node"), f"{each.number('at_s') or 0:.3f}") for each in truncations}
     for node in nodes:
+        times = {f"{at_s:.3f}" for at_s in truncations_at_s(anomaly, node.name)}
         for at_us, kind, text in node.marks:
-            if kind == "truncate" and (node.name, f"{at_us / 1e6:.3f}") in named:
+            if kind == "truncate" and f"{at_us / 1e6:.3f}" in times:
                 yield Step(node.name, at_us * 1000, "context", text)

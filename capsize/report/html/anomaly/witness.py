@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from capsize.diagnosis.root_cause.parts import Part, in_plain_words, parts_of, short_key
+from capsize.diagnosis.legacy_times import observed_at_s
+from capsize.diagnosis.root_cause.parts import Part, parts_of, plain_reasons, short_key
 from capsize.diagnosis.traces.event_text import event_text
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -181,8 +182,8 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
     accused = details.child("wrong").text("row")
     for bar in bars:
         bar.wrong = bar.name == accused or (len(anomaly.operations) == 1 and bar.op.outcome != "info")
-    # The page shows the rule beside the name.
-    because = [in_plain_words(line, anomaly) for line in anomaly.because] if "invariant" in details else anomaly.because
+    # The page shows the invariant beside the name.
+    because = plain_reasons(anomaly) if "invariant" in details else anomaly.because
     synced = details.child("synced")
     disks = {node: [int(at) for at in synced.array(node)[:4] if isinstance(at, int | float)] for node in synced}
     ticks, places = place(bars, [at for times in disks.values() for at in times])
@@ -220,11 +221,11 @@ def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     for position, text in ((event.state.last, "last entry"), (event.state.dur, "durable up to")):
         if position is not None:
             state.append(f"{text} {position[0]}" + (f" of term {position[1]}" if position[1] else ""))
-    # An event that is not from a trace has its time in words: "was polled at 9.161 s".
-    times = [b.target for a, b in pairwise(parts_of(event.ev)) if a.text.endswith(" at ") and b.kind == "time"]
-    at_s = round(at_ns / 1e9, 3) if at_ns is not None else float(times[0]) if times else None
+    at_s = observed_at_s(recorded) if at_ns is None else at_ns / 1e9
     what = event_text(event)
-    return NodeEvent(at_s, visible(event.node or "?", 40), what, ", ".join(filter(None, state)))
+    return NodeEvent(
+        None if at_s is None else round(at_s, 3), visible(event.node or "?", 40), what, ", ".join(filter(None, state))
+    )
 
 
 NUMBERS = frozenset({"operations", "rows", "row", "at", "done", "refused"})
