@@ -1,4 +1,4 @@
-"""Turn what nodes log about elections into trace events, so that Raft's rules for elections can judge them.
+"""Turn what nodes log about elections into trace events, so that the invariants of elections can check them.
 
 These are the lines of etcd's Raft library. A log may lack lines: a killed process wrote no more, and etcd leaves out
 some lines if it writes very many. So nothing here depends on a line that is missing:
@@ -20,7 +20,7 @@ from typing import Any
 from capsize.trace.events import NOTHING, NodeState, Position, TraceEvent
 
 RULES = ("I1", "I2", "I5", "I13", "I21")
-"""The rules that such a log has enough events for."""
+"""The invariants that such a log has enough events for."""
 LINE = re.compile(
     r"""(?:"msg":"|INFO:\ |raft:\ )(?:newRaft\ )?(?P<id>[0-9a-f]+)\ (?:
     (?P<restarted>\[peers:.*\ term:\ (?P<on_disk>\d+),.*\ lastindex:\ (?P<last>\d+),\ lastterm:\ (?P<last_term>\d+)\])

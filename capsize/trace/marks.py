@@ -43,7 +43,7 @@ class Mark:
     message: str = ""
     peer: str = ""
     """The node at the other end of the message, or the one node that an outage hits."""
-    accused: bool = False
+    offending: bool = False
     order: tuple[int, int] = (0, 0)
     """As in `TraceEvent`."""
     phase: str = ""

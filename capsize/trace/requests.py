@@ -21,7 +21,7 @@ MAX_OPEN = 200
 
 
 class Request(NamedTuple):
-    """An operation with its name, such as "#93"; `wrong`: the anomaly accuses its answer."""
+    """An operation with its name, such as "#93"; `wrong`: the anomaly calls its response wrong."""
 
     name: str
     op: Operation
@@ -128,7 +128,7 @@ def client_marks(
         if op.return_ns is not None:
             replies = (e.order for e in its if (e.ev, e.node, e.at_ns) == ("client_reply", node, op.return_ns))
             order = next(replies, (LATEST, op.ret or 0))
-            yield Mark(op.return_ns, node, "client", _answer(request), accused=request.wrong, order=order)
+            yield Mark(op.return_ns, node, "client", _answer(request), offending=request.wrong, order=order)
 
 
 def _asked(request: Request) -> str:

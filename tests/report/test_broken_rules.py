@@ -72,8 +72,11 @@ ACCUSED = {
 """Mutants, each with a directed scenario in which it breaks rules of Raft, and those rules."""
 
 
+IN_CI = ("vote.twice", "commit.old_term", "apply.leader_only")
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", ACCUSED)
+@pytest.mark.parametrize("bug", [pytest.param(bug, marks=() if bug in IN_CI else pytest.mark.long) for bug in ACCUSED])
 def test_a_broken_rule_is_shown_with_its_events_its_node_and_its_source(bug: str) -> None:
     scenario, rules = ACCUSED[bug]
     shown: set[str] = set()

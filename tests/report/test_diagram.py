@@ -109,7 +109,7 @@ def test_the_old_message_that_caused_a_violation_is_drawn_from_its_sending_with_
         "n2 receives “AppendEntries 5, term 1” from n1.",
         "n2 commits up to 5.",
     ]
-    assert [step.accused for step in diagram.steps] == [False, False, True]
+    assert [step.offending for step in diagram.steps] == [False, False, True]
     assert states(diagram, 2)["n2"][1:5] == ("follower", 3, "", 5), "not the term that it had later in that instant"
 
 

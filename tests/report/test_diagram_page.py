@@ -14,13 +14,13 @@ from watched import watched
 
 from capsize.report.html.page import write_html
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser]
+pytestmark = [pytest.mark.slow, pytest.mark.long, pytest.mark.browser]
 OpenPage = Callable[..., Any]
 CONTRAST = """(node) => {
   const light = (colour) => colour.match(/[\\d.]+/g).slice(0, 3).map((part) => (part / 255) ** 2.2)
     .reduce((sum, part, k) => sum + part * [0.2126, 0.7152, 0.0722][k], 0.05);
   const fill = (selector) => getComputedStyle(node.querySelector(selector)).fill;
-  const [a, b] = ['.accused .event-text', '.row.wrong'].map(fill).map(light);
+  const [a, b] = ['.offending .event-text', '.row.wrong'].map(fill).map(light);
   return Math.max(a / b, b / a);
 }"""
 OUTSIDE = """(node) => {

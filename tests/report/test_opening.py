@@ -168,6 +168,8 @@ def test_no_string_of_a_script_spans_lines_because_the_page_strips_them() -> Non
             assert line.count("`") % 2 == 0, (name, line)
 
 
+@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.browser
 def test_the_small_timeline_is_on_the_first_screen_and_the_text_is_copied(lost: Path, open_page: OpenPage) -> None:
     page = open_page(lost, 1280, 800, permissions=["clipboard-read", "clipboard-write"])
@@ -184,6 +186,8 @@ def test_the_small_timeline_is_on_the_first_screen_and_the_text_is_copied(lost: 
     assert link.inner_text() in page.locator("#details").inner_text()
 
 
+@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.browser
 @pytest.mark.parametrize(("width", "scheme"), [(360, "light"), (360, "dark"), (1280, "dark")])
 def test_no_words_of_the_small_timeline_overlap_or_leave_the_page(

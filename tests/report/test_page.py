@@ -200,6 +200,7 @@ def test_dark_light_and_print_are_drawn(reports: dict[str, Path], open_page: Ope
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("width", "height"), [(360, 740), (1440, 900), (3840, 2160)])
 def test_a_click_hits_what_it_points_at_at_every_width(
     reports: dict[str, Path], open_page: OpenPage, width: int, height: int
@@ -230,6 +231,7 @@ def test_without_colours_outcomes_and_roles_differ_by_shape(reports: dict[str, P
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_b_returns_to_the_argument_that_was_read_also_from_an_operation_of_none(
     build: Callable[..., Path], tmp_path: Path, open_page: OpenPage
 ) -> None:
@@ -252,6 +254,7 @@ def test_b_returns_to_the_argument_that_was_read_also_from_an_operation_of_none(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("width", [360, 1280, 3840])
 def test_the_pictures_of_an_argument_fit_the_page(tmp_path: Path, open_page: OpenPage, width: int) -> None:
     """The lanes of the nodes share the page's whole width; what the nodes say is never squeezed into a thin column."""

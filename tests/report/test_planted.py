@@ -1,4 +1,4 @@
-"""Mutants, told: the witness is small, the nodes and the moment are the right ones, the broken rule is shown."""
+"""Reports of mutants: the witness is small, nodes and times are right, and the violated invariant is shown."""
 
 from __future__ import annotations
 
@@ -10,26 +10,27 @@ from typing import Any
 
 import pytest
 from directed import SCENARIOS, play
-from simulated import first_run, keep, keep_simulation, simulated
+from simulated import keep, keep_simulation
+from stored_trials import stored_run
 
 from capsize.checker.budget import Budget
 from capsize.history.verdict import Anomaly
 from capsize.report.html.page import render, write_html
 
-CLIENTS = (
-    "read.follower_local", "reply.before_commit", "dedup.none", "sm.random", "apply.twice_after_restart",
-    "reply.index_only", "reply.lost_as_fail",
-)  # fmt: skip
-"""Mutants that reach a client."""
-FIRST_SEED = {"reply.index_only": 98}
-"""Where to begin to look for a mutant that reaches clients in few runs."""
-RULES = {"quorum.minority": "I16", "vote.cleared_on_stepdown": "I9", "commit.old_term": "I7"}
-"""Mutants, and a rule that they break."""
-MOST = 12
-
-
-def met_by_clients(anomaly: Anomaly) -> bool:
-    return bool(anomaly.operations)
+LONG = pytest.mark.long
+CLIENTS = [
+    ("read.follower_local", None),
+    ("reply.before_commit", None),
+    ("dedup.none", None),
+    pytest.param("sm.random", None, marks=LONG),
+    pytest.param("apply.twice_after_restart", "wrong-response", marks=LONG),
+    pytest.param("reply.index_only", None, marks=LONG),
+    pytest.param("reply.lost_as_fail", None, marks=LONG),
+]
+"""Mutants, each with a stored trial in which it reaches a client."""
+INVARIANTS = {"quorum.minority": "I16", "vote.cleared_on_stepdown": "I9", "commit.old_term": "I7"}
+"""Mutants, and an invariant that they violate."""
+MAX_OPERATIONS = 12
 
 
 def clients_met(verdict: dict[str, Any]) -> list[dict[str, Any]]:
@@ -37,16 +38,18 @@ def clients_met(verdict: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", CLIENTS)
-def test_a_bug_that_reaches_a_client_is_told_with_few_operations_and_the_right_nodes(bug: str, tmp_path: Path) -> None:
-    outcome = first_run(bug, met_by_clients, FIRST_SEED.get(bug, 0))
+@pytest.mark.parametrize(("bug", "case"), CLIENTS)
+def test_a_bug_that_reaches_a_client_is_told_with_few_operations_and_the_right_nodes(
+    bug: str, case: str | None, tmp_path: Path
+) -> None:
+    outcome = stored_run(bug, case)
     verdict = keep(outcome, tmp_path)
     found = clients_met(verdict)
     assert found, [anomaly["name"] for anomaly in verdict["anomalies"]]
     history = {(op.process, op.call_ns): op for op in outcome.history}
     for anomaly in found:
         operations = anomaly["operations"]
-        assert 0 < len(operations) <= MOST, (anomaly["name"], len(operations))
+        assert 0 < len(operations) <= MAX_OPERATIONS, (anomaly["name"], len(operations))
         told = " ".join(anomaly["because"])
         served: set[str] = set()
         for shown in operations:
@@ -84,14 +87,14 @@ def test_a_deposed_leaders_read_names_the_deposed_leader(tmp_path: Path) -> None
     told = " ".join(stale["because"])
     assert f"on {server} read 1" in told
     assert re.search(rf"on {terms[newest]} (?:wrote|changed|called)", told)
-    assert len(stale["operations"]) <= MOST
+    assert len(stale["operations"]) <= MAX_OPERATIONS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", RULES)
+@pytest.mark.parametrize("bug", INVARIANTS)
 def test_a_broken_rule_is_shown_with_its_events_its_node_and_its_source(bug: str, tmp_path: Path) -> None:
-    rule = RULES[bug]
-    outcome = first_run(bug, lambda anomaly: anomaly.details.get("invariant") == rule)
+    rule = INVARIANTS[bug]
+    outcome = stored_run(bug)
     verdict = keep(outcome, tmp_path)
     broken = [anomaly for anomaly in verdict["anomalies"] if anomaly["details"].get("invariant") == rule]
     assert broken, [anomaly["name"] for anomaly in verdict["anomalies"]]
@@ -104,24 +107,25 @@ def test_a_broken_rule_is_shown_with_its_events_its_node_and_its_source(bug: str
         assert anomaly["details"]["node"] == anomaly["events"][-1]["node"]
         assert anomaly["details"]["node"] in anomaly["because"][0]
     page = render(tmp_path)
-    assert f"Broken rule {rule}" in page
+    assert f"Violated invariant {rule}" in page
     assert 'class="dot' in page
-    assert "accused" in page
+    assert 'class="row wrong"' in page
 
 
 def test_the_clean_system_has_nothing_to_tell(tmp_path: Path) -> None:
-    verdict = keep(simulated([], 1), tmp_path)
+    verdict = keep(stored_run("clean"), tmp_path)
     assert verdict["anomalies"] == []
     assert verdict["valid"] is not False
     assert "What is wrong" not in render(tmp_path)
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.browser
 def test_pointing_at_an_operation_shows_the_longest_order_that_holds_it(
     tmp_path: Path, open_page: Callable[..., Any]
 ) -> None:
-    keep(first_run("read.follower_local", met_by_clients, since=8), tmp_path)
+    keep(stored_run("read.follower_local", "stale-register"), tmp_path)
     page = open_page(write_html(tmp_path), 1440, 1400)
     article = page.locator(".anomaly").first
     chain = article.locator(".chain li")
@@ -149,9 +153,10 @@ def test_pointing_at_an_operation_shows_the_longest_order_that_holds_it(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.browser
 def test_a_broken_rule_is_found_on_the_timeline(tmp_path: Path, open_page: Callable[..., Any]) -> None:
-    keep(first_run("vote.cleared_on_stepdown", lambda anomaly: bool(anomaly.events), 1), tmp_path)
+    keep(stored_run("vote.cleared_on_stepdown"), tmp_path)
     verdict = json.loads((tmp_path / "verdict.json").read_text())
     place = next(k for k, one in enumerate(verdict["anomalies"]) if not one["operations"])
     page = open_page(write_html(tmp_path), 1440, 1200)
@@ -160,7 +165,10 @@ def test_a_broken_rule_is_found_on_the_timeline(tmp_path: Path, open_page: Calla
     at = page.evaluate("n => capsize.moments(n)[0][0]", place)
     assert page.evaluate("t => capsize.view.t0 < t && t < capsize.view.t1", at)
     assert page.evaluate("capsize.view.t1 - capsize.view.t0") < 1_000_000
-    assert "n" in page.locator("#said").inner_text()
+    anomaly = verdict["anomalies"][place]
+    name, _, moments = page.locator("#said").inner_text().partition(": ")
+    assert name == anomaly["name"]
+    assert re.findall(r"(n\d) at ", moments) == [event["node"] for event in anomaly["events"]]
 
 
 @pytest.mark.slow
@@ -178,9 +186,8 @@ def test_a_witness_is_impossible_by_itself_and_a_near_miss_is_not(tmp_path: Path
     def replaced(anomaly: Anomaly) -> bool:
         return anomaly.name == "stale-read" and {op.f for op in anomaly.operations} <= {"read", "write", "cas"}
 
-    runs = (simulated(["read.follower_local"], seed) for seed in range(20))
-    verdicts = (Verdict.from_json(keep(run, tmp_path)) for run in runs if run.verdict.anomalies)
-    stale = next(one for verdict in verdicts for one in verdict.anomalies if replaced(one))
+    verdict = Verdict.from_json(keep(stored_run("read.follower_local", "stale-register"), tmp_path))
+    stale = next(filter(replaced, verdict.anomalies))
     assert impossible(list(stale.operations))
     last = max(stale.operations, key=lambda op: op.call)
     assert last.f == "read", "who read is the last of them"

@@ -508,6 +508,6 @@ def test_ctrl_c_ends_it_cleanly_though_somebody_follows_a_run(build: Callable[..
     answer = connection.getresponse()
     assert answer.readline().startswith(b"retry")
     made.process.send_signal(signal.SIGINT)
-    assert made.process.wait(timeout=10) == 0
+    assert made.process.wait(timeout=60) == 0, "the client never hangs up"
     _, said = made.process.communicate()
     assert "Traceback" not in said

@@ -82,6 +82,7 @@ def states(page: Any) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_typing_searches_and_ticking_filters(visit: Visit) -> None:
     page = visit("/")
     assert sorted(states(page)) == ["invalid", "running", "unknown", "valid"]
@@ -190,6 +191,7 @@ def test_a_campaign_shows_its_runs_seed_by_seed(visit: Visit) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_run_that_goes_on_is_followed_to_its_verdict(visit: Visit, store: Path) -> None:
     folder = store / "kv" / "20261123T111500Z-s9"
     page = visit("/")

@@ -216,6 +216,7 @@ def sheets_of(pdf: bytes) -> list[bytes]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_timeline_of_a_simulated_run_is_short(tmp_path: Path, open_page: OpenPage) -> None:
     path = tmp_path / "page.html"
     assert invoke(["simulate", "--seed", "1", "--mutant", "read.follower_local", "--report", str(path)]) == 1

@@ -153,6 +153,7 @@ def no_collector() -> Iterator[None]:
 @pytest.mark.slow
 @pytest.mark.usefixtures("no_collector")
 @pytest.mark.parametrize("bug", [mutant.name for mutant in catalogue()])
+@pytest.mark.long
 def test_what_is_stated_about_any_mutant_is_true(bug: str, tmp_path: Path) -> None:
     for seed in (1, 2):
         assert false_statements(bug, seed, tmp_path) == [], seed
@@ -197,7 +198,7 @@ def last_message_event(paths: list[Path], word: str, message: str, near: int) ->
         ("read.follower_local", "simulator.run.in_true_time", lambda events, _: events, "happened at|no arrival of"),
         (
             "dedup.none",
-            "report.page.diagram.recording.message_event",
+            "trace.recording.message_event",
             last_message_event,
             "arrived at|not after",
         ),
@@ -205,6 +206,7 @@ def last_message_event(paths: list[Path], word: str, message: str, near: int) ->
     ],
     ids=["entries without their hash", "drifting clocks", "the last arrival", "the fate of a write is not asked"],
 )
+@pytest.mark.long
 def test_a_fault_in_the_explanations_is_noticed(
     bug: str, where: str, fault: Any, noticed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -223,6 +225,7 @@ def test_a_fault_in_the_explanations_is_noticed(
         ("quorum.unsorted_match", 1, "never without n1", "never without n3"),
     ],
 )
+@pytest.mark.long
 def test_a_false_opening_line_is_noticed(bug: str, seed: int, said: str, instead: str, tmp_path: Path) -> None:
     outcome = watched([bug], seed, lasting=False)
     keep(outcome, tmp_path)
@@ -273,6 +276,7 @@ def test_a_story_with_the_wrong_node_or_moment_or_a_missing_operation_is_seen_to
     ],
 )
 @pytest.mark.slow
+@pytest.mark.long
 def test_what_is_told_of_the_nodes_is_seen_to_be_untrue_where_it_is(said: str, instead: str, tmp_path: Path) -> None:
     verdict, history, recorded = followed("disk.ack_before_fsync", tmp_path)[0]
     anomaly = next(one for one in verdict["anomalies"] if one["name"] == "lost-write")

@@ -145,9 +145,9 @@ def broken_rule(anomaly: dict[str, Any], recorded: Sequence[TraceEvent]) -> list
         seen = at.get((event["node"], event["inc"], event["lc"]))
         if seen is None or (seen.ev, seen.mono) != (event["ev"], event["mono"]):
             found.append(f"not recorded: {event['ev']} of {event['node']}")
-    accused = anomaly["details"]["node"]
-    if accused not in {event["node"] for event in anomaly["events"]} or accused not in anomaly["because"][0]:
-        found.append(f"{accused} is not named, or none of its events is shown")
+    offending = anomaly["details"]["node"]
+    if offending not in {event["node"] for event in anomaly["events"]} or offending not in anomaly["because"][0]:
+        found.append(f"{offending} is not named, or none of its events is shown")
     rule = re.escape(anomaly["details"]["invariant"])
     if not re.search(rf"\(breaks {rule}, .+: .*(§|thesis|paper)", anomaly["because"][0]):
         found.append(f"no rule with its source: {anomaly['because'][0]}")

@@ -320,8 +320,8 @@ def _message(draft: _Draft, event: TraceEvent) -> None:
         _reply(draft, event)
     elif kind == "IS" and message.get("last", (0, 0))[0] >= entry.index:
         draft.shown.add(name)
-        deed = f"sends {message['to']} a snapshot" if sends else "receives a snapshot"
-        draft.add(event, event.ev, f"{deed} up to index {message['last'][0]}", "back-up")
+        action = f"sends {message['to']} a snapshot" if sends else "receives a snapshot"
+        draft.add(event, event.ev, f"{action} up to index {message['last'][0]}", "back-up")
 
 
 def _reply(draft: _Draft, event: TraceEvent) -> None:

@@ -124,7 +124,7 @@ def page_data(
                 "bars": len(a.bars),
                 "moments": a.moments,
                 "orders": _orders(drawn),
-                "wrong": _accused(a),
+                "wrong": _wrong_row(a),
             }
             for a, drawn in zip(anomalies, drawings, strict=True)
         ],
@@ -138,7 +138,7 @@ def _first_us(history: History, faults: list[FaultRow]) -> float:
     return min([int(history.columns.call_ns.min()) / 1000, *(fault.start_us for fault in faults)])
 
 
-def _accused(anomaly: ShownAnomaly) -> int:
+def _wrong_row(anomaly: ShownAnomaly) -> int:
     """Return the number of the operation whose answer is wrong; -1 if that is open."""
     row = anomaly.details.child("wrong").text("row")
     return int(row[1:]) if row[:1] == "#" and row[1:].isdecimal() else -1

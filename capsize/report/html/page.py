@@ -74,7 +74,7 @@ LARGEST_SIMULATED = 330_000
 LONGEST_ISSUE = 200_000
 
 AXES = {
-    "safety": "All answers are consistent, and no checked rule of Raft was broken",
+    "safety": "All answers are consistent, and no checked invariant of Raft was violated",
     "liveness": "A working majority served, and in the end the system answered in time",
     "coverage": "Operations succeeded and faults landed",
     "harness": "capsize itself worked",
@@ -178,14 +178,14 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     fewer = [drawn if place in in_full else replace(drawn, messages="") for place, drawn in enumerate(drawings)]
     text = ""
     smallest: dict[str, Any] = {"figures": {}, "schedule": []}  # verdict.json and schedule.json have them
-    for most_alike, drawn, without in (
+    for max_alike, drawn, without in (
         (MAX_ALIKE, drawings, {}),
         (1, drawings, {}),
         (1, fewer, {}),
         (0, fewer, {}),
         (0, fewer, smallest),
     ):
-        text = page(most_alike=most_alike, drawings=drawn, **without)
+        text = page(max_alike=max_alike, drawings=drawn, **without)
         if not _is_simulated(run) or len(text.encode(errors="backslashreplace")) <= LARGEST_SIMULATED:
             break
     return text
@@ -279,7 +279,7 @@ def _capitalized(sentence: str) -> str:
 
 
 def _active_faults(anomaly: ShownAnomaly, faults: list[FaultRow]) -> list[str]:
-    """Return the faults active when a rule of Raft was broken. Other anomalies name them in their sentences."""
+    """Return the faults active when an invariant was violated. Other anomalies name them in their sentences."""
     times = [time_us for time_us, _ in anomaly.moments]
     if not times or not faults:
         return []

@@ -85,11 +85,11 @@ def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
         "/hunt/{name}": _hunt,
         "/compare": _compare,
         "/latest": _latest,
-        "/run/{name}/{stamp}": _run,
-        "/run/{name}/{stamp}/live": _live,
-        "/run/{name}/{stamp}/events": _events,
-        "/run/{name}/{stamp}/files/{path:path}": _files,
-        "/run/{name}/{stamp}/report.html": _report,
+        "/run/{name}/{run_id}": _run,
+        "/run/{name}/{run_id}/live": _live,
+        "/run/{name}/{run_id}/events": _events,
+        "/run/{name}/{run_id}/files/{path:path}": _files,
+        "/run/{name}/{run_id}/report.html": _report,
         "/static/{name}": _static,
     }
     routes = [Route(path, _guarded(page, served), methods=["GET"]) for path, page in pages.items()]
@@ -253,7 +253,7 @@ def _compare(request: Request, served: Served) -> Response:
     given = [word for word in request.query_params.getlist("run") if word][:3]
     runs = [row for word in given if (row := served.catalogue.row_at(word))]
     if len(given) != 2 or len(runs) != 2:
-        picked = [f"{row.name}/{row.stamp}" for row in runs]
+        picked = [f"{row.name}/{row.run_id}" for row in runs]
         return _page("choose", title="compare", rows=served.catalogue.rows()[:2000], picked=picked, given=given)
     return _page("compare", title="compare", made=compare(served.catalogue, *runs))
 
@@ -289,7 +289,7 @@ def _run(request: Request, served: Served) -> Response:
     ]
     return _page(
         "run",
-        title=f"{row.name} {row.stamp}",
+        title=f"{row.name} {row.run_id}",
         row=row,
         verdict=verdict,
         axes=axes_of(verdict),

@@ -22,7 +22,7 @@ from capsize.text.formatting import command_line, visible, word_text
 
 log = logging.getLogger(__name__)
 STATES = ("invalid", "unknown", "valid", "running", "not judged", "unreadable")
-"""States of a run, the gravest first."""
+"""States of a run, the most severe first."""
 FRESH_S = 15.0
 """A run on another machine is running if its history changed within this time."""
 
@@ -32,7 +32,7 @@ class RunRow:
     """One run of the list. Its texts are escaped for display."""
 
     name: str
-    stamp: str
+    run_id: str
     state: str
     started: str = ""
     system: str = ""
@@ -62,7 +62,7 @@ class RunRow:
 
     @property
     def path(self) -> tuple[str, str]:
-        return self.name, self.stamp
+        return self.name, self.run_id
 
     @property
     def hunt(self) -> str:
@@ -75,9 +75,9 @@ class RunRow:
 
 
 SORTS: dict[str, Callable[[RunRow], Any]] = {
-    "started": lambda row: (row.started or row.stamp, row.stamp),
+    "started": lambda row: (row.started or row.run_id, row.run_id),
     "verdict": lambda row: STATES.index(row.state),
-    "name": lambda row: (row.name, row.stamp),
+    "name": lambda row: (row.name, row.run_id),
     "system": lambda row: (row.system, row.options, row.workload),
     "workload": lambda row: (row.workload, row.system),
     "faults": lambda row: row.faults,
@@ -97,39 +97,39 @@ class Catalogue:
 
     def rows(self) -> list[RunRow]:
         """Return every run, newest first."""
-        rows = (self.row(name, stamp) for name in self.store.names() for stamp in self.store.names(name))
+        rows = (self.row(name, run_id) for name in self.store.names() for run_id in self.store.names(name))
         return sorted(filter(None, rows), key=SORTS["started"], reverse=True)
 
-    def run(self, name: str, stamp: str) -> StoredRun:
-        return StoredRun.of(partial(self.store.read, name, stamp), f"{name}/{stamp}/")
+    def run(self, name: str, run_id: str) -> StoredRun:
+        return StoredRun.of(partial(self.store.read, name, run_id), f"{name}/{run_id}/")
 
     def row_at(self, folder: str) -> RunRow | None:
-        """Return the run in `folder`, which is "name/stamp"; None if there is none."""
+        """Return the run in `folder`, which is "name/run_id"; None if there is none."""
         parts = folder.split("/")
         return self.row(*parts) if len(parts) == 2 else None
 
-    def row(self, name: str, stamp: str) -> RunRow | None:
+    def row(self, name: str, run_id: str) -> RunRow | None:
         """Return one run, or None if it does not exist."""
-        run_mark = self.store.mark(name, stamp, RUN)
+        run_mark = self.store.mark(name, run_id, RUN)
         if run_mark[0] < 0:
             return None
-        marks = (run_mark, self.store.mark(name, stamp, VERDICT), self.store.mark(name, stamp, REPORT)[0] >= 0)
+        marks = (run_mark, self.store.mark(name, run_id, VERDICT), self.store.mark(name, run_id, REPORT)[0] >= 0)
         judged = marks[1][0] >= 0
         with self._lock:
-            known = self._known.get((name, stamp))
+            known = self._known.get((name, run_id))
         if known is not None and known[0] == marks and (judged or known[1].state != "running"):
             return known[1]
         try:
-            row = self._read(name, stamp, has_report=marks[2])
+            row = self._read(name, run_id, has_report=marks[2])
         except Exception:  # a damaged file must not hide the other runs
-            log.exception("%s/%s could not be read", name, stamp)
-            row = RunRow(name, stamp, "unreadable", has_report=marks[2])
+            log.exception("%s/%s could not be read", name, run_id)
+            row = RunRow(name, run_id, "unreadable", has_report=marks[2])
         with self._lock:
-            self._known[name, stamp] = (marks, row)
+            self._known[name, run_id] = (marks, row)
         return row
 
-    def _read(self, name: str, stamp: str, *, has_report: bool) -> RunRow:
-        run = self.run(name, stamp)
+    def _read(self, name: str, run_id: str, *, has_report: bool) -> RunRow:
+        run = self.run(name, run_id)
         facts, verdict = run.facts, run.verdict
         config, health = facts.child("config"), health_of(verdict)
         # A hunt's config lists all faults that its runs are drawn from
@@ -139,8 +139,8 @@ class Catalogue:
         options = config.child("options")
         return RunRow(
             name,
-            stamp,
-            "running" if run.state == "not judged" and self._goes_on(name, stamp, facts) else run.state,
+            run_id,
+            "running" if run.state == "not judged" and self._goes_on(name, run_id, facts) else run.state,
             started=word_text(facts.get("started_at"), 40),
             system=word_text(config.get("system"), 60),
             workload=word_text(config.get("workload"), 60),
@@ -161,12 +161,12 @@ class Catalogue:
             has_report=has_report,
         )
 
-    def _goes_on(self, name: str, stamp: str, facts: JsonObject) -> bool:
+    def _goes_on(self, name: str, run_id: str, facts: JsonObject) -> bool:
         """Return whether a run without a verdict is still running."""
         owner = ProcessIdentity.parse(facts.text("owner"))
         if owner is not None and owner.here():
             return owner.alive()
-        return time.time() - self.store.mark(name, stamp, HISTORY)[1] / 1e9 < FRESH_S
+        return time.time() - self.store.mark(name, run_id, HISTORY)[1] / 1e9 < FRESH_S
 
     def campaigns(self) -> list[dict[str, Any]]:
         """Return the campaigns, newest first."""

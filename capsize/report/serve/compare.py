@@ -78,7 +78,7 @@ def compare(catalogue: Catalogue, left: RunRow, right: RunRow) -> Comparison:
 def _history(catalogue: Catalogue, row: RunRow, notes: list[str]) -> History:
     mark = catalogue.store.mark(*row.path, HISTORY)
     if mark[0] < 0 or mark[0] > MAX_READ_BYTES:
-        notes.append(f"The history of {row.name}/{visible(row.stamp)} is {'missing' if mark[0] < 0 else 'too large'}.")
+        notes.append(f"The history of {row.name}/{visible(row.run_id)} is {'missing' if mark[0] < 0 else 'too large'}.")
         return History.of([])
     return _read(catalogue.store, row.path, mark)
 

@@ -92,7 +92,7 @@ def _two_lists(one: _Read, other: _Read) -> Difference:
         items, mark = read.elements, "right" if any(r.bar.wrong for r in (one, other)) > read.bar.wrong else "wrong"
         texts = [_text(items[k]) if k < len(items) else "ends" if k == len(items) else "" for k in shown]
         inside = [Cell(text, mark if k == at else "") for k, text in zip(shown, texts, strict=True)]
-        return [Cell("…" * bool(shown.start)), *inside, Cell("…" * (len(items) > shown.stop))]
+        return [Cell("…" if shown.start else ""), *inside, Cell("…" if len(items) > shown.stop else "")]
 
     same = "differ from their first element on" if not at else f"agree up to position {at}, and then they differ"
     heads = ["position", "", *(str(k + 1) for k in shown), ""]
@@ -118,7 +118,7 @@ def _elements(reads: Sequence[_Read], bars: Sequence[Bar], *, is_set: bool) -> D
     ]
     by = {value: f" (added by {bar.name})" for value, bar in added}
     named = " and ".join(f"{_text(value)}{by.get(value, '')}" for value in values)
-    return Difference(f"What the answers hold around {named}{', sorted' * is_set}.", [], rows)
+    return Difference(f"What the answers hold around {named}{', sorted' if is_set else ''}.", [], rows)
 
 
 def _not_in(these: Sequence[Value], those: Sequence[Value]) -> list[Value]:

@@ -134,8 +134,8 @@ def _accusing(orders: PartialLinearizations, operations: Sequence[Operation], an
     """Return the longest order that ends at the answer which the sentences call wrong; else the longest of all."""
     details = JsonObject.of(anomaly.details.get("wrong"))
     wrong = details.get("process"), details.get("call_ns")
-    accused = [place for place, op in enumerate(operations) if (op.process, op.call_ns) == wrong]
-    ends = [number for number, order in enumerate(orders.each) if [place for place, _ in order.refused] == accused]
+    offending = [place for place, op in enumerate(operations) if (op.process, op.call_ns) == wrong]
+    ends = [number for number, order in enumerate(orders.each) if [place for place, _ in order.refused] == offending]
     return max(ends, key=lambda number: len(orders.each[number].places), default=orders.longest)
 
 

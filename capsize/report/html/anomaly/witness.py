@@ -179,9 +179,9 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
     operations = sorted(anomaly.operations, key=lambda op: op.call_ns)[:MAX_DRAWN]
     bars = [Bar(number, rows.get((op.process, op.call_ns)), op) for number, op in enumerate(operations, 1)]
     details = JsonObject(with_references(anomaly.details))
-    accused = details.child("wrong").text("row")
+    offending = details.child("wrong").text("row")
     for bar in bars:
-        bar.wrong = bar.name == accused or (len(anomaly.operations) == 1 and bar.op.outcome != "info")
+        bar.wrong = bar.name == offending or (len(anomaly.operations) == 1 and bar.op.outcome != "info")
     # The page shows the invariant beside the name.
     because = plain_reasons(anomaly) if "invariant" in details else anomaly.because
     synced = details.child("synced")

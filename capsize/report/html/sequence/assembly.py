@@ -16,14 +16,14 @@ from capsize.trace.replay import LATEST, Known
 CAUSE, WAY, SCENE, FILLER = 1, 2, 3, 4
 """Ranks: what led to the anomaly; how its entries travelled; what else changed; other traffic."""
 MAX_STEPS = {CAUSE: 20, WAY: 20, SCENE: 13, FILLER: 8}
-"""Steps of a rank are added until the diagram has so many."""
+"""Steps of a rank are added until the diagram has this many."""
 MAX_MARKS, MAX_OUTAGES, MAX_LANES, COLUMNS = 120, 4, 7, 9
 
 
 def diagram_of(traces: Traces, marks: Sequence[Mark], indices: Collection[int]) -> Diagram | None:
     """Return the diagram of the marks that matter most; None if none is on a node with a trace."""
     marks = [mark for mark in marks if mark.node in traces.files]
-    centres = [mark.at_ns for mark in marks if mark.accused] or [mark.at_ns for mark in marks if not mark.rank]
+    centres = [mark.at_ns for mark in marks if mark.offending] or [mark.at_ns for mark in marks if not mark.rank]
     if not centres:
         return None
     anchors = [mark.at_ns for mark in marks if not mark.rank]
@@ -56,7 +56,7 @@ def _with_senders(traces: Traces, marks: Sequence[Mark]) -> list[Mark]:
     """Return the marks with the sending of each message that arrives. A first arrival in time needs no words then."""
     sent = {(mark.peer, mark.message): mark for mark in marks if mark.kind == "send"}
     result = [mark for mark in marks if mark.kind != "recv"]
-    decisive = {(mark.node, mark.at_ns) for mark in marks if mark.accused}
+    decisive = {(mark.node, mark.at_ns) for mark in marks if mark.offending}
     for mark in (mark for mark in marks if mark.kind == "recv"):
         sending = sent.get((mark.node, mark.message)) if mark.message else None
         origin = sending or (traces.other_end(mark) if mark.rank < FILLER else None)
@@ -73,7 +73,7 @@ def _with_senders(traces: Traces, marks: Sequence[Mark]) -> list[Mark]:
         if sending is not None:
             sending.rank = min(sending.rank, mark.rank)
             late = mark.rank <= CAUSE and mark.at_ns - sending.at_ns > LATE_NS
-            mark = mark if again or late or mark.accused else replace(mark, kind=ARRIVAL)
+            mark = mark if again or late or mark.offending else replace(mark, kind=ARRIVAL)
         result.append(mark)
     return result
 
@@ -159,8 +159,8 @@ def _add_knowledge(diagram: Diagram, traces: Traces) -> None:
 
 
 def _add_terms(steps: Sequence[Step]) -> None:
-    """Add its term to the words of each message that is accused, or goes to a node in another term."""
-    named = {mark.message for step in steps for mark in step.marks if mark.accused}
+    """Add its term to the words of each message that is offending, or goes to a node in another term."""
+    named = {mark.message for step in steps for mark in step.marks if mark.offending}
     for number, step in enumerate(steps):
         way = [(flight.sent, steps[max(number, ceil(flight.lands) - 1)]) for flight in step.flights]
         terms = [(sent, then.known.get(sent.peer, Known()).term) for sent, then in way]

@@ -1,7 +1,7 @@
 """Select the messages and events that a diagram shows around an anomaly, and rank them.
 
 For an anomaly that clients saw: its requests, the way of their log entries, elections and restarts.
-For a broken rule of Raft: the events that broke it, their causes, and what concerns the same entries, read or election.
+For a violated invariant: its events, their causes, and what concerns the same entries, read or election.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ __all__ = ["Traces", "around_operations", "before_a_violation"]
 
 AROUND_NS = 3_000_000
 NEAR_NS = 60_000_000
-"""All events are read this long before and after one of the anomaly's own, or twice as long before a broken rule."""
+"""All events are read this long before and after one of the anomaly's own, or twice as long before a violation."""
 SCENE_NS = 1_000_000_000
-"""How long before a broken rule changes of roles and restarts are of interest."""
-MAX_ACCUSED = 4
+"""How long before a violated invariant changes of roles and restarts are of interest."""
+MAX_OFFENDING = 4
 LANDMARKS = frozenset({*STARTS, "truncate", "snapshot_installed", "config"})
 VOTING = frozenset({"become_leader", "become_candidate", "vote_granted", "term_changed"})
 VOTES = frozenset({"RV", "RVR", "PV", "PVR", "TN"})
@@ -38,7 +38,7 @@ class Topic:
 
     nodes: set[str]
     since_ns: int
-    """The time of its first operation or accused event."""
+    """The time of its first operation or offending event."""
     indices: set[int] = field(default_factory=set[int])
     requests: set[str] = field(default_factory=set[str])
     election: bool = False
@@ -148,14 +148,14 @@ def around_operations(traces: Traces, requests: Sequence[Request]) -> Diagram | 
 
 
 def before_a_violation(
-    traces: Traces, accused: Sequence[Mapping[str, Any]], index: int | None = None
+    traces: Traces, offending: Sequence[Mapping[str, Any]], index: int | None = None
 ) -> Diagram | None:
-    """Return the diagram that leads to the accused events; None if their time is unknown.
+    """Return the diagram that leads to the offending events; None if their time is unknown.
 
-    `index` is the log entry that the broken rule names.
+    `index` is the log entry that the violated invariant names.
     """
-    known = traces.on_run_clock(accused)
-    known = sorted(known, key=lambda event: event.at_ns)[-MAX_ACCUSED:]
+    known = traces.on_run_clock(offending)
+    known = sorted(known, key=lambda event: event.at_ns)[-MAX_OFFENDING:]
     if not known:
         return None
     topic, until_ns = _topic(known, index), known[-1].at_ns
@@ -174,7 +174,7 @@ def before_a_violation(
         if event.at_ns == until_ns and event.node == known[-1].node and event.order > known[-1].order:
             rank = rank if rank == 0 else None
         if rank is not None:
-            marks.append(replace(named(mark_of(event, rank), event, ids), accused=rank == 0))
+            marks.append(replace(named(mark_of(event, rank), event, ids), offending=rank == 0))
     return diagram_of(traces, marks, topic.indices)
 
 
@@ -207,18 +207,18 @@ def _without_echoes(events: Sequence[TraceEvent], kept: Container[Hashable] = ()
     return [event for event in events if not echoes(event) or _name(event) in kept]
 
 
-def _turn_before(accused: TraceEvent, events: Iterable[TraceEvent]) -> list[TraceEvent]:
-    """Return the message or request that the accused event answers, and what the node did in between."""
-    turn = [e for e in events if (e.node, e.at_ns) == (accused.node, accused.at_ns) and e.order < accused.order]
+def _turn_before(offending: TraceEvent, events: Iterable[TraceEvent]) -> list[TraceEvent]:
+    """Return the message or request that the offending event answers, and what the node did in between."""
+    turn = [e for e in events if (e.node, e.at_ns) == (offending.node, offending.at_ns) and e.order < offending.order]
     starts = [place for place, event in enumerate(turn) if event.ev in ("recv", "client_submit", "persist")]
-    if accused.ev in ("recv", "client_submit"):
+    if offending.ev in ("recv", "client_submit"):
         return []
     return [event for event in turn[max(starts, default=0) :] if event.ev != "send"]
 
 
-def _topic(accused: Sequence[TraceEvent], index: int | None) -> Topic:
-    topic = Topic({event.node for event in accused}, accused[0].at_ns)
-    for event in accused:
+def _topic(offending: Sequence[TraceEvent], index: int | None) -> Topic:
+    topic = Topic({event.node for event in offending}, offending[0].at_ns)
+    for event in offending:
         message, extra = event.message, event.extra
         topic.election |= event.ev in VOTING or message.text("type") in VOTES
         topic.requests |= {event.request} - {""}

@@ -57,8 +57,8 @@ class Step:
         return self.marks[0].at_ns
 
     @property
-    def accused(self) -> bool:
-        return any(mark.accused for mark in self.marks)
+    def offending(self) -> bool:
+        return any(mark.offending for mark in self.marks)
 
     @property
     def worded(self) -> list[Mark]:
@@ -89,7 +89,7 @@ class Diagram:
     @property
     def focus(self) -> int:
         """The number of the step that is selected at first: the last red one."""
-        return max((number for number, step in enumerate(self.steps) if step.accused), default=len(self.steps) - 1)
+        return max((number for number, step in enumerate(self.steps) if step.offending), default=len(self.steps) - 1)
 
 
 def in_order(marks: Sequence[Mark]) -> list[Mark]:
@@ -139,9 +139,9 @@ def _continues(step: Step, mark: Mark) -> bool:
     last = worded[-1]
     if any(one.kind == "send" for one in worded):
         if mark.kind == "turn":  # a core behind a driver reports its new role after the messages that it sent in it
-            return last.kind == "send" and not (mark.accused or last.accused)
-        return (mark.kind, mark.text, mark.accused) == ("send", last.text, last.accused)
-    if _arrives(mark) or _arrives(last) or mark.accused or last.accused:
+            return last.kind == "send" and not (mark.offending or last.offending)
+        return (mark.kind, mark.text, mark.offending) == ("send", last.text, last.offending)
+    if _arrives(mark) or _arrives(last) or mark.offending or last.offending:
         return False
     return sum(len(one.text) + 3 for one in worded) + len(mark.text) <= LONGEST
 
@@ -170,7 +170,7 @@ def _lands(steps: Sequence[Step], sent: int, arrival: Mark) -> float:
 def label(mark: Mark, step: Step) -> str:
     """Return the words of a mark in its row."""
     if mark.kind == "recv":
-        return f"receives {mark.text}{' again' * mark.again}"
+        return f"receives {mark.text}{' again' if mark.again else ''}"
     first = next((flight for flight in step.flights if flight.arrival is not None), None)
     alone = len({flight.sent.peer for flight in step.flights}) == 1
     if mark.kind == "send" and alone and first is not None and first.took_ns > LATE_NS:
@@ -196,7 +196,7 @@ def sentence(steps: Sequence[Step], number: int) -> str:
 
 
 def _received(mark: Mark, sender: str) -> str:
-    return f"receives “{mark.text}” from {visible(sender, 16)}{' again' * mark.again}"
+    return f"receives “{mark.text}” from {visible(sender, 16)}{' again' if mark.again else ''}"
 
 
 def _fates(step: Step) -> str:

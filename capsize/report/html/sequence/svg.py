@@ -111,7 +111,7 @@ def _owner(step: Step) -> str:
 
 
 def _classes(step: Step) -> str:
-    names = " ".join(filter(None, (step.marks[0].phase, "accused" * step.accused)))
+    names = " ".join(filter(None, (step.marks[0].phase, "offending" if step.offending else "")))
     return f' class="{names}"' if names else ""
 
 
@@ -190,7 +190,7 @@ class Lanes:
         for number, step in enumerate(self._steps):
             y, title = self.y(number), f"<title>{number + 1}. {escape(texts[number])}</title>" if texts else ""
             top = y - self._row // 2 - 2
-            style = "row wrong" if step.accused else "row"
+            style = "row wrong" if step.offending else "row"
             yield f'<rect class="{style}" data-step="{number + 1}" y="{top:g}" height="{self._row}">{title}</rect>'
             when = str(number + 1) if texts else f"{step.at_ns / 1e9:.3f}"
             if when != before:
@@ -252,7 +252,7 @@ class Lanes:
         """Return the dot and the words of a step."""
         step, y = self._steps[number], self.y(number)
         worded, outage = step.worded, step.marks[0].kind == OUTAGE
-        node, plate = _owner(step), f'filter="url(#{self._name}-{"red-" * step.accused}plate)"'
+        node, plate = _owner(step), f'filter="url(#{self._name}-{"red-" if step.offending else ""}plate)"'
         if node not in self._number:
             text = escape(visible(step.marks[0].text, 90))
             return f'<text x="50%" y="{y + 4:g}" class="event-text outage centred" {plate}>{text}</text>'
@@ -261,7 +261,7 @@ class Lanes:
         if any(mark.kind == "client" for mark in worded):
             dot = f'<rect x="{x}" y="{y - 5:g}" width="10" height="10" transform="translate(-5)" class="dot client"/>'
         elif not outage:
-            dot = f'<circle cx="{x}" cy="{y:g}" r="{6 if step.accused else 4}" class="dot"/>'
+            dot = f'<circle cx="{x}" cy="{y:g}" r="{6 if step.offending else 4}" class="dot"/>'
         spans = " · ".join(
             f'<tspan class="{STYLES[mark.kind]}">{escape(text)}</tspan>' if mark.kind in STYLES else escape(text)
             for mark, text in zip(worded, labels, strict=True)
@@ -275,7 +275,8 @@ class Lanes:
         side = f'dx="{away}"' if way > 0 else f'dx="{-away}" text-anchor="end"'
         return (
             f'<g{_classes(step)}><text x="{x}" {side} y="{y + (-3 if lifted else 4):g}" {plate} '
-            f'class="event-text{" lifted" * lifted}" style="--x:{self._share(lane):.2f}">{spans}</text>{dot}</g>'
+            f'class="event-text{" lifted" if lifted else ""}" '
+            f'style="--x:{self._share(lane):.2f}">{spans}</text>{dot}</g>'
         )
 
     def _arrives(self, number: int, lane: int, way: int) -> bool:

@@ -1,5 +1,5 @@
 // The selected fault: what happened, what the nodes did, and which operations failed during it.
-const MOST_NAMED = 12;
+const MAX_NAMED = 12;
 
 function faultAt(x, y) {                                // the band under a point of the board, -1 if none
   const lane = Math.floor((y - AXIS) / BAND);
@@ -50,8 +50,8 @@ function failures(all, failed) {
   }
   const list = el('ul', undefined, 'failed');
   const sorted = [...kinds].sort((a, b) => b[1].length - a[1].length);
-  const groups = sorted.slice(0, MOST_NAMED).map(([kind, rows]) => [`${thousands(rows.length)} × ${kind} `, rows]);
-  if (sorted.length > MOST_NAMED) groups.push(['other errors ', sorted.slice(MOST_NAMED).flatMap(([, rows]) => rows)]);
+  const groups = sorted.slice(0, MAX_NAMED).map(([kind, rows]) => [`${thousands(rows.length)} × ${kind} `, rows]);
+  if (sorted.length > MAX_NAMED) groups.push(['other errors ', sorted.slice(MAX_NAMED).flatMap(([, rows]) => rows)]);
   for (const [text, rows] of groups) {
     const item = el('li', text);
     const name = (from, to) => {
@@ -72,8 +72,8 @@ function nodesDuring(band) {
     .map(([t, , text]) => [t, `${time(t)} ${node.name} ${text}`])).sort((a, b) => a[0] - b[0]);
   if (!events.length) return [];
   const list = el('ul');
-  list.append(...events.slice(0, MOST_NAMED).map(([, text]) => el('li', text)));
-  if (events.length > MOST_NAMED) list.append(el('li', `${events.length - MOST_NAMED} more`, 'quiet'));
+  list.append(...events.slice(0, MAX_NAMED).map(([, text]) => el('li', text)));
+  if (events.length > MAX_NAMED) list.append(el('li', `${events.length - MAX_NAMED} more`, 'quiet'));
   return [el('h4', 'On the nodes'), list];
 }
 

@@ -19,7 +19,7 @@ function showAnomaly(a) {
   if (view.filtered) clearFilters();
   document.getElementById('timeline').scrollIntoView();
   board.focus({ preventScroll: true });
-  if (!anomaly.rows.length) {                           // a broken rule of Raft: show its time on the node's lane
+  if (!anomaly.rows.length) {                           // a violated invariant: show its time on the node's lane
     const times = anomaly.moments.map(([t]) => t);
     glide(Math.min(...times) - 150_000, Math.max(...times) + 150_000);
     view.moment = times.at(-1);

@@ -14,7 +14,7 @@ function paintMarks(pen, width) {                       // search matches, the p
   for (const marked of [view.matches, view.failed]) if (marked.length <= 3000) for (const i of marked) box(i, ink.mark, 1.5, 1);
   if (view.hover >= 0 && view.hover !== view.selected) box(view.hover, ink.muted, 1, 1);
   const chosen = view.selected >= 0 && box(view.selected, ink.ink, 2.5, 3);
-  raw.anomalies.forEach((anomaly, a) => {                 // where a node broke a rule: a ring on its lane
+  raw.anomalies.forEach((anomaly, a) => {                 // where a node violated an invariant: a ring on its lane
     for (const [t, name] of anomaly.moments) {
       const row = rows.find((item) => item.kind === 'node' && item.name === name);
       if (!row) continue;
