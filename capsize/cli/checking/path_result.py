@@ -20,7 +20,7 @@ from capsize.history.folders import is_run
 from capsize.history.formats import read_history, recognise
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, word_of
-from capsize.report.text import ANOMALIES_SHOWN, first_line, not_tested, problems, unchecked
+from capsize.report.text import ANOMALIES_SHOWN, first_line, problems, unchecked, untested_lines
 from capsize.text.formatting import count
 
 if TYPE_CHECKING:
@@ -88,8 +88,9 @@ class PathResult:
         if back := figures.get("clock_ran_back"):
             events = count(back, "event")
             lines.append(f"  note    the clock ran backwards at {events}; docs/history-format.md explains their order")
-        notes = [figures.get("also_possible", ""), *self.notes, not_tested(self.verdict), *unchecked(self.verdict)]
+        notes = [figures.get("also_possible", ""), *self.notes, *unchecked(self.verdict)]
         lines += [f"  note    {note}" for note in notes if note]
+        lines += untested_lines(self.verdict)
         if self.report is not None:
             lines.append(f"  report  {self.report}")
         return lines

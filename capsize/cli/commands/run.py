@@ -100,13 +100,15 @@ def as_text(finished: Finished, ignore: Sequence[str] = ()) -> str:
     from capsize.report.stored import StoredRun
 
     config, run = finished.config, StoredRun.read(finished.folder)
+    note, commands = _note_on_repeating(finished)
     return render(
         finished.verdict,
         workload=config.workload,
         seed=config.seed,
         report=finished.report,
         repeat=_repeat(config, ignore),
-        note=_on_repeating(finished),
+        note=note,
+        note_commands=commands,
         run=run.facts,
         ignored=str(Ignored.of(finished.verdict, ignore)),
     )
@@ -116,20 +118,25 @@ def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
     return " ".join([config.command(), *(f"--ignore {shlex.quote(name)}" for name in ignore)])
 
 
-def _on_repeating(finished: Finished) -> str:
-    """Return a note that a seed does not repeat everything if this run, or an earlier one of this seed, is invalid."""
+def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
+    """Return a note that a seed does not repeat everything, and its commands.
+
+    Both are empty unless this run, or an earlier one of this seed, is invalid.
+    """
     from capsize.report.stored import StoredRun
 
-    folder, words = finished.folder, "a seed repeats the faults and requests, but not the timing"
-    if finished.verdict.valid is not False:
-        earlier = sorted(folder.parent.glob(f"*-s{finished.config.seed}"))
-        invalid = [path for path in earlier if path != folder and StoredRun.read(path).word == "invalid"]
-        if not invalid:
-            return ""
-        again = f"capsize replay {invalid[-1]}" if finished.config.faults else finished.config.command()
-        return f"this seed gave INVALID before, and one valid run can be luck: repeat {again} a few times"
-    same = f"; capsize replay {folder} repeats its faults" if finished.config.faults else ""
-    return f"{words}: the anomaly may need several tries{same}"
+    folder, config = finished.folder, finished.config
+    if finished.verdict.valid is False:
+        note = "a seed repeats the faults and requests, but not the timing: the anomaly may need several tries"
+        if not config.faults:
+            return note, []
+        return f"{note}; to repeat its faults:", [f"capsize replay {folder}"]
+    earlier = sorted(folder.parent.glob(f"*-s{config.seed}"))
+    invalid = [path for path in earlier if path != folder and StoredRun.read(path).word == "invalid"]
+    if not invalid:
+        return "", []
+    command = f"capsize replay {invalid[-1]}" if config.faults else config.command()
+    return "this seed gave INVALID before, and one valid run can be luck; repeat this a few times:", [command]
 
 
 def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
