@@ -92,7 +92,7 @@ def test_a_deposed_leaders_read_names_the_deposed_leader(tmp_path: Path) -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", INVARIANTS)
-def test_a_broken_rule_is_shown_with_its_events_its_node_and_its_source(bug: str, tmp_path: Path) -> None:
+def test_a_violated_invariant_is_shown_with_its_events_its_node_and_its_source(bug: str, tmp_path: Path) -> None:
     rule = INVARIANTS[bug]
     outcome = stored_run(bug)
     verdict = keep(outcome, tmp_path)
@@ -155,7 +155,7 @@ def test_pointing_at_an_operation_shows_the_longest_order_that_holds_it(
 @pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.browser
-def test_a_broken_rule_is_found_on_the_timeline(tmp_path: Path, open_page: Callable[..., Any]) -> None:
+def test_a_violated_invariant_is_found_on_the_timeline(tmp_path: Path, open_page: Callable[..., Any]) -> None:
     keep(stored_run("vote.cleared_on_stepdown"), tmp_path)
     verdict = json.loads((tmp_path / "verdict.json").read_text())
     place = next(k for k, one in enumerate(verdict["anomalies"]) if not one["operations"])
@@ -164,7 +164,8 @@ def test_a_broken_rule_is_found_on_the_timeline(tmp_path: Path, open_page: Calla
     page.locator("[data-show]").nth(place).click()
     at = page.evaluate("n => capsize.moments(n)[0][0]", place)
     assert page.evaluate("t => capsize.view.t0 < t && t < capsize.view.t1", at)
-    assert page.evaluate("capsize.view.t1 - capsize.view.t0") < 1_000_000
+    times = page.evaluate("n => capsize.moments(n).map(([at]) => at)", place)
+    assert page.evaluate("capsize.view.t1 - capsize.view.t0") == pytest.approx(max(times) - min(times) + 300_000)
     anomaly = verdict["anomalies"][place]
     name, _, moments = page.locator("#said").inner_text().partition(": ")
     assert name == anomaly["name"]

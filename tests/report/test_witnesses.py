@@ -195,7 +195,7 @@ def last_message_event(paths: list[Path], word: str, message: str, near: int) ->
     ("bug", "where", "fault", "noticed"),
     [
         ("quorum.minority", "checker.explain.context._digest", lambda *_: None, "when it was acknowledged.*it was on"),
-        ("read.follower_local", "simulator.run.in_true_time", lambda events, _: events, "happened at|no arrival of"),
+        ("read.follower_local", "simulator.world.in_true_time", lambda events, _: events, "happened at|no arrival of"),
         (
             "dedup.none",
             "trace.recording.message_event",

@@ -108,7 +108,7 @@ class Picture:
 
 def _of_words(step: Step, run: WatchedRun, traces: Traces) -> Iterator[str]:
     for mark in step.marks:
-        state = run.after_event.get((mark.node, *mark.place))
+        state = run.after_event.get((mark.node, *mark.order))
         if state is not None and state.at_ns != mark.at_ns:
             yield f"{mark.text!r} happened at {state.at_ns}, not at {mark.at_ns}"
         for words, fact in CLAIMS:
@@ -173,7 +173,7 @@ def _of_walls(nodes: list[str], walls: list[tuple[set[str], str]], run: WatchedR
 
 def _states(node: str, step: Step, run: WatchedRun) -> list[Inside]:
     """Return the states that a step may show: that after its own event, or any of that instant."""
-    exact = run.after_event.get((node, *step.marks[-1].place)) if node == step.node else None
+    exact = run.after_event.get((node, *step.marks[-1].order)) if node == step.node else None
     return [exact] if exact else run.states(node, step.at_ns)
 
 

@@ -20,6 +20,7 @@ from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.tracing import EventTracer
 from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
+from capsize.simulator.world import World
 from capsize.trace.events import one_by_one
 
 
@@ -53,27 +54,16 @@ class Broken(NamedTuple):
     paused: frozenset[str]
 
 
-class WatchedRun(Run):
-    """Keeps what really happened."""
+class WatchedWorld(World):
+    """Keeps every outage and every delivery."""
 
     def __init__(self, *given: Any, **named: Any) -> None:
         self.broken: list[tuple[int, Broken]] = [(-1, Broken(frozenset(), frozenset(), frozenset()))]
         self.delivered: dict[tuple[str, str], list[int]] = defaultdict(list)
-        self.inside: dict[str, list[Inside]] = defaultdict(list)
-        self.after_event: dict[tuple[str, int, int], Inside] = {}
-        self.calls: dict[str, tuple[int, int]] = {}
-        """By the id of a request, the process and the time of its call."""
         self._names: dict[str, str] = {}
         """The simulator's own names for the messages of a core without a trace."""
         self._now, self._seen = 0, None
         super().__init__(*given, **named)
-        end = self.clients.end
-
-        def ended(request: Any, *given: Any, **named: Any) -> None:
-            self.calls[request.id] = request.process, 1000 * request.call_us
-            end(request, *given, **named)
-
-        self.clients.end = ended
 
     @property
     def now(self) -> int:
@@ -83,21 +73,46 @@ class WatchedRun(Run):
     def now(self, later: int) -> None:
         if later != self._now:
             nodes = self.nodes.values()
-            seen = self.network._closed, [node.up + node.paused for node in nodes]
+            seen = self.network._cut_links, [node.up + node.paused for node in nodes]
             if seen != self._seen:
                 cut = frozenset((f"n{frm}", f"n{to}") for frm, to in seen[0])
                 down, paused = (frozenset(n.name for n in nodes if n.up + n.paused == state) for state in (0, 2))
                 self.broken.append((1000 * self._now, Broken(cut, down, paused)))
             self._now, self._seen = later, seen
 
-    def _note_sending(self, frm: int, to: int, data: Any, kind: str, *, usual: bool) -> None:
-        super()._note_sending(frm, to, data, kind, usual=usual)
-        self._names[data.id] = str(self._sent)
+    def send(self, frm: int, to: int, data: Any, kind: str) -> None:
+        super().send(frm, to, data, kind)
+        if self.recorder.records_messages:
+            self._names[data.id] = str(self.recorder.messages_sent)
 
-    def _deliver(self, node: Any, letters: list[Any]) -> Any:
-        for message in letters[1::2]:
+    def _deliver(self, node: Any, batch: list[Any]) -> Any:
+        for message in batch[1::2]:
             self.delivered[node.name, self._names.get(message.id, message.id)].append(1000 * self._now)
-        return super()._deliver(node, letters)
+        return super()._deliver(node, batch)
+
+
+class WatchedRun(Run):
+    """Keeps what really happened."""
+
+    world: WatchedWorld
+
+    def __init__(self, *given: Any, **named: Any) -> None:
+        super().__init__(*given, **named)
+        self.broken, self.delivered = self.world.broken, self.world.delivered
+        self.inside: dict[str, list[Inside]] = defaultdict(list)
+        self.after_event: dict[tuple[str, int, int], Inside] = {}
+        self.calls: dict[str, tuple[int, int]] = {}
+        """By the id of a request, the process and the time of its call."""
+        end = self.clients.end
+
+        def ended(request: Any, *given: Any, **named: Any) -> None:
+            self.calls[request.id] = request.process, 1000 * request.call_us
+            end(request, *given, **named)
+
+        self.clients.end = ended
+
+    def _create_world(self, handle: int, *, record: bool) -> WatchedWorld:
+        return WatchedWorld(self.settings, self.about, handle=handle, record=record)
 
     def states(self, node: str, at_ns: int) -> list[Inside]:
         """Return the states that a node had during an instant: that from before it, and after each event."""
@@ -144,7 +159,7 @@ def watched(bugs: list[str], seed: int, *, traces: bool = True, lasting: bool = 
                 self.version, self.entries = (log, log.version), tuple(log._entries)
             request = more.get("rid", "") if more else getattr(message, "rid", "")
             state = Inside(
-                1000 * run._now, server.role, server.term, server.vote, server.commit_index, server.applied_index,
+                1000 * run.now, server.role, server.term, server.vote, server.commit_index, server.applied_index,
                 server.durable_index, log.base, self.entries, request,
             )  # fmt: skip
             run.inside[self._name].append(state)
