@@ -31,7 +31,7 @@ WAIT_S = 20.0
 
 class FarProcess:
     def __init__(self) -> None:
-        self.process = subprocess.Popen(command("agent.relay"), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = subprocess.Popen(command("agent.links.relay"), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def send(self, data: bytes) -> None:
         assert self.process.stdin is not None
