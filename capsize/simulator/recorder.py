@@ -120,8 +120,10 @@ class Recorder:
     def record_applied(self, node: SimulatedNode, now: int, index: int, term: int, digest: str) -> None:
         """Buffer an applied entry until `flush_applied`."""
         node.applied.append({"i": index, "t": term, "h": digest})
-        reported = node.answer.get("state", NOTHING)
-        node_term, role = reported.get("term", node.state.term), reported.get("role", node.role)
+        node_term, role = node.state.term, node.role
+        if "state" in node.answer:
+            reported = node.answer["state"]
+            node_term, role = reported.get("term", node_term), reported.get("role", role)
         self.reports.applied.append((now, node.name, node.incarnation, index, term, digest, node_term, role))
 
     def flush_applied(self, node: SimulatedNode, now: int, commit: int | None = None) -> None:
