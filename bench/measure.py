@@ -253,9 +253,9 @@ def logs(folder: Path, *, count: int = 1_000_000) -> int:
 # -- simulator -----------------------------------------------------------------------------------------------------
 def simulated(seed: int) -> tuple[bool, float]:
     """Simulate and judge one run of five nodes and 300 operations; return whether it was valid, and its CPU seconds."""
-    from capsize.campaign.testbeds.simulated import simulated_core
+    from capsize.campaign.testbeds.simulated import simulated_testbed
 
-    began, testbed = time.process_time(), simulated_core("raft", nodes=5, operations=300)
+    began, testbed = time.process_time(), simulated_testbed("raft", nodes=5, operations=300)
     outcome = testbed.execute(testbed.draw(seed))
     return outcome.valid is True, time.process_time() - began
 

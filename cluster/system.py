@@ -383,7 +383,7 @@ def clients_have(system: System, operation: str) -> bool:
     return False
 
 
-def library_words(name: str, system: System) -> tuple[str, ...]:
+def library_arguments(name: str, system: System) -> tuple[str, ...]:
     """Return the arguments of `capsize simulate` for the library of the system called `name` on the command line.
 
     Settings that hunts choose do not change the library, so they are left out.

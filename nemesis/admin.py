@@ -55,8 +55,8 @@ def _is_unreachable(error: BaseException | None) -> bool:
 class ClusterAdmin:
     """Sends requests to one cluster. Safe from any thread; every request has a time limit."""
 
-    def __init__(self, cluster: Cluster, *, patience_s: float = 30.0) -> None:
-        self.patience_s = max(patience_s, MIN_TIMEOUT_S)
+    def __init__(self, cluster: Cluster, *, timeout_s: float = 30.0) -> None:
+        self.timeout_s = max(timeout_s, MIN_TIMEOUT_S)
         """How long the system may refuse a removed member after all faults are healed."""
         self.system = cluster.system
         self._cluster = cluster

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli import invoke
-from capsize.cluster.backends.choose import place_of
+from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.backends.ssh import SshBackend
 from capsize.config import RunConfig, Ssh
 from capsize.errors import UsageError
@@ -35,7 +35,7 @@ def test_a_config_from_before_there_were_hosts_is_read() -> None:
 def test_a_nodes_file_alone_makes_the_place_ssh(backend: str, tmp_path: Path) -> None:
     (tmp_path / "hosts").write_text("alpha\nbeta\n")
     ssh = Ssh(str(tmp_path / "hosts"), user="root", key="id", sudo=True)
-    made, why = place_of(RunConfig(seed=1, backend=backend, ssh=ssh), "t")
+    made, why = backend_for_run(RunConfig(seed=1, backend=backend, ssh=ssh), "t")
     assert isinstance(made, SshBackend)
     assert why == f"ssh: {tmp_path / 'hosts'} lists 2 hosts"
     assert (made.way.user, made.way.key, made.way.strict, made.way.sudo) == ("root", Path("id"), True, True)

@@ -16,7 +16,7 @@ from capsize.checker.cluster.durability import Synced
 from capsize.checker.cluster.unsynced_files import Unsynced
 from capsize.checker.models import Model
 from capsize.cluster.loading.declarations import stored_system
-from capsize.cluster.loading.find import load, system_words
+from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.config import RunConfig
@@ -83,7 +83,7 @@ class Evidence:
         """
         if "attributes" not in self.run:  # earlier releases stored none
             word = str(self.run.get("config", {}).get("system", ""))
-            return load(word) if word in system_words() else System
+            return load(word) if word in installed_systems() else System
         try:
             return stored_system(self.run["attributes"])
         except WrongValueError as error:

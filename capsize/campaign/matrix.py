@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.analysis.ignoring import Ignored
 from capsize.campaign.workers import InProcess, Workers, in_order
-from capsize.cluster.backends.choose import place_of
+from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
@@ -120,7 +120,7 @@ def options_of(system: str, systems: Sequence[str], options: Mapping[str, str]) 
 
 def where(configs: Sequence[RunConfig]) -> str:
     """Return why the runs use their backend; raises Refused if it does not support one of them."""
-    backend, why = place_of(plan_run(configs[0]).config, "campaign")
+    backend, why = backend_for_run(plan_run(configs[0]).config, "campaign")
     for config in {(config.system, config.faults): config for config in configs}.values():
         check_backend(plan_run(config), backend)
     return why

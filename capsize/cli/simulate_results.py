@@ -9,7 +9,7 @@ from typing import Any
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
 from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, word_of
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
 from capsize.report.result import Result
 from capsize.report.text import diagnosis_lines
 from capsize.text.formatting import count
@@ -167,4 +167,4 @@ def _as_line(name: str, results: Sequence[TrialResult]) -> str:
     others = [alarm for alarm in dict.fromkeys(alarm for each in results for alarm in each.alarms) if alarm != name]
     if others:
         what += f" (also {', '.join(map(anomaly_name, others))})"
-    return f"{word_of(first.valid).upper():8} {which}: {what}"
+    return f"{validity_name(first.valid).upper():8} {which}: {what}"

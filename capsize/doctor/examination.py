@@ -20,7 +20,7 @@ from capsize.doctor.reading import COMPARE, misread
 from capsize.errors import CapsizeError, in_words
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 from capsize.run.plan.requirements import refused_while_running
-from capsize.run.teardown import kept_logs, take_away
+from capsize.run.teardown import collect_logs_for_error, remove_cluster
 from capsize.text.formatting import count
 
 Check = Callable[[ExaminedCluster], Iterator[CheckResult]]
@@ -121,7 +121,7 @@ def _examine(
             yield backend
         finally:
             with interruption.postponed(), announced("removing the nodes", after_s=LONG_S, word="waiting"):
-                for problem in take_away(backend):
+                for problem in remove_cluster(backend):
                     report(note("clean-up", problem))
 
     label = f"doctor-{secrets.token_hex(3)}"
@@ -137,7 +137,7 @@ def _examine(
             why = str(error)
             if why.startswith("--workload: "):  # a Maelstrom program that is no key-value store
                 why = f"{why.removeprefix('--workload: ')}. The doctor only examines key-value stores; use capsize run"
-            report(bad(START, f"{why}{kept_logs(cluster, logs) if logs else ''}"))
+            report(bad(START, f"{why}{collect_logs_for_error(cluster, logs) if logs else ''}"))
             return examination
         report(good(START, f"{nodes} nodes on {backend.name} accepted a write"))
         refused = refused_while_running(cluster)
@@ -158,7 +158,7 @@ def _examine(
             report(note("addresses", RELAYED))
         if fit and FRESH in wanted and "left-over" not in wanted:
             cluster.write(FIXED_KEY, cluster.number())
-        if logs and not examination.healthy and (kept := kept_logs(cluster, logs)):
+        if logs and not examination.healthy and (kept := collect_logs_for_error(cluster, logs)):
             report(note("logs", f"there are problems{kept}"))
         if not fit:
             return examination
@@ -185,7 +185,7 @@ def _logs_kept_if_interrupted(
     except Interrupted:
         if logs:
             with interruption.postponed():
-                kept_logs(cluster, logs)
+                collect_logs_for_error(cluster, logs)
         raise
 
 

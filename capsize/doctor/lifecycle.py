@@ -10,7 +10,7 @@ from pathlib import Path
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
-from capsize.doctor.outcomes import PATIENCE_S, outcome_of
+from capsize.doctor.outcomes import CLIENT_TIMEOUT_S, outcome_of
 from capsize.doctor.survivors import survivors
 from capsize.errors import AdapterError
 from capsize.trace.election_log import read_log
@@ -38,7 +38,7 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     still = cluster.kill_all()
     serving: list[str] = []
     for node in cluster.nodes:
-        client = cluster.unopened(node, timeout_s=PATIENCE_S)
+        client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
         try:
             client.open()
             if outcome_of(client, cluster.reading(FIXED_KEY)).outcome == "ok":

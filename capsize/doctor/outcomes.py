@@ -16,7 +16,7 @@ from capsize.errors import AdapterError, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
 from capsize.run.clients.interception import InterceptedNode, Mode
 
-PATIENCE_S = 1.0
+CLIENT_TIMEOUT_S = 1.0
 """The timeout of clients whose answers are withheld."""
 TEXT_S = 5.0
 """How long to try a text. A client may hold only numbers, and numbers have worked by then."""
@@ -140,9 +140,9 @@ def lost_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str) -> Iterator[CheckResult]:
     key = cluster.key()
-    node = cluster.write(key, cluster.number())  # the first write to a key may take longer than PATIENCE_S
+    node = cluster.write(key, cluster.number())  # the first write to a key may take longer than CLIENT_TIMEOUT_S
     between = InterceptedNode(node)
-    client = cluster.unopened(between.node, timeout_s=PATIENCE_S)
+    client = cluster.unopened(between.node, timeout_s=CLIENT_TIMEOUT_S)
     try:
         client.open()
         client.invoke(cluster.writing(key, cluster.number()))
@@ -174,8 +174,8 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str) -> It
         )
     elif write.outcome == "ok":
         yield bad(check, f"{what}, and the client reported ok without an answer")
-    elif write.took_s > 2 * PATIENCE_S + GRACE_S / 2:
-        yield bad(check, f"with timeout_s = {PATIENCE_S:g}, a write blocked the client for {write.took_s:.1f} s")
+    elif write.took_s > 2 * CLIENT_TIMEOUT_S + GRACE_S / 2:
+        yield bad(check, f"with timeout_s = {CLIENT_TIMEOUT_S:g}, a write blocked the client for {write.took_s:.1f} s")
     else:
         yield good(check, f"{what}: info after {write.took_s:.1f} s, without a retry")
 
@@ -211,7 +211,7 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _on_dead(cluster: ExaminedCluster, node: Node) -> TimedOutcome | None:
     """Return the outcome of a write on a dead node; None if the client could not even be opened."""
-    client = cluster.unopened(node, timeout_s=PATIENCE_S)
+    client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
     try:
         client.open()
         return outcome_of(client, cluster.writing(cluster.key(), cluster.number()))

@@ -291,10 +291,10 @@ def operation_of(stored: JsonObject) -> Operation:
     )
 
 
-def gravest(values: Iterable[Validity]) -> Validity:
+def most_severe(values: Iterable[Validity]) -> Validity:
     """Return False if any value is False, True if all are True, else "unknown"; "unknown" for no values.
 
-    >>> gravest([True, "unknown"]), gravest(["unknown", False]), gravest([])
+    >>> most_severe([True, "unknown"]), most_severe(["unknown", False]), most_severe([])
     ('unknown', False, 'unknown')
     """
     seen = list(values)
@@ -319,7 +319,7 @@ def most_severe_code(codes: Collection[int], planned: int = 1) -> int:
     return 0 if len(codes) >= planned else 2
 
 
-def word_of(valid: object) -> str:
+def validity_name(valid: object) -> str:
     """Return "valid", "invalid" or "unknown" for the `valid` of a verdict or of its JSON; "" for other values."""
     return {"true": "valid", "false": "invalid", "unknown": "unknown"}.get(str(valid).lower(), "")
 
@@ -332,8 +332,8 @@ def merge(name: str, verdicts: Iterable[Verdict]) -> Verdict:
         findings = [part.axes[axis] for part in parts if axis in part.axes]
         if findings:
             checkers = dict(pair for part in parts for pair in part.reasons(axis))
-            rest = gravest(part.apart_from_anomalies(axis) for part in parts if axis in part.axes)
-            axes[axis] = Finding(gravest(finding.valid for finding in findings), tuple(checkers), checkers, rest)
+            rest = most_severe(part.apart_from_anomalies(axis) for part in parts if axis in part.axes)
+            axes[axis] = Finding(most_severe(finding.valid for finding in findings), tuple(checkers), checkers, rest)
     return Verdict(
         checker=name,
         axes=axes,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from capsize.diagnosis.root_cause import tell
-from capsize.history.verdict import Verdict, word_of
+from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import anomaly_line, problems
 from capsize.text.formatting import visible
 
@@ -35,7 +35,7 @@ class Result:
         """valid, invalid, ignored, unknown or error."""
         if self.ignored:
             return "ignored"
-        return "error" if self.verdict is None else word_of(self.verdict.valid)
+        return "error" if self.verdict is None else validity_name(self.verdict.valid)
 
     @property
     def headline(self) -> str:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import RUN, VERDICT, check_version
-from capsize.history.verdict import Verdict, word_of
+from capsize.history.verdict import Verdict, validity_name
 from capsize.text.formatting import visible
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class StoredRun:
         problems: list[str] = []
         facts = JsonObject.of(read_stored(files, RUN, problems, where))
         data = read_stored(files, VERDICT, problems, where, optional=True)
-        word = word_of(JsonObject.of(data).get("valid"))
+        word = validity_name(JsonObject.of(data).get("valid"))
         if data is not None and not word:
             problems.append(f"{where}{VERDICT} does not say whether the run is valid")
         try:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from capsize.diagnosis.known_bugs import matches
 from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
-from capsize.history.verdict import Anomaly, Axis, Verdict, word_of
+from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.text.formatting import count, visible
 
 ANOMALIES_SHOWN = 5
@@ -64,7 +64,7 @@ def headline(verdict: Verdict, *, workload: str, seed: int) -> str:
     operations = f"{operations_of(verdict):,} operations"
     if verdict.anomalies:
         operations = f"{count(len(verdict.anomalies), 'anomaly', 'anomalies')} in {operations}"
-    return first_line(word_of(verdict.valid), workload, f"seed {seed}", operations, faults_landed(verdict))
+    return first_line(validity_name(verdict.valid), workload, f"seed {seed}", operations, faults_landed(verdict))
 
 
 def first_line(word: str, *facts: str) -> str:
@@ -190,7 +190,7 @@ class ShownAxis(NamedTuple):
 
 def axes_of(verdict: Verdict) -> list[ShownAxis]:
     """Return all four axes for a page."""
-    words = {axis: word_of(finding.valid) for axis, finding in verdict.axes.items()}
+    words = {axis: validity_name(finding.valid) for axis, finding in verdict.axes.items()}
     return [ShownAxis(axis, words.get(axis, "not judged"), reasons_of(verdict, axis)) for axis in Axis]
 
 

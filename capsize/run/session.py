@@ -34,12 +34,12 @@ from capsize.run.progress import ProgressListener, RunProgress
 from capsize.run.record import RunRecord
 from capsize.run.results import preload
 from capsize.run.teardown import (
+    collect_logs_for_error,
     compare_replicas,
-    kept_logs,
     look_for_starvation,
     record_refused_members,
     recover,
-    take_away,
+    remove_cluster,
     unreachable,
 )
 from capsize.run.write_probes import ServiceWatch
@@ -124,7 +124,7 @@ class ClusterSession:
             cluster.start()
             ready_s = cluster.wait_ready(max(READY_S, self.config.recovery_timeout_s))
         except (AdapterError, BackendError) as error:
-            raise type(error)(f"{error}{kept_logs(cluster, self.record.nodes_folder)}") from error
+            raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
         self.record.add_running_servers(self.plan, cluster)
         self._advance_plan(plan_for_ready_cluster(self.plan))
         self.record.write_schedule(self.plan.schedule)
@@ -147,7 +147,7 @@ class ClusterSession:
         except StoreError as error:
             self.say(f"warning   {error}")
         self.interruption.gentle = True  # from now on, there is something to check
-        admin = ClusterAdmin(cluster, patience_s=self.config.recovery_timeout_s)
+        admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
         active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
         self.service = ServiceWatch(
             cluster,
@@ -279,7 +279,7 @@ class ClusterSession:
         for problem in self.record.collect(self.plan, self.cluster):
             self.say(f"warning   {problem}")
         if remove:
-            self._removal = in_background("removal", lambda: take_away(self.cluster))
+            self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
         library_ended.result()
         self._show_only("judging")
 
@@ -366,7 +366,7 @@ class ClusterSession:
 
     def _remove_cluster(self) -> None:
         if self._removal is None:
-            problems = take_away(self.cluster)
+            problems = remove_cluster(self.cluster)
         else:
             if not wait([self._removal], SHOW_REMOVAL_AFTER_S).done:
                 self._show_only("removing the cluster")

@@ -96,7 +96,7 @@ def record_refused_members(active: ActiveFaults, recorder: Recorder) -> None:
     leader, _ = active.admin.leader()
     down = [name for name in active.names if name not in refused and not _runs(active.node(name))]
     for name, answer in refused.items():
-        value = {"node": name, "leader": leader, "error": answer, "tried_s": active.admin.patience_s, "down": down}
+        value = {"node": name, "leader": leader, "error": answer, "tried_s": active.admin.timeout_s, "down": down}
         recorder.nemesis("member-refused", value)
 
 
@@ -188,7 +188,7 @@ def _behind(
     return behind
 
 
-def take_away(cluster: Cluster | Backend) -> list[str]:
+def remove_cluster(cluster: Cluster | Backend) -> list[str]:
     """Remove the cluster or the hosts; return a sentence for each thing that is left. Raises nothing."""
     try:
         return list(cluster.destroy())
@@ -197,7 +197,7 @@ def take_away(cluster: Cluster | Backend) -> list[str]:
         return [f"clean-up: {in_words(error)}; run `capsize cleanup` to remove what is left"]
 
 
-def kept_logs(cluster: Cluster, folder: Path) -> str:
+def collect_logs_for_error(cluster: Cluster, folder: Path) -> str:
     """Collect the nodes' logs; return the end of an error message that says where they are, or ""."""
     problems = cluster.collect(folder)
     if problems:

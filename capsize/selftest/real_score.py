@@ -19,7 +19,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.hunt.finding import BY_TIME
+from capsize.campaign.hunt.finding import TIMING_ANOMALIES
 from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.config import RunConfig
@@ -209,7 +209,7 @@ class AttemptTask:
     def execute(self, name: str) -> Attempt:
         """Make one attempt. If a mutant only failed to recover in time, repeat it: a busy machine looks the same."""
         first = self._attempt(name)
-        if not first.checks or not set(first.checks) <= BY_TIME:
+        if not first.checks or not set(first.checks) <= TIMING_ANOMALIES:
             return first
         again = self._attempt(name)
         return replace(again, seconds=round(first.seconds + again.seconds, 1))

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.campaign.testbeds.scripts import plain_trials
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.checker.liveness.stall import STALLS
 from capsize.raft import mutants
@@ -97,7 +97,7 @@ def score_mutant(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> S
     began = time.perf_counter()
     names = [] if name == CLEAN else [name]
     chosen = mutants.find(names)
-    testbed = simulated_core(REFERENCE, fixed={"mutant": ",".join(names)})
+    testbed = simulated_testbed(REFERENCE, fixed={"mutant": ",".join(names)})
     directed: dict[str, tuple[str, ...]] = {}
     for scenario in scenarios:
         results = testbed.execute_all(plain_trials(testbed, named_script(scenario, "--scenario")))

@@ -104,7 +104,7 @@ def _check_health(run: Run) -> Verdict:
     stalls = [as_anomaly(stall) for stall in run.liveness.stalls]
     not_recovered = [Anomaly(DID_NOT_RECOVER, (run.not_recovered,))] if run.not_recovered else []
     never_succeeded: list[Anomaly] = []
-    if (required := run.settings.must_succeed) in run.successes.fruitless:
+    if (required := run.settings.must_succeed) in run.successes.never_succeeded:
         reason = run.successes.describe_failure(required)
         never_succeeded.append(Anomaly(NEVER, (reason,), details={"signature": required}))
     succeeded = sum(operation.outcome == "ok" for operation in run.clients.history)
@@ -138,5 +138,5 @@ def _check_coverage(run: Run, succeeded: int) -> Finding:
     needed = run.min_successes if run.settings.load.only is None else 1  # a shrunk trial has few requests
     if succeeded < needed:
         gaps.append(f"only {succeeded} of {len(run.clients.history)} operations succeeded")
-    gaps += map(run.successes.describe_failure, run.successes.fruitless)
+    gaps += map(run.successes.describe_failure, run.successes.never_succeeded)
     return Finding("unknown", tuple(gaps)) if gaps else Finding(True)

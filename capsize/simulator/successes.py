@@ -39,7 +39,7 @@ class Successes:
         self._tries_before[f] = self.tries[f]
 
     @property
-    def fruitless(self) -> list[str]:
+    def never_succeeded(self) -> list[str]:
         """The kinds that never succeeded, although the healed cluster was asked for them."""
         return [f for f, before in self._tries_before.items() if f not in self.succeeded and self.tries[f] > before]
 

@@ -76,7 +76,7 @@ def answer_text(value: Any, longest: int = LONGEST) -> str:
     return _NULL.sub(lambda match: match[1] or "nil", text) if "null" in text else text
 
 
-def word_text(value: Any, longest: int = LONGEST) -> str:
+def name_text(value: Any, longest: int = LONGEST) -> str:
     """Return a key, a name or a setting as text: a string without quotes, "" for None, anything else as JSON."""
     if value is None:
         return ""

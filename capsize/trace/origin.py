@@ -44,7 +44,7 @@ def computed_origin_ns(
     each = (
         (first[named] - op.return_ns, first[named] - op.call_ns)
         for op in operations
-        if (named := place_of(op)) in first and op.return_ns is not None and op.value is not None
+        if (named := log_position(op)) in first and op.return_ns is not None and op.value is not None
     )
     bounds = list(islice(each, MAX_PLACED))
     if not bounds:
@@ -56,7 +56,7 @@ def computed_origin_ns(
     return middles[len(middles) // 2], low - high
 
 
-def place_of(op: Operation) -> tuple[int, int] | None:
+def log_position(op: Operation) -> tuple[int, int] | None:
     """Return (index, term) of the log entry that an answer names."""
     index, term = op.meta.get("log_index"), op.meta.get("term")
     if isinstance(index, int) and isinstance(term, int) and index > 0 and op.outcome == "ok":

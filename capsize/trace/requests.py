@@ -11,7 +11,7 @@ import numpy as np
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
-from capsize.text.formatting import answer_text, middle_out, value_text, visible, word_text
+from capsize.text.formatting import answer_text, middle_out, name_text, value_text, visible
 from capsize.trace.events import TraceEvent
 from capsize.trace.marks import Mark
 from capsize.trace.replay import LATEST
@@ -133,7 +133,7 @@ def client_marks(
 
 def _asked(request: Request) -> str:
     op = request.op
-    words = visible(op.f, 20), word_text(op.key, 16), "" if op.value is None else answer_text(op.value, 200)
+    words = visible(op.f, 20), name_text(op.key, 16), "" if op.value is None else answer_text(op.value, 200)
     return middle_out(" ".join(filter(None, words)), 32)
 
 

@@ -12,7 +12,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.text.joining import joined
-from capsize.trace.origin import MAX_PLACED, computed_origin_ns, place_of
+from capsize.trace.origin import MAX_PLACED, computed_origin_ns, log_position
 
 if TYPE_CHECKING:
     from capsize.trace.events import Entry, TraceEvent
@@ -80,9 +80,9 @@ def _indices(history: History, keys: Iterable[Value], *, placed: bool) -> set[in
     if not history.has_evidence("log_index"):
         return set()
     parts = [history if key is None else history.only(key) for key in keys]
-    indices = {position[0] for part in parts for op in part if (position := place_of(op)) is not None}
+    indices = {position[0] for part in parts for op in part if (position := log_position(op)) is not None}
     if not placed:
-        named = (position[0] for op in history if (position := place_of(op)) is not None)
+        named = (position[0] for op in history if (position := log_position(op)) is not None)
         indices.update(islice(named, 2 * MAX_PLACED))
     return indices
 
@@ -99,7 +99,7 @@ class Fate(NamedTuple):
 
 def fate_of(op: Operation, until_ns: int | None, context: Context) -> Fate:
     """Return the fate of an acknowledged change until `until_ns` or the end, in up to four sentences."""
-    position, acknowledged_ns = place_of(op), op.return_ns
+    position, acknowledged_ns = log_position(op), op.return_ns
     if context.placed is None or position is None or acknowledged_ns is None:
         return Fate()
     index, term = position

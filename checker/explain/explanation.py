@@ -20,7 +20,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.trace.origin import place_of
+from capsize.trace.origin import log_position
 
 if TYPE_CHECKING:
     from capsize.trace.events import TraceEvent
@@ -168,7 +168,10 @@ def _wrong_answer(
             if isinstance(its := other.meta.get("term"), int) and its > term and ends_before(other, op)
         ]
         facts |= {"term": term} | ({"after": list(max(newer))} if newer else {})
-    own, others = place_of(op), [place_of(other) for other in witness if other.outcome == "ok" and other is not op]
+    own, others = (
+        log_position(op),
+        [log_position(other) for other in witness if other.outcome == "ok" and other is not op],
+    )
     if own is not None and others and all(place is not None and place[0] <= own[0] for place in others):
         facts["up_to_date"] = True  # so the node's role does not explain the answer
     return {"wrong": facts | ({} if roles is None else roles.answered(op, case.everything))}

@@ -24,7 +24,7 @@ from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
 from capsize.history.operation import Value
-from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, gravest
+from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe
 
 NAME = "linearizability"
 Progress = Callable[[int, int], None]
@@ -68,7 +68,7 @@ class Linearizability:
 
 
 def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
-    validity: Validity = gravest(_validity(item) for item in outcomes) if outcomes else True
+    validity: Validity = most_severe(_validity(item) for item in outcomes) if outcomes else True
     anomalies: list[Anomaly] = []
     because: list[str] = []
     unknown: list[dict[str, Any]] = []

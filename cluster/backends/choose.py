@@ -16,7 +16,7 @@ ANSWER_S, NAMED_S = 10, 30
 """How long a busy Docker engine may take to answer: with --backend auto, and if the user named docker."""
 
 
-def place_of(config: RunConfig, label: str) -> tuple[Backend, str]:
+def backend_for_run(config: RunConfig, label: str) -> tuple[Backend, str]:
     """Return the backend for a run's configuration and the reason for this choice, as `choose_backend` does."""
     return choose_backend(config.backend, label, disk=config.disk, **ssh_options(config.ssh))
 
@@ -71,7 +71,7 @@ def choose_backend(
     return LocalBackend(label, disk=disk), f"local: {why}"
 
 
-def place_instead(config: RunConfig, label: str, backend: Backend, error: BackendError) -> tuple[Backend, str]:
+def fallback_backend(config: RunConfig, label: str, backend: Backend, error: BackendError) -> tuple[Backend, str]:
     """Return a replacement for a `backend` that could not create its nodes, and the reason; else raise `error`.
 
     Only docker is replaced, by local, and only if the user did not name it.

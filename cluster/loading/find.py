@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from capsize.cluster.loading.guard import guard
-from capsize.cluster.loading.installed import load_checked, load_system, system_words
+from capsize.cluster.loading.installed import installed_systems, load_checked, load_system
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, CapsizeError, in_words, no_such
 
-__all__ = ["load", "load_system", "make", "system_words"]
+__all__ = ["installed_systems", "load", "load_system", "make"]
 
 
 def load(name: str) -> type[System]:

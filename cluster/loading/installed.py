@@ -15,7 +15,7 @@ SYSTEMS_GROUP = "capsize.systems"
 
 
 @cache
-def system_words() -> Mapping[str, str]:
+def installed_systems() -> Mapping[str, str]:
     """Return the installed systems: name -> "module:Class"."""
     return {point.name: point.value for point in sorted(entry_points(group=SYSTEMS_GROUP), key=lambda p: p.name)}
 
@@ -25,7 +25,7 @@ def load_system(name: str) -> Callable[..., object]:
 
     Raises UsageError for an unknown name, AdapterError if the adapter cannot be imported.
     """
-    installed = system_words()
+    installed = installed_systems()
     if name not in installed and ":" not in name:
         raise no_such("system", name, installed, flag="--system", listing="systems")
     return load_class(installed.get(name, name), flag="--system", what="adapter", here=name not in installed)

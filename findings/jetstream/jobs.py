@@ -25,7 +25,7 @@ from capsize.history.operation import Invocation, Reply, Value
 INBOX = SetClient.stream
 QUIET_S = 5.0
 """For how long no job must have come before all are there: one whose publisher was told nothing may be among them."""
-PATIENCE_S = 25.0
+CLIENT_TIMEOUT_S = 25.0
 """The same, before those that did not come are given up."""
 
 
@@ -54,7 +54,7 @@ class Worker(QueueClient):
             self.system.put_in.add(op.value)
             return Reply(None, meta)
         given = tuple(job for job in self.system.given.values() if isinstance(job, int))
-        enough_s = QUIET_S if self.system.put_in <= set(given) else PATIENCE_S
+        enough_s = QUIET_S if self.system.put_in <= set(given) else CLIENT_TIMEOUT_S
         if time.monotonic() < self.system.last_s + enough_s:
             raise DefiniteError("there are jobs that nobody was given yet")
         return Reply(given, {"asked": self.node.name})

@@ -84,7 +84,7 @@ def _readmit_all(active: ActiveFaults) -> Errors:
             node = active.node(name)
             failed.pop(name, None)
             try:
-                readmit(active, node, within_s=active.admin.patience_s)
+                readmit(active, node, within_s=active.admin.timeout_s)
             except Exception as error:  # a client call: the others must be readmitted, too
                 if not active.has_no_leader():
                     failed[name] = error

@@ -17,7 +17,7 @@ from capsize.analysis.coverage_gaps import traits_of
 from capsize.analysis.known_bugs import with_known_bugs
 from capsize.cli.commands.run import as_text
 from capsize.cluster.known_bugs import KnownBug
-from capsize.cluster.loading.find import load, system_words
+from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.node import Node
 from capsize.config import RunConfig
 from capsize.diagnosis.catalog import meaning_of
@@ -100,7 +100,7 @@ def test_a_fact_that_cannot_be_used_is_refused(facts: dict[str, Any], problem: s
 
 def test_the_bugs_of_built_in_systems_name_anomalies_faults_and_options_that_exist() -> None:
     traits = {trait for word in FAULTS for trait in traits_of(word)}
-    bugs = [(system, bug) for system in map(load, system_words()) for bug in system.known_bugs]
+    bugs = [(system, bug) for system in map(load, installed_systems()) for bug in system.known_bugs]
     assert len({bug.name for _, bug in bugs}) == len(bugs) > 0
     for system, bug in bugs:
         assert [name for name in bug.anomalies if not meaning_of(name, {}).sentence] == []

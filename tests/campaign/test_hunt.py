@@ -14,7 +14,7 @@ import pytest
 
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, choose_folder, claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
 from capsize.cli import invoke
@@ -239,7 +239,7 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
 
 def test_the_issue_of_a_finding_has_the_diagnosis_of_its_run(tmp_path: Path) -> None:
     trial = read_trial(Path(__file__).parents[1] / "golden" / "trials" / "vote.no_fsync.json")
-    testbed = simulated_core("raft")
+    testbed = simulated_testbed("raft")
     made = Hunt(tmp_path, testbed, seed=7, asked={})
     made.triage.add(testbed.execute(trial), run_number=1)
     (finding,) = made.findings

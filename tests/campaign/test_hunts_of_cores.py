@@ -17,7 +17,7 @@ from capsize.campaign.batches import Groups
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.hunt.never_succeeded import MIN_RUNS, NeverSucceeded
 from capsize.campaign.testbeds.fingerprint import GONE, fingerprint_of, why_gone
-from capsize.campaign.testbeds.simulated import close, simulated_core
+from capsize.campaign.testbeds.simulated import close, simulated_testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess
 from capsize.cli import invoke
@@ -94,7 +94,7 @@ def test_a_finding_that_a_corrected_driver_does_not_show_is_gone(
     folder = Path(finding["folder"])
 
     def resume() -> Hunt:
-        again = Hunt(folder.parents[1], simulated_core(core.command, faults=["kill"], nodes=1), seed=1, asked={})
+        again = Hunt(folder.parents[1], simulated_testbed(core.command, faults=["kill"], nodes=1), seed=1, asked={})
         again.run(Limits(600, runs=again.runs + 1))
         return again
 
@@ -124,7 +124,7 @@ def test_a_signal_ends_a_hunt_whose_driver_computes_without_end(core: Core, tmp_
     hang = tmp_path / "hang"
     signals = f"os.kill({os.getpid()}, {signal.SIGTERM:d}), time.sleep(600)"
     core.write(READ, f"        import os\n        if os.path.exists({str(hang)!r}):\n            {signals}\n{READ}")
-    testbed = simulated_core(core.command, faults=["kill"])
+    testbed = simulated_testbed(core.command, faults=["kill"])
     hang.touch()
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={})
     assert hunt.run(Limits(600), Groups(InProcess()) if grouped else InProcess()) == "SIGTERM"
@@ -142,7 +142,7 @@ def test_a_signal_does_not_wait_for_a_report_and_the_next_session_writes_it(core
     signals = f"os.kill({os.getpid()}, {signal.SIGTERM:d}), time.sleep(600)"
     hangs = f"        import os\n        if os.path.exists({str(hang)!r}):\n            {signals}\n"
     core.write(READ, f"{hangs}{READ}            raise KeyError(f)\n")
-    testbed = simulated_core(core.command, faults=["kill"])
+    testbed = simulated_testbed(core.command, faults=["kill"])
     hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={}, say=lambda line: "found" in line and hang.touch())
     assert hunt.run(Limits(600)) == "SIGTERM"
     (finding,) = hunt.findings

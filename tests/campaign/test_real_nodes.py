@@ -14,7 +14,7 @@ from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.real_nodes import anomaly_names, real_nodes, why_unknown
 from capsize.cli.options import run_config
 from capsize.cluster.backends.local import LocalBackend
-from capsize.cluster.loading.find import system_words
+from capsize.cluster.loading.find import installed_systems
 from capsize.config import RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -114,7 +114,7 @@ def test_nobody_is_asked_for_what_its_clients_lack(tmp_path: Path) -> None:
     assert workloads("rabbitmq") == {"queue"}
 
 
-@pytest.mark.parametrize("system", sorted(system_words()))
+@pytest.mark.parametrize("system", sorted(installed_systems()))
 def test_a_hunt_draws_nothing_that_a_run_refuses(system: str, tmp_path: Path) -> None:
     options = {"bin": "echo"} if system == "maelstrom" else {}
     testbed, _ = real_nodes(RunConfig(seed=1, system=system, backend="local", options=options), {}, tmp_path)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.testbeds.simulated import SimulatedCore, close, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, close, simulated_testbed
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import AdapterError, UsageError
@@ -28,7 +28,7 @@ def _ended() -> object:
 
 @pytest.fixture(scope="module")
 def testbed() -> SimulatedCore:
-    return simulated_core(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
+    return simulated_testbed(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
 
 
 def test_a_seed_draws_the_same_trial_and_gives_the_same_result(testbed: SimulatedCore) -> None:
@@ -57,7 +57,7 @@ def test_a_lost_write_is_shrunk_to_one_fault_and_few_requests(testbed: Simulated
 
 @pytest.mark.slow
 def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
-    named = simulated_core(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
+    named = simulated_testbed(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
     named = replace(named, says=replace(named.says, settings={**named.says.settings, "idle": ["first", "second"]}))
     found = next(one for one in named.execute_all(list(map(named.draw, range(8)))) if one.alarms)
     small = named.shrink(found.trial, found.alarms[0])
@@ -67,7 +67,7 @@ def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
 
 def test_a_core_that_is_not_deterministic_is_refused() -> None:
     with pytest.raises(AdapterError, match="not deterministic, so nothing can be checked"):
-        simulated_core(PROGRAM, fixed={"mistake": "clock"})
+        simulated_testbed(PROGRAM, fixed={"mistake": "clock"})
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_a_core_that_is_not_deterministic_is_refused() -> None:
 )
 def test_unknown_words_are_refused(given: dict[str, object], problem: str) -> None:
     with pytest.raises(UsageError) as error:
-        simulated_core(PROGRAM, **given)  # type: ignore[arg-type]
+        simulated_testbed(PROGRAM, **given)  # type: ignore[arg-type]
     assert problem in str(error.value)
 
 

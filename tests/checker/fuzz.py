@@ -32,7 +32,7 @@ from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
 from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
-from capsize.history.verdict import Axis, Validity, Verdict, gravest
+from capsize.history.verdict import Axis, Validity, Verdict, most_severe
 from capsize.workloads import WORKLOADS
 
 from .oracles import OBJECTS, Line, logs_are_right, object_is_right, replicas_are_right, wrong_keys
@@ -98,7 +98,7 @@ def small(name: str, dice: random.Random) -> list[str]:
             legal = "unknown" if isinstance(outcome, Exhausted) else isinstance(outcome, Legal)
             agreed(legal, expected, engine.__name__, lines)
     way, files = retold(name, lines, dice)
-    again = gravest(judged(file).valid for file in files)
+    again = most_severe(judged(file).valid for file in files)
     agreed(again, expected, f"{name}, told {way},", [*lines, "told", *chain(*files)])
     return counted(verdict, unanswered=any(line["type"] == "info" for line in lines))
 

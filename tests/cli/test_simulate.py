@@ -13,7 +13,7 @@ from typing import cast
 import pytest
 
 from capsize.campaign.batches import MAX_GROUP_SIZE, in_groups
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import Reason, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.simulate_results import Results
@@ -59,7 +59,7 @@ def test_the_terminal_json_and_the_stored_run_have_the_same_diagnosis(
 ) -> None:
     path = STORED / "vote.no_fsync.json"
     trial = read_trial(path)
-    simulated_core("raft").keep(trial, tmp_path / "run", "capsize simulate")
+    simulated_testbed("raft").keep(trial, tmp_path / "run", "capsize simulate")
     stored = json.loads((tmp_path / "run" / "verdict.json").read_text())
     added = Verdict.from_json(stored).added_diagnosis
     assert added

@@ -13,7 +13,7 @@ from types import ModuleType
 
 import pytest
 
-from capsize.campaign.testbeds.simulated import SimulatedCore, close, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, close, simulated_testbed
 from capsize.campaign.trial import TrialResult
 from capsize.simulator.nemesis import load
 
@@ -63,7 +63,9 @@ def check(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ModuleType]:
 @pytest.fixture(scope="module")
 def stand_in(check: ModuleType) -> Iterator[SimulatedCore]:
     driver = str(shutil.copy(check.build(check.HERE / "raft"), check.HERE / "raft.wasm"))
-    yield simulated_core(driver, faults=f"{check.NETWORK},{check.CRASHES}".split(","), operations=int(check.OPERATIONS))
+    yield simulated_testbed(
+        driver, faults=f"{check.NETWORK},{check.CRASHES}".split(","), operations=int(check.OPERATIONS)
+    )
     close(driver)
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from directed.manual import ManualSimulation
 
 from capsize.campaign.testbeds import simulated_store
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Trial
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
@@ -50,7 +50,7 @@ def healed_at_once(trial: Trial) -> Trial:
 
 def simulated(bugs: Sequence[str], seed: int, *, lasting: bool = True, **chosen: int) -> Simulated:
     """Return a generated run of the mutants, perhaps with a chosen number of `nodes` or `operations`."""
-    testbed = simulated_core("raft", fixed={"mutant": ",".join(bugs)}, **chosen)
+    testbed = simulated_testbed("raft", fixed={"mutant": ",".join(bugs)}, **chosen)
     trial = testbed.draw(seed)
     return executed(testbed.start(trial if lasting else healed_at_once(trial)))
 

@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from capsize.campaign.testbeds.scripts import plain_trials
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Trial
 from capsize.history.verdict import Verdict
 from capsize.raft.mutants import catalogue
@@ -87,7 +87,7 @@ def described(folder: Path) -> str:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [CLEAN, *MUTANTS])
 def test_a_stored_trial_gives_the_same_result(name, tmp_path) -> None:
-    testbed = simulated_core("raft", fixed={"mutant": "" if name == CLEAN else name})
+    testbed = simulated_testbed("raft", fixed={"mutant": "" if name == CLEAN else name})
     stored, expected = HERE / "trials" / f"{name}.json", HERE / "expected" / f"{name}.txt"
     if WRITE and not stored.exists():
         stored.write_text(json.dumps(find_trial(testbed, name).to_json()) + "\n")

@@ -16,7 +16,7 @@ from jsonschema import Draft202012Validator
 from capsize import campaign
 from capsize.campaign.bisect import Bisected, Tally
 from capsize.campaign.hunt import finding as hunted
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.commands.bisect import as_data
@@ -26,7 +26,7 @@ from capsize.report.junit import junit_xml
 from capsize.report.result import Result
 from capsize.report.summary import markdown
 from capsize.run import runner
-from capsize.run.plan.planner import Place, RunPlan, fit
+from capsize.run.plan.planner import Place, RunPlan, plan_for_backend
 from capsize.run.plan.requirements import OWN_CLIENTS_ONLY
 from capsize.selftest import simulated_score
 from capsize.workloads import WORKLOADS
@@ -52,7 +52,7 @@ def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 
     def place(made: RunPlan, label: str) -> Place:
         cluster = cluster_of(World(), made.system, ("processes", "network", "disks"))
-        fit(made, cluster.backend)
+        plan_for_backend(made, cluster.backend)
         return Place(cluster, "fake: this is a test")
 
     monkeypatch.setattr(runner, "open_real", place)
@@ -160,7 +160,7 @@ def test_the_run_of_every_workload_is_kept_as_the_schema_says(
 def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:  # fmt: skip
-    testbed = simulated_core("raft", nodes=3, operations=40)
+    testbed = simulated_testbed("raft", nodes=3, operations=40)
     drawn = testbed.draw(3)
     trial = replace(drawn, schedule=Schedule(drawn.schedule.steps[:2], 3))
     finding = hunted.HuntFinding(tmp_path / "findings" / "stale-read", TrialResult(trial, False, ("stale-read",)))

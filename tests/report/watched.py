@@ -14,7 +14,7 @@ from unittest.mock import patch
 import simulated
 from simulated import healed_at_once
 
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.tracing import EventTracer
@@ -141,7 +141,7 @@ class WithoutTrace(reference.ReferenceRaft):
 
 def watched(bugs: list[str], seed: int, *, traces: bool = True, lasting: bool = True) -> Watched:
     """Return the run of `capsize simulate --seed … --mutant …`, with its faults in its history."""
-    testbed, runs = simulated_core("raft", fixed={"mutant": ",".join(bugs)}), []
+    testbed, runs = simulated_testbed("raft", fixed={"mutant": ",".join(bugs)}), []
 
     def start(handle: int) -> Run:
         trial = testbed.draw(seed)

@@ -83,7 +83,7 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
 def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     known, events = threading.Event(), list[str]()
 
-    def take_away(cluster: object) -> list[str]:
+    def remove_cluster(cluster: object) -> list[str]:
         events.append("removal waited" if known.wait(240) else "verdict waited")
         return []
 
@@ -96,7 +96,7 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
                 events.append(progress.phase)
                 known.set()
 
-    monkeypatch.setattr("capsize.run.session.take_away", take_away)
+    monkeypatch.setattr("capsize.run.session.remove_cluster", remove_cluster)
     monkeypatch.setattr("capsize.run.session.SHOW_REMOVAL_AFTER_S", 0.0)
     finished = execute(
         tmp_path, World(), faults=(), time_limit_s=1.0, listener=Watching(),

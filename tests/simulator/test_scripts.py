@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.testbeds.scripts import chosen_scripts, plain_trials, played, promising, trials_of
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_core
+from capsize.campaign.testbeds.scripts import load_scripts, plain_trials, played, promising, trials_of
+from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import UsageError
@@ -20,7 +20,7 @@ from capsize.simulator.scripts.single_faults import SYNC_FAILS
 
 def core(*mutants: str, **settings: str) -> SimulatedCore:
     fixed = {"mutant": ",".join(mutants)} if mutants else {}
-    return simulated_core("raft", fixed=fixed | settings)
+    return simulated_testbed("raft", fixed=fixed | settings)
 
 
 def run_of(text: str, testbed: SimulatedCore | None = None) -> Scripted:
@@ -213,10 +213,10 @@ def test_a_wrong_script_is_refused_with_its_line_and_what_is_expected(text: str,
 def test_a_script_can_be_a_file_as_editors_save_it(tmp_path: Path) -> None:
     path = tmp_path / "mine.txt"
     path.write_bytes("\ufeffNodes 5\r\n\r\n# a comment\r\nWrite a ON 2 + cut 1 2 ?\r\n".encode())
-    (script,) = chosen_scripts(str(path))
+    (script,) = load_scripts(str(path))
     assert (script.nodes, script.weak, len(script.lines)) == (5, {4}, 1)
     with pytest.raises(UsageError, match="did you mean 'figure-8'"):
-        chosen_scripts("figure8")
+        load_scripts("figure8")
 
 
 def test_a_report_shows_the_fault_and_the_messages_of_candidates(tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ from capsize.history import store
 from capsize.text.formatting import count
 
 FILE = "finding.json"
-BY_TIME = STALLS - {LEFT_BEHIND}
+TIMING_ANOMALIES = STALLS - {LEFT_BEHIND}
 """Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
 CONFIRMING_TRIES = 5
 """Repetitions of the whole schedule, and of the smallest one, that measure how often a finding comes back; one on the
@@ -92,7 +92,7 @@ class HuntFinding:
     @property
     def is_confirmed(self) -> bool:
         """Whether it counts against the system. An anomaly that a busy machine can cause must come back first."""
-        return not self.gone and (self.exact or self.name not in BY_TIME or self.confirmed.came_back > 0)
+        return not self.gone and (self.exact or self.name not in TIMING_ANOMALIES or self.confirmed.came_back > 0)
 
     @property
     def status(self) -> str:

@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.testbeds.real_nodes import RealNodes
-from capsize.campaign.testbeds.simulated import SimulatedCore, driver, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, driver, simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
 from capsize.cluster.loading.find import make
-from capsize.cluster.system import library_words
+from capsize.cluster.system import library_arguments
 from capsize.errors import CapsizeError, UsageError
 from capsize.seed import stream
 
@@ -30,7 +30,7 @@ def simulated_library(
 ) -> SimulatedCore:
     """Return the testbed for the library of a system, built if necessary.
 
-    `fixed` has settings of the driver that the user chose; `arguments` has further arguments of `simulated_core`.
+    `fixed` has settings of the driver that the user chose; `arguments` has further arguments of `simulated_testbed`.
 
     Raises UsageError if its adapter has none, AdapterError with one line if it cannot be built.
     """
@@ -43,8 +43,8 @@ def simulated_library(
     library = adapter.library()
     known = driver(library.core).core.about.settings
     usual = {name: value for name, value in library.settings.items() if name in known}
-    testbed = simulated_core(library.core, fixed={**usual, **(fixed or {})}, **arguments)
-    return replace(testbed, named=library_words(system, adapter))
+    testbed = simulated_testbed(library.core, fixed={**usual, **(fixed or {})}, **arguments)
+    return replace(testbed, named=library_arguments(system, adapter))
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, names_of
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
-from capsize.cluster.backends.choose import place_of
+from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
@@ -31,7 +31,7 @@ from capsize.run.plan.planner import (
     supports_workload,
 )
 from capsize.run.plan.settings import generate_settings
-from capsize.run.plan.triggered_faults import with_strikes
+from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.runner import run
 from capsize.seed import stream
 from capsize.simulator.judge import NEVER
@@ -85,7 +85,7 @@ class RealNodes(Testbed):
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
         limit_s = options.get("time_limit_s", self.base.time_limit_s)
         schedule = aim_schedule(draw(seed, kinds, limit_s, pattern=SchedulePattern(mix="swarm")), kinds, system)
-        schedule = with_strikes(schedule, system)
+        schedule = add_triggered_faults(schedule, system)
         if self.left_out:  # some faults are unfair in one variant only
             fair = tuple(step for step in schedule.steps if not explain_unfair(step.fault, system))
             schedule = replace(schedule, steps=fair)
@@ -143,7 +143,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     plan = plan_run(replace(base, faults=(DEFAULT,), nodes=min(choices.get("nodes", (base.nodes,)))))
     for word in choices["workload"]:
         plan_run(replace(base, workload=word, faults=(DEFAULT,)))
-    backend, why = place_of(plan.config, "hunt")
+    backend, why = backend_for_run(plan.config, "hunt")
     if base.faults != (DEFAULT,):
         for word in base.faults:
             if reason := explain_impossible(word, plan, backend):

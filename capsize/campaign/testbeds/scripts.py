@@ -34,7 +34,7 @@ class Simulation(Protocol):
     def run_unchecked(self, trial: Trial) -> Run: ...
 
 
-def chosen_scripts(names: str) -> list[Script]:
+def load_scripts(names: str) -> list[Script]:
     """Return scripts by their names, separated by commas, or the one in a file; `all` for capsize's own.
 
     Raises UsageError.

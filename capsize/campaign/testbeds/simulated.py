@@ -1,6 +1,6 @@
 """Any Raft library on the simulator as the testbed of a hunt (docs/simulate.md).
 
-testbed = simulated_core("./driver")
+testbed = simulated_testbed("./driver")
 testbed.execute(testbed.draw(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
 """
 
@@ -321,7 +321,7 @@ class ShrinkTask:
         return self.testbed.shrink(trial, self.anomaly)
 
 
-def simulated_core(
+def simulated_testbed(
     core: str,
     *,
     faults: Iterable[str] | None = None,
@@ -379,7 +379,7 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
         reasons=_reasons(verdict),
         script=run.played,
         succeeded=tuple(sorted(run.successes.succeeded)),
-        never_succeeded=tuple(run.successes.fruitless),
+        never_succeeded=tuple(run.successes.never_succeeded),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.landed, "events": run.asked},
     )
 

@@ -19,7 +19,7 @@ from capsize.history.columns import History
 from capsize.history.folders import is_run
 from capsize.history.formats import read_history, recognise
 from capsize.history.store import HISTORY, RUN, read_json
-from capsize.history.verdict import Verdict, word_of
+from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import ANOMALIES_SHOWN, first_line, problems, unchecked, untested_lines
 from capsize.text.formatting import count
 
@@ -65,7 +65,7 @@ class PathResult:
     @property
     def word(self) -> str:
         """VALID, INVALID, UNKNOWN or ERROR."""
-        return "ERROR" if self.verdict is None else word_of(self.verdict.valid).upper()
+        return "ERROR" if self.verdict is None else validity_name(self.verdict.valid).upper()
 
     def lines(self) -> list[str]:
         """Return the text for stdout: the headline, then the reasons."""

@@ -20,7 +20,7 @@ from typing import Any, BinaryIO, NoReturn
 from capsize.checker.budget import Budget
 from capsize.checker.models.model import plain
 from capsize.errors import CapsizeError
-from capsize.history.verdict import Axis, Finding, Verdict, word_of
+from capsize.history.verdict import Axis, Finding, Verdict, validity_name
 
 Check = Callable[[Budget, Callable[[Verdict], None]], Verdict]
 """Checks within a budget; it calls the function with the verdict before that is explained."""
@@ -137,7 +137,7 @@ def _ran_out_of_steps(verdict: Verdict) -> bool:
 
 def _unconfirmed(verdict: Verdict, limit_s: float) -> Verdict:
     """Return "unknown" for a `verdict` whose other readings are not checked yet."""
-    word = word_of(verdict.valid)
+    word = validity_name(verdict.valid)
     because = (
         f"the log is {word} as capsize read it, but --time-limit ended the check of other readings after {limit_s:g} s",
         "allow more time, or settle what the notes name: --field ignore=<NAME> for a field that does not matter",

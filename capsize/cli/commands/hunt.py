@@ -20,12 +20,12 @@ from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
-from capsize.campaign.testbeds.simulated import simulated_core
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
-from capsize.cluster.backends.choose import backend_for, place_of
+from capsize.cluster.backends.choose import backend_for, backend_for_run
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
 from capsize.config import RunConfig, flag_of
@@ -183,7 +183,7 @@ def _real(
     config: RunConfig, given: Mapping[str, Any], store: Path, say: Callable[[str], object]
 ) -> tuple[Testbed, str]:
     system = make(config.system, config.options)
-    backend, _ = place_of(replace(config, backend=backend_for(system, config.backend)), "hunt")
+    backend, _ = backend_for_run(replace(config, backend=backend_for(system, config.backend)), "hunt")
     prepare_system(system, backend)  # which faults are possible may depend on the built server
     testbed, why = real_nodes(config, given, store)
     for reason in testbed.left_out:
@@ -205,7 +205,7 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
             raise UsageError(f"{flag_of(name, about[name])}: the simulator generates this itself; leave the option out")
     if core is None and config.system != "raft":
         raise UsageError("--backend simulator: tests only --system raft; for other Raft libraries see docs/simulate.md")
-    testbed = simulated_core(
+    testbed = simulated_testbed(
         core or WORD,
         faults=config.faults if "faults" in given else None,
         fixed=config.options,

@@ -85,10 +85,10 @@ def _shelf(name: str, store: Path, backend: str | None) -> list[dict[str, Any]]:
 
 
 def _systems() -> list[dict[str, Any]]:
-    from capsize.cluster.loading.find import load_system, system_words
+    from capsize.cluster.loading.find import installed_systems, load_system
 
     rows: list[dict[str, Any]] = []
-    for word, location in system_words().items():
+    for word, location in installed_systems().items():
         try:
             cls: Any = load_system(word)
         except CapsizeError as error:

@@ -16,7 +16,7 @@ import click
 from capsize.campaign.batches import in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
-from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_core
+from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_testbed
 from capsize.campaign.trial import LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
@@ -137,7 +137,7 @@ def simulate(
         progress.status("checking that the core is deterministic")
         given: dict[str, Any] = {"nodes": nodes, "operations": operations}
         given["faults"] = None if faults is None else options.parse_faults(faults)
-        testbed = _of_system(system, pairs, given) if system else simulated_core(core, fixed=pairs, **given)
+        testbed = _of_system(system, pairs, given) if system else simulated_testbed(core, fixed=pairs, **given)
         if scripts:
             progress.status("playing the scripts without faults")
             trials = _of_scripts(scripts, testbed, seed, runs)
@@ -250,9 +250,9 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
 
 def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
     """Return the runs of scripts: all, the first `runs`, or those from a seed on."""
-    from capsize.campaign.testbeds.scripts import chosen_scripts, playable_scripts, trials_of
+    from capsize.campaign.testbeds.scripts import load_scripts, playable_scripts, trials_of
 
-    scripts = playable_scripts(testbed, chosen_scripts(words))
+    scripts = playable_scripts(testbed, load_scripts(words))
     if not scripts:
         raise UsageError("--scripts: they change the members, and the core has no such request")
     trials: list[Trial] = [trial for script in scripts for trial in trials_of(testbed, script)]

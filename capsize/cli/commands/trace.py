@@ -85,12 +85,12 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
     """Return the events of a script on the reference Raft without bugs, and index and term of the script's commands."""
     from capsize.campaign.testbeds.scripts import plain_trials, played
-    from capsize.campaign.testbeds.simulated import simulated_core
+    from capsize.campaign.testbeds.simulated import simulated_testbed
     from capsize.simulator.drivers.reference import WORD
     from capsize.simulator.scripts.parser import named_script
 
     script = named_script(name, "--scenario")
-    testbed = simulated_core(WORD, fixed={"pre_vote": "true"})  # no terms without a leader
+    testbed = simulated_testbed(WORD, fixed={"pre_vote": "true"})  # no terms without a leader
     run = played(testbed, plain_trials(testbed, script)[-1])  # with the plainest settings
     events = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]
     return events, commands(event for event in events if event.mono < 1000 * run.ended_us)

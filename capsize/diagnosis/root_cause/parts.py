@@ -73,8 +73,3 @@ def plain_reasons(anomaly: Anomaly) -> tuple[str, ...]:
     """Return the reasons of an anomaly, with its summary instead of the first one if it has a summary."""
     summary = facts_of(anomaly).summary
     return (with_short_keys(summary, [anomaly]), *anomaly.because[1:]) if summary else anomaly.because
-
-
-def in_plain_words(sentence: str, anomaly: Anomaly) -> str:
-    """Return one of the anomaly's reasons as `plain_reasons` has it."""
-    return plain_reasons(anomaly)[0] if (sentence,) == anomaly.because[:1] else sentence

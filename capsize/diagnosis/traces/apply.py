@@ -12,7 +12,7 @@ from capsize.diagnosis.root_cause import Chapter
 from capsize.diagnosis.traces.crash_context import command_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
-from capsize.text.formatting import count, visible, word_text
+from capsize.text.formatting import count, name_text, visible
 from capsize.text.joining import joined
 from capsize.trace.events import ROLES, STARTS, Entry, TraceEvent
 from capsize.trace.recording import Traces
@@ -193,7 +193,7 @@ def _shifted(loaded: TraceEvent, applications: _Applications) -> str:
     ]
     if not alike or any(other == index for _, other in alike):
         return ""
-    text = f"It claims to end at entry {word_text(index, 20)}, but has the data after entry {alike[0][1]}."
+    text = f"It claims to end at entry {name_text(index, 20)}, but has the data after entry {alike[0][1]}."
     taken = [e for e in applications.traces.between(0, at_ns, ["snapshot_taken"]) if e.ev == "snapshot_taken"]
     for event in [event for event in taken if event.h == loaded.h][:1]:
         if event.state.applied == alike[0][1] and event.extra.array("base")[:1] == [index]:

@@ -13,7 +13,7 @@ from capsize.diagnosis.traces.leases import lease_use
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Diagnosis
-from capsize.text.formatting import answer_text, count, duration, middle_out, seconds, visible, word_text
+from capsize.text.formatting import answer_text, count, duration, middle_out, name_text, seconds, visible
 from capsize.text.joining import joined
 from capsize.trace.events import STARTS, Entry, TraceEvent
 from capsize.trace.reader import MAX_LINES
@@ -146,20 +146,20 @@ def _sync_of_vote(promise: TraceEvent, traces: Traces) -> Iterator[Diagnosis]:
     node, term, vote = promise.node, promise.state.term, promise.state.vote
     syncs = _syncs(node, promise.at_ns, traces.history.last_ns, traces)
     stored = [e for e in syncs if e.extra.get("what") == "meta" and e.inc == promise.inc]
-    promised = f"term {word_text(term, 20)} with its vote for {word_text(vote, 40)}"
+    promised = f"term {name_text(term, 20)} with its vote for {name_text(vote, 40)}"
     if late := [e for e in stored if (e.extra.get("term"), e.extra.get("vote")) == (term, vote)]:
         if late[0].order > promise.order:
             yield line("vote-synced-late", f"{node} synced {promised} {duration(late[0].at_ns - promise.at_ns)} later.")
     elif len(syncs) < MAX_LINES and not stored:
         yield line("vote-not-synced", f"{node} synced no term or vote after that, as long as this process ran.")
     elif len(syncs) < MAX_LINES and (stored[0].extra.whole("term") or 0) <= promise.state.term:
-        held = f"term {word_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
+        held = f"term {name_text(stored[0].extra.get('term'), 20)} and {_vote(stored[0])}"
         never = f"{node} never stored {promised} while this process ran"
         yield line("vote-not-synced", f"{never}; its sync at {seconds(stored[0].at_ns)} stored {held}.")
 
 
 def _vote(sync: TraceEvent) -> str:
-    return f"a vote for {word_text(sync.extra['vote'], 40)}" if sync.extra.get("vote") else "no vote"
+    return f"a vote for {name_text(sync.extra['vote'], 40)}" if sync.extra.get("vote") else "no vote"
 
 
 def command_of(entry: Entry, before_ns: int, traces: Traces) -> str:
@@ -175,7 +175,7 @@ def command_of(entry: Entry, before_ns: int, traces: Traces) -> str:
     request = ids.get(submits[0].request)
     value = request.op.value if request else asked.get("value")
     words = [visible(asked.text("f"), 20), "" if value is None else middle_out(answer_text(value), 24)]
-    words += [f"on key {word_text(asked['key'], 24)}"] if asked.get("key") is not None else []
+    words += [f"on key {name_text(asked['key'], 24)}"] if asked.get("key") is not None else []
     return " ".join(filter(None, [*words, f"({request.name})" if request else ""]))
 
 

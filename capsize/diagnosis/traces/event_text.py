@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capsize.history.json_object import JsonObject
-from capsize.text.formatting import value_text, visible, word_text
+from capsize.text.formatting import name_text, value_text, visible
 from capsize.text.joining import joined
 from capsize.trace.events import STARTS, TraceEvent
 from capsize.trace.marks import ELECTIONS, mark_of, sent_entries
@@ -49,16 +49,16 @@ def event_text(event: TraceEvent) -> str:
     if kind in ("send", "recv") and event.msg:
         return _message_text(event)
     if kind == "persist" and "term" in extra:
-        return f"syncs term {word_text(extra['term'], 20)} and {vote_text(extra.get('vote'))} to its disk"
+        return f"syncs term {name_text(extra['term'], 20)} and {vote_text(extra.get('vote'))} to its disk"
     if kind == "persist" and extra.get("what") == "log" and event.state.dur:
         return f"syncs its log up to {entry_text(event.state.dur)}"
     if kind in STARTS and event.shows("term"):
         return f"{'restarts' if event.inc > 1 else 'starts'} in term {event.state.term}"
     if kind == "read_index" and "index" in extra:
         lease = " under its lease" if extra.get("lease") else ""
-        return f"accepts a read at index {word_text(extra['index'], 20)}{lease}"
+        return f"accepts a read at index {name_text(extra['index'], 20)}{lease}"
     if kind == "apply" and len(entries) == 1 and entries[0].cid:
-        request = f"request {word_text(entries[0].seq, 20)} of session {word_text(entries[0].cid, 40)}"
+        request = f"request {name_text(entries[0].seq, 20)} of session {name_text(entries[0].cid, 40)}"
         return f"{entries_text(event)}: {request}"
     if kind in ("append", "apply") and entries:
         return entries_text(event)
@@ -73,7 +73,7 @@ def entries_text(event: TraceEvent) -> str:
 
 
 def vote_text(vote: object) -> str:
-    return f"its vote for {word_text(vote, 40)}" if vote else "no vote"
+    return f"its vote for {name_text(vote, 40)}" if vote else "no vote"
 
 
 def reaction(violation: TraceEvent, arrival: TraceEvent) -> str:
@@ -118,7 +118,7 @@ def went_back(earlier: TraceEvent, later: TraceEvent) -> str:
     if old.commit is not None and new.commit is not None and new.commit < old.commit:
         return f"its commit index falls from {old.commit} to {new.commit}"
     if old.term == new.term and old.vote and old.vote != new.vote:
-        return f"its vote changes from {word_text(old.vote, 40)} to {word_text(new.vote, 40) or 'none'}"
+        return f"its vote changes from {name_text(old.vote, 40)} to {name_text(new.vote, 40) or 'none'}"
     return ""
 
 
@@ -133,7 +133,7 @@ def state_text(event: TraceEvent, *fields: str) -> str:
         elif isinstance(value, tuple):
             parts.append(FIELD_TEXTS[field].format(entry_text(value)))
         elif value is not None or (field == "vote" and event.shows(field)):
-            parts.append(FIELD_TEXTS[field].format(word_text(value, 40) or "none"))
+            parts.append(FIELD_TEXTS[field].format(name_text(value, 40) or "none"))
     return ", ".join(parts)
 
 

@@ -22,7 +22,7 @@ from capsize.report.html.imported import file_columns, file_data, is_imported, o
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.report.html.timeline.lanes import lay_out
-from capsize.text.formatting import LONGEST, answer_text, value_text, visible, word_text
+from capsize.text.formatting import LONGEST, answer_text, name_text, value_text, visible
 from capsize.trace.node_timeline import NodeTimeline
 
 MAX_SHOWN = 250_000
@@ -56,7 +56,7 @@ class Codebook:
 
 def _text(item: Any) -> str | None:
     """Return a key, a node or an error as text; strings stand without quotes."""
-    return None if item is None else word_text(item)
+    return None if item is None else name_text(item)
 
 
 def chosen(history: History, anomalies: list[ShownAnomaly], notes: list[str]) -> Sequence[int]:

@@ -49,7 +49,7 @@ from capsize.report.issue import issue_of_page
 from capsize.report.stored import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
-from capsize.text.formatting import command_line, count, several_lines, value_text, visible, word_text
+from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.recording import open_traces
 
@@ -231,7 +231,7 @@ def _summary(
     folder: Path, run: StoredRun, history: History, faults: list[FaultRow], anomalies: list[ShownAnomaly]
 ) -> dict[str, Any]:
     word, settings = run.word or "unknown", run.facts | run.facts.child("config")
-    system, workload, seed = (word_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
+    system, workload, seed = (name_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     tried = [fault for fault in faults if fault.state != "skipped"]
     facts = [counted(anomalies, run.story) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
     facts += [count(len(history), "operation"), length_text(history)]

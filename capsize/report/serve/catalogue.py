@@ -18,7 +18,7 @@ from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT
 from capsize.report.serve.confined import Confined
 from capsize.report.stored import StoredRun
 from capsize.report.text import faults_landed, health_of
-from capsize.text.formatting import command_line, visible, word_text
+from capsize.text.formatting import command_line, name_text, visible
 
 log = logging.getLogger(__name__)
 STATES = ("invalid", "unknown", "valid", "running", "not judged", "unreadable")
@@ -141,23 +141,23 @@ class Catalogue:
             name,
             run_id,
             "running" if run.state == "not judged" and self._goes_on(name, run_id, facts) else run.state,
-            started=word_text(facts.get("started_at"), 40),
-            system=word_text(config.get("system"), 60),
-            workload=word_text(config.get("workload"), 60),
-            faults=tuple(word_text(word, 60) for word in faults[:40]),
-            options=" ".join(f"{visible(key, 40)}={word_text(value, 80)}" for key, value in options.items()),
+            started=name_text(facts.get("started_at"), 40),
+            system=name_text(config.get("system"), 60),
+            workload=name_text(config.get("workload"), 60),
+            faults=tuple(name_text(word, 60) for word in faults[:40]),
+            options=" ".join(f"{visible(key, 40)}={name_text(value, 80)}" for key, value in options.items()),
             seed=facts.whole("seed"),
             operations=health.whole("operations"),
             landed=faults_landed(verdict) if health.child("faults") else "",
             anomalies=tuple(names.most_common(20)),
             missing=tuple(axis for axis, finding in verdict.axes.items() if finding.valid == "unknown"),
-            because=visible(next(filter(None, reasons), ""), 300) or word_text(facts.get("error"), 2000),
-            backend=word_text(facts.child("backend").get("name"), 40),
+            because=visible(next(filter(None, reasons), ""), 300) or name_text(facts.get("error"), 2000),
+            backend=name_text(facts.child("backend").get("name"), 40),
             nodes=len(facts.array("nodes")) or None,
             limit_s=None if (limit := config.number("time_limit_s")) is None else float(limit),
-            repeat=word_text(facts.get("repeat"), 2000),
-            campaign=word_text(facts.get("campaign"), 80),
-            commit=word_text(facts.get("commit"), 40),
+            repeat=name_text(facts.get("repeat"), 2000),
+            campaign=name_text(facts.get("campaign"), 80),
+            commit=name_text(facts.get("commit"), 40),
             has_report=has_report,
         )
 
@@ -193,12 +193,12 @@ class Catalogue:
             if row := self.row_at(run.text("folder")):
                 rows.append(row)
             elif "error" in run:
-                failed.append((word_text(run.get("repeat"), 2000), word_text(run.get("error"), 1000)))
+                failed.append((name_text(run.get("repeat"), 2000), name_text(run.get("error"), 1000)))
         owner = ProcessIdentity.parse(data.text("owner"))
         planned, done = data.whole("planned"), len(data.array("runs"))
         return {
             "name": name,
-            "started": word_text(data.get("started_at"), 40),
+            "started": name_text(data.get("started_at"), 40),
             "planned": planned,
             "done": done,
             "rows": rows,

@@ -17,7 +17,7 @@ from capsize.report.html.timeline.faults import FaultRow, fault_rows
 from capsize.report.serve.catalogue import Catalogue, RunRow
 from capsize.report.serve.confined import Confined
 from capsize.report.text import ShownAxis, axes_of
-from capsize.text.formatting import duration, value_text, visible, word_text
+from capsize.text.formatting import duration, name_text, value_text, visible
 
 NOISE = frozenset(
     {"seed", "label", "owner", "started_at", "origin_ns", "argv", "repeat", "campaign", "version", "ports"}
@@ -113,7 +113,7 @@ def _lines(left: dict[str, Any], right: dict[str, Any]) -> list[Fact]:
 
 
 def _shown(data: dict[str, Any], word: str) -> str:
-    return "–" if word not in data else "null" if data[word] is None else word_text(data[word], 300)
+    return "–" if word not in data else "null" if data[word] is None else name_text(data[word], 300)
 
 
 def change(left: Any, right: Any) -> str:

@@ -13,7 +13,7 @@ from capsize.cluster.node import Node
 from capsize.history.operation import Invocation
 from capsize.run.clients.interception import InterceptedNode
 
-PATIENCE_S = 1.0
+CLIENT_TIMEOUT_S = 1.0
 """How long the client waits for the answer that never comes."""
 NOTE = (
     "the client sent a write again by itself when it got no answer: switch hidden retries off, because the second one "
@@ -36,7 +36,7 @@ def _repeats(cluster: Cluster, node: Node) -> bool:
     """Return whether a client of `node` repeats a write. Raises anything if the node does not accept one."""
     write = Invocation("write", READY_KEY, 1)
     between = InterceptedNode(node)
-    client = BoundedClient(cluster.system.client(between.node, READY_PROCESS), PATIENCE_S)
+    client = BoundedClient(cluster.system.client(between.node, READY_PROCESS), CLIENT_TIMEOUT_S)
     try:
         client.open()
         client.invoke(write)

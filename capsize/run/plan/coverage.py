@@ -6,7 +6,7 @@ import shlex
 
 from capsize.analysis.coverage_gaps import FAULT_CATEGORIES
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.system import library_words
+from capsize.cluster.system import library_arguments
 from capsize.run.plan.planner import RunPlan, explain_left_out
 
 
@@ -22,4 +22,4 @@ def build_simulate_command(plan: RunPlan) -> str:
     """Return the command that simulates the Raft library of the system alone; "" if its adapter has none."""
     if "library" not in plan.system.capabilities():
         return ""
-    return shlex.join(["capsize", "simulate", *library_words(plan.config.system, plan.system), "--runs", "200"])
+    return shlex.join(["capsize", "simulate", *library_arguments(plan.config.system, plan.system), "--runs", "200"])

@@ -17,7 +17,7 @@ from pathlib import Path
 from random import Random
 
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for, place_instead, place_of
+from capsize.cluster.backends.choose import backend_for, backend_for_run, fallback_backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.loading.find import make
@@ -35,7 +35,7 @@ from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
 from capsize.run.plan.settings import generate_default_settings
-from capsize.run.plan.triggered_faults import with_strikes
+from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
 
@@ -159,7 +159,7 @@ OpenPlace = Callable[[RunPlan, str], Place]
 
 def open_real(plan: RunPlan, label: str) -> Place:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
-    backend, why = place_of(plan.config, label)
+    backend, why = backend_for_run(plan.config, label)
     backend.require_room(plan.config.nodes)
     check_backend(plan, backend)
     prepare_system(plan.system, backend)
@@ -169,7 +169,7 @@ def open_real(plan: RunPlan, label: str) -> Place:
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
     except BackendError as error:
         prepared_for = backend.platform
-        backend, why = place_instead(plan.config, label, backend, error)
+        backend, why = fallback_backend(plan.config, label, backend, error)
         check_backend(plan, backend)
         if backend.platform != prepared_for:
             prepare_system(plan.system, backend)
@@ -264,7 +264,7 @@ def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
     schedule = aim_schedule(schedule, plan.faults, system)
     # Triggered faults would fall into the times without faults that these patterns promise.
     if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
-        schedule = with_strikes(schedule, system)
+        schedule = add_triggered_faults(schedule, system)
     return _validate(replace(plan, schedule=schedule))
 
 
@@ -347,6 +347,3 @@ def _validate(plan: RunPlan) -> RunPlan:
 
 def _node_names(plan: RunPlan) -> list[str]:
     return list(plan.system.node_names) or names_of(plan.config.nodes, plan.system.first_node)
-
-
-fit = plan_for_backend  # the old name, which tests/report/test_outputs.py still imports

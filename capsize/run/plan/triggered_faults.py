@@ -29,7 +29,7 @@ class _Origin(NamedTuple):
     fault: Fault
 
 
-def with_strikes(schedule: Schedule, system: System) -> Schedule:
+def add_triggered_faults(schedule: Schedule, system: System) -> Schedule:
     """Return the schedule with a short, optional fault for each of its kills, power losses and pauses of a process.
 
     Such a scheduled fault often brings nodes into rare states; the optional one then hits one of them in the same way.

@@ -10,7 +10,7 @@ from capsize.checker.explain.anomalies.phrases import client, counted, server, s
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.effects import READS, observed, written
 from capsize.history.operation import Operation
-from capsize.trace.origin import place_of
+from capsize.trace.origin import log_position
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +170,7 @@ def _saw(case: Case, write: Operation) -> list[Operation]:
 
 def _lags(read: Operation, write: Operation) -> bool:
     """Return whether `read` was answered from a log that did not yet reach `write`."""
-    index, place = read.meta.get("log_index"), place_of(write)
+    index, place = read.meta.get("log_index"), log_position(write)
     return read.f in READS and isinstance(index, int) and place is not None and index < place[0]
 
 
@@ -208,7 +208,7 @@ def _is_lost(case: Case, after: Operation, saw_old: Sequence[Operation], since: 
     One answer from a log index at or beyond that of the write proves it. Without indices, answers prove it if they come
     from most nodes, or from the only node that served clients.
     """
-    place = place_of(after)
+    place = log_position(after)
     indices = [op.meta.get("log_index") for op in saw_old]
     if place is not None and any(isinstance(index, int) for index in indices):
         return any(isinstance(index, int) and index >= place[0] for index in indices)

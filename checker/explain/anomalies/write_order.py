@@ -15,7 +15,7 @@ from capsize.checker.explain.anomalies.phrases import name, short
 from capsize.checker.explain.effects import observed, written
 from capsize.checker.models.model import same
 from capsize.history.operation import Operation, Value
-from capsize.trace.origin import place_of
+from capsize.trace.origin import log_position
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +81,7 @@ def in_log_order(first: Operation, second: Operation) -> bool:
 
     A request that was sent again may have taken effect at an earlier entry than the one that its answer names.
     """
-    earlier, later = place_of(first), None if second.meta.get("sent_again") else place_of(second)
+    earlier, later = log_position(first), None if second.meta.get("sent_again") else log_position(second)
     return earlier is not None and later is not None and earlier[0] < later[0] and earlier[1] <= later[1]
 
 

@@ -19,7 +19,7 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS, Inconsistent, Model
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.report.html.anomaly.drawings import _accusing  # pyright: ignore[reportPrivateUsage]
+from capsize.report.html.anomaly.drawings import _order_that_refuses  # pyright: ignore[reportPrivateUsage]
 from tests.checker.random_histories import answer
 from tests.checker.scripts import history
 
@@ -185,7 +185,7 @@ def test_the_read_that_the_history_proves_wrong_is_named_and_marked(
     assert orders is not None
     if wrong is not None:
         assert f"Client p{wrong} read" in told.because[0]
-        marked = orders.each[_accusing(orders, told.operations, told)]
+        marked = orders.each[_order_that_refuses(orders, told.operations, told)]
         assert [told.operations[place].process for place, _ in marked.refused] == [wrong]
 
 

@@ -21,7 +21,7 @@ from capsize.cluster.loading.declarations import (
     stored_attributes,
     stored_system,
 )
-from capsize.cluster.loading.find import load, system_words
+from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.loading.typed_values import convert, plain
 from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.json_lines import NotKnown
@@ -62,7 +62,7 @@ def test_a_toml_file_has_a_way_to_say_each_hook() -> None:
     assert HOOKS.keys() == REQUESTS.keys() | CONSTANTS.keys() | BUILDS_THE_CLUSTER
 
 
-@pytest.mark.parametrize("word", system_words())
+@pytest.mark.parametrize("word", installed_systems())
 def test_each_attribute_of_a_built_in_system_can_be_written_as_data(word: str) -> None:
     for name, kind in ATTRIBUTES.items():
         data = json.loads(json.dumps(plain(getattr(load(word), name))))

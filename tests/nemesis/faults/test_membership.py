@@ -61,7 +61,7 @@ class OneLearner(System):
         nodes = cast(list[Node], list(self.processes.values()))
         self.cluster = Cluster(self, cast(Backend, None), nodes)
         self.cluster.statuses = self._statuses  # type: ignore[method-assign]
-        self.active = ActiveFaults(nodes, self.cluster.restart, admin.ClusterAdmin(self.cluster, patience_s=1.0))
+        self.active = ActiveFaults(nodes, self.cluster.restart, admin.ClusterAdmin(self.cluster, timeout_s=1.0))
 
     def install(self, node: Node) -> None: ...
 
@@ -158,7 +158,7 @@ def test_only_the_leaders_answer_counts(system: OneLearner) -> None:
 
 def test_a_refusal_in_the_last_seconds_proves_nothing(system: OneLearner) -> None:
     system.removed("n3")
-    until_s = system.active.admin.patience_s - 3
+    until_s = system.active.admin.timeout_s - 3
     system.error = lambda through, name: TimeoutError() if system.now_s < until_s else UNHEALTHY
     errors, lines = system.end()
     assert (list(errors), lines) == (["n3"], {})
@@ -210,7 +210,7 @@ def test_a_removed_server_that_exits_only_after_it_was_added_again_starts_anew(s
         if old.starts or "n3" in system.active.notes(MembershipNotes).rejoining:
             return None
         old.alive = old.alive and system.now_s < 2
-        return UNHEALTHY if system.now_s <= system.active.admin.patience_s else None
+        return UNHEALTHY if system.now_s <= system.active.admin.timeout_s else None
 
     system.error = error
     assert system.end() == ({}, {})

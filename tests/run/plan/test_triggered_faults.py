@@ -12,7 +12,7 @@ from capsize.nemesis.faults import choose
 from capsize.nemesis.schedule import Schedule, draw, parse
 from capsize.nemesis.trigger import LogMatches
 from capsize.run.plan.planner import plan_run
-from capsize.run.plan.triggered_faults import with_strikes
+from capsize.run.plan.triggered_faults import add_triggered_faults
 
 
 class Talkative(FakeSystem):
@@ -33,32 +33,32 @@ def drawn(*words: str, seed: int = 1) -> Schedule:
 
 def test_drawn_faults_stay_and_further_ones_wait_for_rare_states() -> None:
     plain = drawn("hand-over", "partition")
-    schedule = with_strikes(plain, Talkative())
+    schedule = add_triggered_faults(plain, Talkative())
     assert tuple(step for step in schedule.steps if not step.optional) == plain.steps
     strikes = [step for step in schedule.steps if step.optional]
     assert len(strikes) >= 3
     assert {(step.fault.word, step.fault.target) for step in strikes} == {("kill", "same")}
     patterns = [step.when.pattern for step in strikes if isinstance(step.when, LogMatches)]
     assert patterns[::2] == ["installed"] * len(patterns[::2]), "the rarest state is watched all the time"
-    assert with_strikes(plain, Talkative()) == schedule, "the same seed gives the same schedule"
+    assert add_triggered_faults(plain, Talkative()) == schedule, "the same seed gives the same schedule"
 
 
 def test_the_strikes_harm_nodes_as_the_drawn_faults_do() -> None:
     for word in ("kill-all", "power-loss", "pause-process"):
-        strikes = [step for step in with_strikes(drawn(word), Talkative()).steps if step.optional]
+        strikes = [step for step in add_triggered_faults(drawn(word), Talkative()).steps if step.optional]
         assert {step.fault.word for step in strikes} == {"kill" if word == "kill-all" else word}
-    assert with_strikes(drawn("partition"), Talkative()) == drawn("partition")
+    assert add_triggered_faults(drawn("partition"), Talkative()) == drawn("partition")
 
 
 def test_systems_whose_logs_show_no_state_keep_their_schedules() -> None:
-    assert with_strikes(drawn("kill"), FakeSystem()) == drawn("kill")
-    steps = [step for seed in range(9) for step in with_strikes(drawn("kill", seed=seed), Traced()).steps]
+    assert add_triggered_faults(drawn("kill"), FakeSystem()) == drawn("kill")
+    steps = [step for seed in range(9) for step in add_triggered_faults(drawn("kill", seed=seed), Traced()).steps]
     patterns = {step.when.pattern for step in steps if isinstance(step.when, LogMatches)}
     assert patterns == {"became leader", "compacted"}, "its state shows in a trace, which triggers do not read"
 
 
 def test_strikes_survive_a_stored_schedule() -> None:
-    schedule = with_strikes(drawn("kill"), Talkative())
+    schedule = add_triggered_faults(drawn("kill"), Talkative())
     assert parse(schedule.to_text(), where="schedule.json") == schedule
 
 

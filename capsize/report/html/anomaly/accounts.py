@@ -20,7 +20,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Diagnosis
 from capsize.report.html.anomaly.difference import Cell, Difference
-from capsize.text.formatting import middle_out, visible, word_text
+from capsize.text.formatting import middle_out, name_text, visible
 
 MAX_ACCOUNTS = 10
 TOTAL = ""
@@ -85,7 +85,7 @@ def bank_value_text(value: Any) -> str:
     items: tuple[Any, ...] = value if isinstance(value, tuple) else ()
     if not items or not all(isinstance(item, tuple) and len(item) == 2 for item in items):
         return ""
-    texts = {word_text(key): word_text(inside) or "nil" for key, inside in items}
+    texts = {name_text(key): name_text(inside) or "nil" for key, inside in items}
     if texts.keys() == {"amount", "from", "to"}:
         return visible("{amount} from {from} to {to}".format_map(texts))
     return visible(f"{{{', '.join(map(': '.join, texts.items()))}}}") if len(texts) == len(items) else ""

@@ -127,10 +127,10 @@ def _draw_orders(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], model: s
     if orders is not None:
         made.start, made.as_writes, made.complete = visible(orders.start, 60), orders.as_writes, orders.complete
         made.lines = [_line(order, bars) for order in orders.each]
-        made.line_of, made.longest = orders.of, _accusing(orders, operations, anomaly)
+        made.line_of, made.longest = orders.of, _order_that_refuses(orders, operations, anomaly)
 
 
-def _accusing(orders: PartialLinearizations, operations: Sequence[Operation], anomaly: Anomaly) -> int:
+def _order_that_refuses(orders: PartialLinearizations, operations: Sequence[Operation], anomaly: Anomaly) -> int:
     """Return the longest order that ends at the answer which the sentences call wrong; else the longest of all."""
     details = JsonObject.of(anomaly.details.get("wrong"))
     wrong = details.get("process"), details.get("call_ns")

@@ -17,7 +17,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
-from capsize.text.formatting import answer_text, middle_out, seconds, several_lines, value_text, visible, word_text
+from capsize.text.formatting import answer_text, middle_out, name_text, seconds, several_lines, value_text, visible
 from capsize.trace.events import ROLES
 from capsize.trace.recording import Traces
 from capsize.trace.tolerant import read_event
@@ -189,7 +189,7 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
     ticks, places = place(bars, [at for times in disks.values() for at in times])
     return ShownAnomaly(
         name=visible(anomaly.name, 80),
-        key=word_text(anomaly.key),
+        key=name_text(anomaly.key),
         short_key="" if anomaly.key is None else visible(short_key(anomaly.key)),
         sentences=[linked(visible(line, 2000), bars) for line in because],
         bars=bars,

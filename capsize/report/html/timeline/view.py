@@ -9,7 +9,7 @@ from capsize.history.columns import History
 from capsize.report.html.imported import time_text
 from capsize.report.html.timeline.bands import bands, grouped
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, measure_effects
-from capsize.text.formatting import visible, word_text
+from capsize.text.formatting import name_text, visible
 
 FEWEST_PLOTTED = 30
 """With fewer operations, the timeline shows all that the plots could."""
@@ -79,7 +79,7 @@ def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandR
 def _settings(fault: FaultRow) -> str:
     """Return the settings of a fault that are not empty or zero: "shape ring, delay_ms 20"."""
     given = ((name, value) for name, value in fault.plan.items() if value and name not in ("fault", "target"))
-    return visible(", ".join(f"{name} {word_text(value, 80)}" for name, value in given))
+    return visible(", ".join(f"{name} {name_text(value, 80)}" for name, value in given))
 
 
 def _does(fault: FaultRow) -> str:

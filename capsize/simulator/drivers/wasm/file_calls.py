@@ -85,7 +85,7 @@ class FileCalls:
         self._open = {ROOT_FD: Open(Path("/"), ROOT)}
 
     def call(self, name: str, arguments: Sequence[int]) -> int:
-        """Carry out a call; return WASI's number of its error, or 0. Arguments past its last are ignored."""
+        """Execute a call; return WASI's number of its error, or 0. Arguments past its last are ignored."""
         method = getattr(self, name)
         try:
             method(*arguments[: method.__code__.co_argcount - 1])

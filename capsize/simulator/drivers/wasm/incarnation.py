@@ -114,7 +114,7 @@ class Incarnation:
         self._started(self._store, self._now_us)
 
     def step(self, event: Sequence[Any]) -> bytes:
-        """Carry out an event; return the answer. Raises Ended or Spinning."""
+        """Handle an event; return the answer. Raises Ended or Spinning."""
         line = orjson.dumps(event)
         self._now_us, self._failed = event[1], event[2] == "failed"
         if len(line) > self._room:
