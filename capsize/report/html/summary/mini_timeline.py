@@ -74,7 +74,8 @@ def scene(
             *unprobed_cuts_of_node(node.name, cuts, last_us),
             *faults_of(hits, its, last_us),
         ]
-        roles, bands = ([b for b in row if b.start_us <= last and b.end_us > first] for row in (all_roles, all_faults))
+        since = min(first, last_us - 1)  # a step at the very end of the run still has the bands that last until then
+        roles, bands = ([b for b in row if b.start_us <= last and b.end_us > since] for row in (all_roles, all_faults))
         if its or len(nodes) <= MAX_LANES or any(band.kind == "leader" for band in roles):
             lanes.append(Lane(node.name, roles, _in_rows(bands), [Placed(step, 0, 0) for step in its]))
     every = [band for lane in lanes for row in (lane.roles, *lane.faults) for band in row]
