@@ -28,7 +28,6 @@ from capsize.report.summary import markdown
 from capsize.run import runner
 from capsize.run.plan.planner import Place, RunPlan, plan_for_backend
 from capsize.run.plan.requirements import OWN_CLIENTS_ONLY
-from capsize.selftest import simulated_score
 from capsize.workloads import WORKLOADS
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -87,15 +86,12 @@ def test_hunt_and_bisect_print_what_the_schema_says(
     [
         ["cleanup", "--label", "no-such-run"],
         ["simulate", "--seed", "1", "--operations", "20"],
-        ["mutants", "--only", "quorum.minority"],
+        ["mutants", "--only", "quorum.minority", "--runs", "1", "--scenario", "figure-8"],
         ["trace", "--scenario", "write_through_five_servers"],
     ],
     ids=lambda words: words[0],
 )
-def test_the_other_commands_print_what_the_schema_says(
-    words: list[str], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(simulated_score, "score", lambda names, **options: [])
+def test_the_other_commands_print_what_the_schema_says(words: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     invoke([*words, "--json"])
     held(printed(capsys), words[0])
 
