@@ -242,6 +242,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         brisk_faults=(
             ("pause-process:isolated", "pause-process"),
             ("lose-replies",),
+            ("transfer-leader:late",),
             ("slow-disk:followers",),
             ("lead-after-restart",),
             ("transfer-leader",),
@@ -256,7 +257,13 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)),
         load={"concurrency": 2},
         brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
-        brisk_faults=(("kill",), ("power-loss:all",), ("lead-after-restart",), ("transfer-leader",)),
+        brisk_faults=(
+            ("kill",),
+            ("power-loss:all",),
+            ("lead-after-restart",),
+            ("transfer-leader:late",),
+            ("transfer-leader",),
+        ),
     ),
     "default-3": DefaultRun(
         (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")),

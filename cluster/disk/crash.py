@@ -18,8 +18,9 @@ if TYPE_CHECKING:
     Parts = list[tuple[int, int]]
     """The ranges of a write that reached the disk, as (start, end) in the file."""
 
-MODES = ("strict", "reordered", "directories")
+MODES = ("strict", "torn", "reordered", "directories")
 """strict        exactly the unsynced data is lost; names are those of the journal
+torn          unsynced writes survive in order, up to the middle of one of them
 reordered     any part of the unsynced data may survive: later writes without earlier ones, torn writes, only sizes
 directories   like reordered, and a name only survives for certain if its folder was synced"""
 SECTOR = 512
@@ -54,7 +55,7 @@ def lose_names(volume: Volume, mode: str, seed: int, now_ns: int) -> list[str]:
     open_ = [change for change in pending if change.number not in safe]
     if mode == "strict":
         gone = open_
-    elif mode == "reordered":  # the journal is written in order, so only the last changes can be missing
+    elif mode in ("torn", "reordered"):  # the journal is written in order, so only the last changes can be missing
         gone = open_[random.Random(f"{seed}:names").randint(0, len(open_)) :]
     else:
         gone = []
@@ -127,8 +128,12 @@ def lose_contents(volume: Volume, inode: Inode, mode: str, rng: random.Random, n
     changes = inode.changes
     for change in changes:
         change.durable = change.durable or (change.at_ns < now_ns - WRITEBACK_NS and not change.lost)
-    kept = [reached(change, mode, chance, rng) for chance in [rng.choice((0.0, 0.5, 0.5, 0.8))] for change in changes]
-    size = size_left(changes, mode, rng)
+    if mode == "torn":
+        kept, size = reached_in_order(changes, rng)
+    else:
+        chance = rng.choice((0.0, 0.5, 0.5, 0.8))
+        kept = [reached(change, mode, chance, rng) for change in changes]
+        size = size_left(changes, mode, rng)
     data: list[list[tuple[int, bytes]]] = []
     fd = volume.open(inode)
     for change, parts in zip(reversed(changes), reversed(kept)):  # noqa: B905 (Python 3.8)
@@ -160,6 +165,35 @@ def reached(change: Change, mode: str, chance: float, rng: random.Random) -> Par
         return [(start, end)]
     edges = [start, *range((start // SECTOR + 1) * SECTOR, end, SECTOR), end]
     return [(left, right) for left, right in zip(edges, edges[1:]) if rng.random() < 0.5]  # noqa: B905, RUF007
+
+
+def reached_in_order(changes: list[Change], rng: random.Random) -> tuple[list[Parts], int]:
+    """Return the parts of each write that reached the disk before the power failed, and the size of the file.
+
+    The power fails between two sectors of one write if there is such a point, and otherwise between two writes.
+    """
+    unsynced = [index for index, change in enumerate(changes) if not change.durable and not change.lost]
+    inside = [
+        (index, edge)
+        for index in unsynced
+        for edge in range(
+            (changes[index].offset // SECTOR + 1) * SECTOR, changes[index].offset + changes[index].length, SECTOR
+        )
+    ]
+    between = [(index, changes[index].offset) for index in unsynced]
+    last, edge = rng.choice(inside or between or [(len(changes), 0)])
+    kept: list[Parts] = []
+    size = changes[0].size_before
+    for index, change in enumerate(changes):
+        if change.durable or (index < last and not change.lost):
+            kept.append([(change.offset, change.offset + change.length)] if change.length else [])
+            size = change.size_after
+        elif index == last and edge > change.offset:
+            kept.append([(change.offset, edge)])
+            size = max(size, edge)
+        else:
+            kept.append([])
+    return kept, size
 
 
 def size_left(changes: list[Change], mode: str, rng: random.Random) -> int:

@@ -39,6 +39,7 @@ FAMILIES = (
     "membership",
     "admin_requests",
     "scenarios.failed_transfer",
+    "scenarios.late_transfer",
     "scenarios.snapshot_kill",
     "scenarios.lead_after_restart",
 )

@@ -26,7 +26,7 @@ WRITE_S = 0.2
 """A write that takes longer counts as blocked."""
 SLOW_FROM_MS = 30.0
 UNSYNCED_S = 0.05
-"""How long fsyncs hang before a power loss that tears writes. Otherwise it would rarely find unsynced data."""
+"""How long fsyncs hang at least before a power loss that tears writes. Otherwise it would rarely find unsynced data."""
 HANGING_FSYNC_MS = 1000.0
 
 
@@ -289,8 +289,11 @@ class ReorderedPowerLoss(PowerLoss):
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         def pull_the_plug(node: Node) -> None:
             seed = self.seed + active.names.index(node.name)  # each node loses different writes
+            # Not on all nodes at once: followers get no entries from a leader whose own fsync hangs.
+            works_s = random.Random(seed).uniform(0.0, UNSYNCED_S)
+            time.sleep(works_s)
             node.disk.slow(HANGING_FSYNC_MS, 0.0, "fsync")
-            time.sleep(UNSYNCED_S)
+            time.sleep(2 * UNSYNCED_S - works_s)
             active.notes(PowerNotes).cuts[node.name] = node.disk.power_off(self.mode, seed)
 
         return active.hold(self.state, number, plan.targets, pull_the_plug)
@@ -308,11 +311,15 @@ class DirectoriesPowerLoss(ReorderedPowerLoss):
 
 
 class TotalPowerLoss(ReorderedPowerLoss):
-    """Like power-loss:reordered, but always of all nodes at once."""
+    """Cut the power of all nodes at once, in the middle of a write."""
 
     word = "power-loss:all"
     hits = ("all",)
     phase = 0.27
+
+    @property
+    def mode(self) -> str:
+        return "torn"
 
 
 preset(

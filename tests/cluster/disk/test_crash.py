@@ -89,6 +89,26 @@ def test_what_was_not_synced_is_gone_strictly_and_else_there_in_part_by_whole_se
     assert left(disk, "reordered", overwrite, range(80)) == {OLD, NEW} | torn
 
 
+def test_torn_appends_leave_a_prefix_that_ends_inside_a_write_and_no_hole(disk: FuseDisk) -> None:
+    records = [b"1" * 400, b"2" * 400, b"3" * 400]
+
+    def append(folder: Path) -> None:
+        for number, record in enumerate(records):
+            write(folder / "x", record, at=len(OLD) + 400 * number, sync=False)
+
+    whole = OLD + b"".join(records)
+    assert left(disk, "torn", append) == {whole[:1536], whole[:2048]}
+
+
+def test_a_torn_power_loss_keeps_what_was_synced_and_does_not_split_a_sector(disk: FuseDisk) -> None:
+    def append(folder: Path) -> None:
+        write(folder / "x", b"1", at=len(OLD))
+        write(folder / "x", b"22", at=len(OLD) + 1, sync=False)
+        write(folder / "x", b"33", at=len(OLD) + 3, sync=False)
+
+    assert left(disk, "torn", append) == {OLD + b"1", OLD + b"122"}
+
+
 def test_a_later_write_may_be_there_without_an_earlier_one_unless_an_fsync_stands_between(disk: FuseDisk) -> None:
     def two(between: bool) -> Callable[[Path], None]:
         def program(folder: Path) -> None:

@@ -10,7 +10,7 @@ from fake_cluster import World, nodes_of
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.scenarios import deposed_leader, failed_transfer, lost_replies
+from capsize.nemesis.faults.scenarios import deposed_leader, failed_transfer, late_transfer, lost_replies
 from capsize.nemesis.faults.scenarios.deposed_leader import PauseIsolated
 from capsize.nemesis.faults.scenarios.failed_transfer import FailedTransfer
 from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
@@ -80,3 +80,18 @@ def test_the_target_recovered_is_a_node_that_the_last_fault_hit() -> None:
     situation = Situation(("n1", "n2", "n3"), "n1", 1, recovered=("n3",))
     assert {situation.resolve("recovered", random.Random(seed)) for seed in range(10)} == {("n3",)}
     assert situation.resolve("followers", random.Random(1)) == ("n2", "n3")
+
+
+def test_a_late_transfer_asks_the_leader_while_only_the_messages_to_it_are_delayed(monkeypatch) -> None:
+    delayed = []
+    world, active, situation = cluster(
+        lambda leader, heir: delayed.append({name for name, senders in world.shapes.items() if senders})
+    )
+    monkeypatch.setattr(late_transfer, "OVERLAP", 0.0)
+    fault = late_transfer.LateTransfer()
+    plan = fault.plan(situation, random.Random(1), active)
+    fault.inject(1, plan, active)
+    assert fault.during(1, plan, active, lambda _: True)["heir"] in OTHERS
+    assert delayed == [{"n2"}]
+    fault.heal(1, plan, active)
+    assert not any(world.shapes.values())

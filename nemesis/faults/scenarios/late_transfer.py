@@ -1,0 +1,56 @@
+"""A fault in which a leader hears of its successor only after that one has served clients."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from capsize.errors import in_words
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.fault import Fault, Plan, Wait
+from capsize.nemesis.faults.shaping import Shaping
+
+OVERLAP = 2.5
+"""For how many delays the fault goes on after the request: the leader needs a round trip to start the election."""
+
+
+@dataclass(frozen=True)
+class LateTransfer(Shaping):
+    """Delay messages to the leader, and ask it to transfer leadership.
+
+    A transfer elects a successor within milliseconds, while every lease of the old leader still runs. For `delay_ms`
+    two nodes then believe that they lead, and the old one has writes whose outcome it does not know.
+    """
+
+    target: tuple[str, ...] | str = "leader"
+    direction: str = "in"
+    delay_ms: float = 150.0
+
+    word = "transfer-leader:late"
+    hooks = frozenset({"status", "transfer_leadership"})
+    picks_leader = True
+    phase = 0.88
+
+    @classmethod
+    def draw(cls, rng: random.Random, nth: int) -> Fault:
+        return cls()
+
+    @property
+    def least_nodes(self) -> int:
+        return 3
+
+    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
+        leader = plan.targets[0]
+        heirs = [name for name in active.names if name not in plan.targets and not active.excused(name)]
+        if not heirs:
+            return {}
+        heir, answer = heirs[number % len(heirs)], "accepted"
+        try:
+            active.admin.transfer(leader, heir)
+        except Exception as error:  # a client call: the leader may have stepped down already
+            answer = in_words(error)
+        time.sleep(OVERLAP * self.delay_ms / 1000)
+        return {"heir": heir, "answer": answer}
