@@ -184,7 +184,8 @@ class _Node:
                 stop = next(filter(None, (self._step(event, do) for event in self._events(kind, arguments))), None)
                 stop = stop or self._change_members(do)
         except Exception as error:  # the core is under test
-            return {"died": in_words(error), "facts": self._facts()}
+            # One line: inside pytest, a failed assertion goes on with its operands and their addresses.
+            return {"died": in_words(error).partition("\n")[0], "facts": self._facts()}
         if stop is not None:
             return {"stopped" if stop.startswith(DISK_FAILED) else "died": stop, "facts": self._facts()}
         answer: dict[str, Any] = {"do": do, "wake": self._wake(), "facts": self._facts()}
