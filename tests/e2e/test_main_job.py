@@ -44,7 +44,7 @@ def test_the_clean_raft_is_valid_under_every_fault_and_every_fault_landed(backen
     assert result["valid"] is True
     faults = result["figures"]["health"]["faults"]
     default = DEFAULT_RUNS[DEFAULT]
-    assert set(faults) == {usual[0] for usual in (*default.faults, *default.brisk_faults)}
+    assert set(faults) == {usual[0] for usual in (*default.faults, *default.brisk_groups(7))}
     assert all(by["landed"] >= 1 and not by["failed"] for by in faults.values()), faults
     assert result["figures"]["raft-invariants"]
     assert progress.splitlines()[0].startswith(f"backend   {backend}: ")

@@ -26,7 +26,7 @@ WAIT_S = 0.25
 """How long to wait for the first change."""
 MORE_S = 0.005
 """How long to wait for each further change."""
-MESSAGES_MAX = 2000
+MAX_MESSAGES = 2000
 """The most messages in one reply."""
 
 
@@ -50,7 +50,7 @@ class EtcdWatch:
             self._begin(start, timeout_s)
         changes: list[Value] = []
         wait_s = WAIT_S
-        for _ in range(MESSAGES_MAX):
+        for _ in range(MAX_MESSAGES):
             try:
                 message = self._message(wait_s)
             except TimeoutError:
@@ -94,7 +94,9 @@ class EtcdWatch:
             raise DefiniteError(f"etcd refused the watch: {status}")
         while self._stream.line():
             pass
-        self._message(timeout_s)  # confirms the creation
+        if not self._message(timeout_s).get("created"):
+            # The progress message has overtaken the confirmation. It then says nothing about this watch.
+            self._message(timeout_s)
         self.next = start
 
     def _message(self, wait_s: float) -> Mapping[str, Any]:
