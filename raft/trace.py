@@ -22,13 +22,15 @@ class Traced(Protocol):
     """What the trace reads of a `Server`."""
 
     term: int
-    vote: str | None
     role: str
     commit_index: int
     applied_index: int
     durable_index: int
     log: Log
     configurations: ConfigurationHistory
+
+    @property
+    def vote(self) -> str | None: ...
 
     @property
     def configuration(self) -> Configuration: ...

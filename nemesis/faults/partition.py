@@ -289,7 +289,7 @@ def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
         node = active.node(receiver)
         senders = [name for name in sorted(plan.cuts[receiver]) if expected or not active.links.cut_now(receiver, name)]
         with ThreadPoolExecutor(max(1, len(senders))) as pool:  # each cut link takes 0.1 s
-            blocked = list(pool.map(lambda sender: node.blocked_from(active.node(sender)), senders))
+            blocked = list(pool.map(node.blocked_from, map(active.node, senders)))
         wrong = [sender for sender, is_blocked in zip(senders, blocked, strict=True) if is_blocked is not expected]
         return not wrong, wrong
 

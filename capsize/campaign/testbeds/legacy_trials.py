@@ -10,7 +10,7 @@ from typing import Any
 
 from capsize.campaign.trial import LegacyTrial, Trial
 from capsize.nemesis.schedule import Schedule
-from capsize.simulator.drivers.reference import OWN_PLACES
+from capsize.simulator.drivers.reference import OWN_FAILPOINTS
 from capsize.simulator.nemesis import why_not
 
 LENGTH_S = 18.0
@@ -19,8 +19,8 @@ LENGTH_S = 18.0
 
 def translate_legacy(trial: LegacyTrial) -> tuple[Trial, tuple[str, ...]]:
     """Return the trial with today's options, and the faults that had to be left out, each once."""
-    left_out = dict.fromkeys(step.fault.word for step in trial.schedule.steps if why_not(step, OWN_PLACES))
-    steps = tuple(step for step in trial.schedule.steps if not why_not(step, OWN_PLACES))
+    left_out = dict.fromkeys(step.fault.word for step in trial.schedule.steps if why_not(step, OWN_FAILPOINTS))
+    steps = tuple(step for step in trial.schedule.steps if not why_not(step, OWN_FAILPOINTS))
     schedule = Schedule(steps, trial.schedule.seed)
     return Trial(trial.seed, _options(trial.options), schedule, trial.generation), tuple(left_out)
 

@@ -66,7 +66,7 @@ SETTINGS: Mapping[str, Sequence[Any]] = {
 CHANGE_INTERVALS_US = (5_000, 50_000, 150_000)
 """How long operators wait between two steps of a change of members. The core must refuse those that come too early."""
 DISK_FAILED = "the disk failed"
-OWN_PLACES = tuple(sorted(PLACES.difference(FAILPOINTS)))
+OWN_FAILPOINTS = tuple(sorted(PLACES.difference(FAILPOINTS)))
 """The failpoints that other cores do not have."""
 DATA = Path("/raft")
 NO_KEYS = "-"
@@ -87,7 +87,7 @@ class ReferenceRaft:
             tuple(TYPES),
             drift=Settings().clock_drift,
             traces=True,
-            places=OWN_PLACES,
+            places=OWN_FAILPOINTS,
             claims={PARTIAL_PARTITION: {"pre_vote": True, "check_quorum": True}, STALLED_DISK: {}},
         )
 
@@ -299,6 +299,6 @@ class _ReportedFailpoints(Failpoints):
         super().__init__()
         self._files = files
 
-    def reach(self, place: str) -> None:
-        if place in OWN_PLACES:
-            self._files.reach(place)
+    def reach(self, name: str) -> None:
+        if name in OWN_FAILPOINTS:
+            self._files.reach(name)
