@@ -23,7 +23,7 @@ from capsize.errors import AdapterError
 
 DRIVERS = Path(__file__).parent / "systems" / "drivers"
 ETCD_RAFT = re.compile(r"^\tdep\tgo\.etcd\.io/(?:etcd/)?raft/v3\tv(\S+).*(?:\n\t=>\t([^\t\n]+)\t(\S*))?", re.MULTILINE)
-"""A line of `go version -m`, perhaps with the module that revariables it."""
+"""A line of `go version -m`, perhaps with the module that replaces it."""
 
 
 def etcd_raft(server: Path, *, instead: str = "", released: bool = False) -> str:
@@ -62,7 +62,7 @@ def _source(folder: str, server: Path) -> Path:
 
 
 def _etcd_raft(release: str, other: str) -> str:
-    """Build the driver for a release of the library; `other` revariables its code: a folder, or module@version."""
+    """Build the driver for a release of the library; `other` replaces its code: a folder, or module@version."""
 
     def build(work: Path) -> None:
         go = Path(shutil.which(go_command()) or go_command()).parent

@@ -1,4 +1,4 @@
-"""From a history, or from a run with everything in of_other folder, to a verdict: check, explain, diagnose.
+"""From a history, or from a run with everything in its folder, to a verdict: check, explain, diagnose.
 
 Both functions depend on files only, so `capsize check` can repeat them. `checkers.py` lists the checkers of a run.
 """
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 Merge = Callable[[Sequence[Verdict]], Verdict]
 """Combines the verdicts on the operations with all others."""
 OnVerdict = Callable[[Verdict], object]
-"""Called with the verdict before of_other anomalies are explained."""
+"""Called with the verdict before its anomalies are explained."""
 
 
 def import_checkers() -> None:
@@ -153,7 +153,7 @@ def _explain(
     on_verdict: OnVerdict | None,
     evidence: Evidence | None = None,
 ) -> Verdict:
-    """Return the combined verdict, with of_other anomalies explained as far as possible."""
+    """Return the combined verdict, with its anomalies explained as far as possible."""
     verdict = merge_with(verdicts)
     if on_verdict is not None:
         on_verdict(verdict)
@@ -182,7 +182,7 @@ def _explain(
 
 
 def _diagnose(verdict: Verdict, history: History, evidence: Evidence | None = None) -> Verdict:
-    """Return `verdict` with of_other anomalies ordered by cause, and with of_other diagnosis."""
+    """Return `verdict` with its anomalies ordered by cause, and with its diagnosis."""
     if verdict.valid is False or verdict.anomalies:
         from capsize.diagnosis.root_cause import in_order
 

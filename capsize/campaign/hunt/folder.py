@@ -126,7 +126,7 @@ class HuntFolder:
 
 
 def claim_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
-    """Return `folder_of(…)` after naming this process as the owner in its hunt.json.
+    """Return `choose_folder(…)` after naming this process as the owner in its hunt.json.
 
     Hunts that start at the same moment claim one after the other, so that they get different folders.
     """

@@ -1,1 +1,1 @@
-"""The diagram of messages between the nodes: `page/messages.py` selects events, `assembly` makes steps of them."""
+"""The diagram of messages between the nodes: `selection` selects events, `assembly` makes steps of them."""
