@@ -20,6 +20,7 @@ from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.commands.bisect import as_data
+from capsize.errors import CapsizeError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.schedule import Schedule
 from capsize.report.junit import junit_xml
@@ -183,7 +184,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
 
     def place(made: RunPlan, label: str) -> Place:
         if made.config.seed == 6:
-            raise campaign.CapsizeError(f"no place today: {HOSTILE}")
+            raise CapsizeError(f"no place today: {HOSTILE}")
         found: Place = works(made, label)
         return found
 
