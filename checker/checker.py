@@ -8,15 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, ParamSpec, Protocol
+from typing import Any, Protocol
 
 from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words, line_of
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-
-P = ParamSpec("P")
 
 
 class Checker(Protocol):
@@ -108,14 +106,6 @@ def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool
         if refuses and isinstance(error, CapsizeError):
             raise
         return broken(checker.name, error)
-
-
-def guarded(check: Callable[P, Verdict], *args: P.args, **kwargs: P.kwargs) -> Verdict:
-    """Return the verdict of a built-in function `check_NAME`, which needs no budget; "unknown" if it raises."""
-    try:
-        return check(*args, **kwargs)
-    except Exception as error:
-        return broken(check.__name__.removeprefix("check_"), error)
 
 
 def safety_verdict(name: str, anomalies: Sequence[Anomaly], figures: Mapping[str, Any] | None = None) -> Verdict:
