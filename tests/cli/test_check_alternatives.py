@@ -261,9 +261,9 @@ LOGS: dict[str, tuple[Callable[[bool], str], list[str]]] = {
     ),
     "a row is done and has an error": (
         lambda bad: table(
-            "op,value,status,err", "put,1,done,", "put,2,done,late", "get,1,done,", emptied(bad, "done,")
+            "op,value,status,err", "put,1,done,", "put,2,done,ErrDeadline", "get,1,done,", emptied(bad, "done,")
         ),
-        ["--word late=info"],
+        ["--word ErrDeadline=info"],
     ),
     "a flag says that a cas failed": (
         lambda bad: lines(failed_cas({"conflict": True}, bad)),

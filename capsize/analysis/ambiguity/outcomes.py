@@ -19,7 +19,15 @@ from capsize.history.columns import History
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.options import READS, blank, open_part, open_word, segments
 from capsize.history.formats.mapping.records import records_of
-from capsize.history.formats.mapping.vocabulary import CONDITIONS, DENIALS, NO_ERROR, TRUTHS, UNANSWERED, plain
+from capsize.history.formats.mapping.vocabulary import (
+    CONDITIONS,
+    DENIALS,
+    NO_ERROR,
+    NO_SUCCESS,
+    TRUTHS,
+    UNANSWERED,
+    plain,
+)
 from capsize.history.interning import NONE
 from capsize.history.operation import INFO, OK
 
@@ -32,11 +40,15 @@ SHOWN = 3
 
 
 def question_on_errors(log: CheckedLog) -> str | None:
-    """Ask about the errors of `ok` operations, if the invalid log may be valid when their outcome is unknown."""
+    """Ask about errors that contradict an `ok`, if the invalid log may be valid when these outcomes are unknown.
+
+    In a table the outcome wins over every error that does not deny success: users rely on that documented rule.
+    """
     errors = {
         row: error
         for row, error in _errors(log.history, np.flatnonzero(log.history.columns.outcome == OK).tolist())
         if plain(error) not in NO_ERROR and log.chosen.error(error) is None
+        if log.format != "operations" or NO_SUCCESS.search(error)
     }
     if not errors or not log.may_be_valid(_as_unknown(log.history, list(errors))):
         return None

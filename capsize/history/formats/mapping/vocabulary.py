@@ -156,6 +156,12 @@ VERSIONS = frozenset({"version", "revision"})
 """Names of ignored fields that a write may depend on."""
 DENIALS = frozenset({"false", "no", "0"})
 """The words for `info` that programs also write for a read that found nothing, and for a write that was refused."""
+NO_SUCCESS = re.compile(
+    r"time.?d?.?out|deadline|cancel|unknown|indetermin|unavailable|pending|fail|abort|reject|refus|reset|\b50[0234]\b"
+    r"|no.?(reply|answer|response)",
+    re.IGNORECASE,
+)
+"""Parts of errors that contradict the outcome `ok`. In a table, the outcome wins over any other error."""
 CONDITIONS = re.compile("mismatch|conflict|precondition|version|compar", re.IGNORECASE)
 """Parts of errors that may be an answer: the condition of a cas or a write did not hold."""
 EXPIRY = re.compile("ttl|expir|lease")
