@@ -119,6 +119,14 @@ def shares_a_fixture(item: pytest.Item) -> bool:
     return any(definitions[-1].scope in ("class", "module", "package") for definitions in fixtures)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Escape lone surrogates in captured output: a worker of xdist that has to send one ends the whole session."""
+    report = yield
+    report.sections = [(title, text.encode(errors="backslashreplace").decode()) for title, text in report.sections]
+    return report
+
+
 took_s: Counter[str] = Counter()
 """Seconds of each test function that is not marked slow, without what was set up for it: others may use that too."""
 
