@@ -165,7 +165,7 @@ def outcome(answer: Mapping[str, Any]) -> dict[str, Any]:
         "seed": answer["seed"],
         "verdict": {0: "valid", 1: "invalid"}.get(answer["exit_code"], "unknown"),
         "found": sorted({one["name"] for one in found}),
-        "cause": next((reason for reason in reasons if reason), "") if found else "",
+        "cause": next((reason for reason in reasons if reason), "").replace(str(Path.home()), "~") if found else "",
         "seconds": _seconds(Path(answer["folder"])),
         "folder": answer["folder"],
     }
