@@ -7,9 +7,10 @@ fault is skipped.
 from __future__ import annotations
 
 import random
+import threading
 from dataclasses import dataclass, field, replace
 
-from capsize.errors import Declined
+from capsize.errors import Declined, in_words
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, probe_until
 
@@ -136,3 +137,20 @@ class TakeSnapshot(AdminRequest):
             return Probe(unknown or later, {"base_before": before, "base_after": after, "verified": later})
 
         return probe_until(observe, REPORTED_WITHIN_S)
+
+
+def request_transfer(active: ActiveFaults, leader: str, heir: str, wait_s: float) -> str:
+    """Ask for a transfer that may fail, and return the leader's answer. The request goes on after `wait_s`."""
+    answers = ["none yet"]
+
+    def ask() -> None:
+        try:
+            active.admin.transfer(leader, heir)
+            answers.append("accepted")
+        except Exception as error:  # a client call
+            answers.append(in_words(error))
+
+    asking = threading.Thread(target=ask, name="transfer", daemon=True)
+    asking.start()
+    asking.join(wait_s)
+    return answers[-1]

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import random
-import threading
 import time
 from dataclasses import dataclass
 
-from capsize.errors import in_words
+from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe
+from capsize.nemesis.faults.admin_requests import request_transfer
 from capsize.nemesis.faults.partition import Partition
 
 BEHIND_S = 0.1
@@ -50,17 +50,6 @@ class FailedTransfer(Partition):
         cut = super().probe(plan, active)
         leader, _ = active.admin.leader()
         if leader is None or leader in plan.targets:
-            return Probe(False, {**cut.seen, "leader": leader})
-        answers = ["none yet"]
-
-        def ask() -> None:
-            try:
-                active.admin.transfer(leader, plan.targets[0])
-                answers.append("accepted")
-            except Exception as error:  # a client call
-                answers.append(in_words(error))
-
-        asking = threading.Thread(target=ask, name="failing transfer", daemon=True)
-        asking.start()
-        asking.join(ANSWER_S)
-        return Probe(cut.holds, {**cut.seen, "leader": leader, "answer": answers[-1]})
+            raise Declined(f"the leader changed while {plan.targets[0]} was being cut off")
+        answer = request_transfer(active, leader, plan.targets[0], ANSWER_S)
+        return Probe(cut.holds, {**cut.seen, "leader": leader, "answer": answer})

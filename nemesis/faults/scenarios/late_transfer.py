@@ -8,11 +8,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from capsize.errors import in_words
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Fault, Plan, Wait
+from capsize.nemesis.faults.admin_requests import request_transfer
 from capsize.nemesis.faults.shaping import Shaping
 
+ANSWER_S = 1.0
 OVERLAP = 2.5
 """For how many delays the fault goes on after the request: the leader needs a round trip to start the election."""
 
@@ -47,10 +48,7 @@ class LateTransfer(Shaping):
         heirs = [name for name in active.names if name not in plan.targets and not active.excused(name)]
         if not heirs:
             return {}
-        heir, answer = heirs[number % len(heirs)], "accepted"
-        try:
-            active.admin.transfer(leader, heir)
-        except Exception as error:  # a client call: the leader may have stepped down already
-            answer = in_words(error)
+        heir = heirs[number % len(heirs)]
+        answer = request_transfer(active, leader, heir, ANSWER_S)
         time.sleep(OVERLAP * self.delay_ms / 1000)
         return {"heir": heir, "answer": answer}

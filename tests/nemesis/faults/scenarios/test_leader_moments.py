@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 from fake_cluster import World, nodes_of
 
+from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.scenarios import deposed_leader, failed_transfer, late_transfer, lost_replies
@@ -88,6 +89,7 @@ def test_a_late_transfer_asks_the_leader_while_only_the_messages_to_it_are_delay
         lambda leader, heir: delayed.append({name for name, senders in world.shapes.items() if senders})
     )
     monkeypatch.setattr(late_transfer, "OVERLAP", 0.0)
+    monkeypatch.setattr(late_transfer, "ANSWER_S", 60.0)
     fault = late_transfer.LateTransfer()
     plan = fault.plan(situation, random.Random(1), active)
     fault.inject(1, plan, active)
@@ -95,3 +97,12 @@ def test_a_late_transfer_asks_the_leader_while_only_the_messages_to_it_are_delay
     assert delayed == [{"n2"}]
     fault.heal(1, plan, active)
     assert not any(world.shapes.values())
+
+
+def test_a_failing_transfer_is_declined_if_its_target_has_become_leader() -> None:
+    _, active, situation = cluster()
+    fault = FailedTransfer(("n2",))
+    plan = fault.plan(situation, random.Random(1), active)
+    fault.inject(1, plan, active)
+    with pytest.raises(Declined):
+        fault.probe(plan, active)
