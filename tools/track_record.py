@@ -33,7 +33,7 @@ on containers. They were not independent of the development either.
 capsize mutants --runs 30           # in the simulator
 capsize mutants --backend docker    # on containers
 ```
-Of 75 mutants, 2 are harmless controls; 5 need real disks or transactions and show only on containers.
+Of {mutants} mutants, 2 are harmless controls; 5 need real disks or transactions and show only on containers.
 
 | | simulator | containers |
 |---|---|---|
@@ -74,12 +74,14 @@ def page() -> str:
             (sum(score.caught > 0 for score in there), len(there)),
             (sum(score.caught is not None for score in also), len(also)),
         )
-        if all(part == all_ for part, all_ in counts):
+        if also and all(part == all_ for part, all_ in counts):
             caught.append(f"`{family}`")
         else:
-            table.append(f"| `{family}` | " + " | ".join(f"{part} of {all_}" for part, all_ in counts) + " |")
+            cells = (f"{part} of {all_}" if all_ else "not measured" for part, all_ in counts)
+            table.append(f"| `{family}` | {' | '.join(cells)} |")
     return TEXT.format(
         found=sum(score.found for score in bugs),
+        mutants=len(catalogue()),
         bugs=len(bugs),
         random=sum(score.caught > 0 for score in bugs),
         runs=max(score.runs for score in bugs),
