@@ -22,6 +22,8 @@ is to find yours. For that, see [the bugs that it was not tuned on](results.md#b
 - **etcd: the first score was 1 of 15** by default runs. Faults and checkers were then written with the bugs at hand.
   One bug that was not found, `etcd-revision-goes-back`, was replaced by `etcd-snapshot-without-leases`, because it was
   thought unable to show in this release.
+- The campaigns, the rows of NATS, and three rows of etcd that no default run had found were measured with earlier
+  default faults. With those, default runs found 12 of etcd's 15.
 - **NATS** has no score from before the tuning. Four of the bugs that are found each got a checker or a probe of their
   own, which so far only the NATS adapter uses.
 
