@@ -107,7 +107,7 @@ def _list_untested(evidence: Evidence) -> list[Verdict]:
         evidence.run,
         {fault.name for fault in timeline.faults.values() if fault.landed},
         replaced=not reads & history.asked or was_asked(history, reads),
-        powerless=coverage_gaps.most_lost_power(timeline.landed(), len(evidence.nodes)),
+        majority_lost_power=coverage_gaps.power_loss_hit_majority(timeline.landed(), len(evidence.nodes)),
         simulated=library.was_simulated(evidence.folder),
         unverified=coverage_gaps.has_unverified_snapshots(timeline.faults.values()),
     )

@@ -83,19 +83,19 @@ def find_untested(
     landed: Iterable[str],
     *,
     replaced: bool = True,
-    powerless: bool = True,
+    majority_lost_power: bool = True,
     simulated: bool = False,
     unverified: bool = False,
 ) -> Verdict:
     """Return a verdict with figures only: the `possible` faults of run.json whose category has no `landed` fault.
 
     `replaced`: whether clients read from a leader that was cut off, after others had changed what they read.
-    `powerless`: whether a majority lost its power at once; otherwise the others still have what was not synced.
+    `majority_lost_power`: at once; otherwise the other nodes still have what was not synced.
     `simulated`: whether the system's Raft library was simulated beside the run.
     `unverified`: whether snapshots were requested, but no status showed where a log begins.
     """
     traits = frozenset[str]().union(*(traits_of(name) for name in landed))
-    if not powerless:
+    if not majority_lost_power:
         traits -= {"power"}
     if replaced or "network" not in traits:  # without any cut link, that is what to test first
         traits |= {"replaced"}
@@ -136,7 +136,7 @@ def has_unverified_snapshots(faults: Iterable[RecordedFault]) -> bool:
     return bool(probed) and all(base is None for by_node in probed for base in by_node.values())
 
 
-def most_lost_power(faults: Iterable[ActiveFault], nodes: int) -> bool:
+def power_loss_hit_majority(faults: Iterable[ActiveFault], nodes: int) -> bool:
     """Return whether one power loss hit a majority of the nodes."""
     return any("power" in traits_of(fault.name) and 2 * len(fault.targets) > nodes for fault in faults)
 

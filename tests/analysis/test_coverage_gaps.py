@@ -8,7 +8,12 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
-from capsize.analysis.coverage_gaps import find_common_gaps, find_untested, has_unverified_snapshots, most_lost_power
+from capsize.analysis.coverage_gaps import (
+    find_common_gaps,
+    find_untested,
+    has_unverified_snapshots,
+    power_loss_hit_majority,
+)
 from capsize.campaign import matrix
 from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
@@ -122,11 +127,11 @@ def test_every_leader_that_is_cut_off_stays_so_until_another_one_leads() -> None
 
 def test_a_power_loss_that_spared_a_majority_proves_nothing_about_syncing() -> None:
     losses = [ActiveFault("power-loss", nodes, 0, 1) for nodes in (("n1", "n2"), ("n1", "n2", "n3"))]
-    assert not most_lost_power(losses[:1], 5)
-    assert most_lost_power(losses, 5)
+    assert not power_loss_hit_majority(losses[:1], 5)
+    assert power_loss_hit_majority(losses, 5)
     facts = {"possible": ["power-loss"], "config": {"seed": 7}}
-    assert find_untested(facts, ["power-loss"], powerless=False).figures["faults"] == ["power-loss"]
-    assert find_untested(facts, ["power-loss"], powerless=True).figures == {}
+    assert find_untested(facts, ["power-loss"], majority_lost_power=False).figures["faults"] == ["power-loss"]
+    assert find_untested(facts, ["power-loss"], majority_lost_power=True).figures == {}
 
 
 STATES = {

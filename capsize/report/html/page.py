@@ -136,8 +136,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown_groups.append(ShownGroup("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
-    told = [*run.story.order, Anomaly(DID_NOT_RECOVER, ())]
-    first = [(told[place], anomalies[place]) for chapter in shown_groups[:1] for place in chapter.open]
+    by_cause = [*run.story.order, Anomaly(DID_NOT_RECOVER, ())]
+    first = [(by_cause[place], anomalies[place]) for chapter in shown_groups[:1] for place in chapter.open]
     lanes = partial(small_timeline, first, nodes, faults, traces, history.last_ns // 1000)
     scene, network = tried(lanes, notes, "The small timeline is not drawn") or ([], "")
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
