@@ -19,6 +19,7 @@ from capsize.cluster.protocols.json_lines import JsonLinesClient, ProgramClient
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream, wait_for_port
 from capsize.cluster.system import Library, NodeStatus, RareState, System, choice, number
+from capsize.config import FaultProfile, SchedulePattern
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
@@ -28,6 +29,7 @@ __all__ = [
     "Command",
     "Completed",
     "DefiniteError",
+    "FaultProfile",
     "HttpClient",
     "HttpStatusError",
     "Invocation",
@@ -39,6 +41,7 @@ __all__ = [
     "ProgramClient",
     "RareState",
     "Reply",
+    "SchedulePattern",
     "Stream",
     "System",
     "Value",

@@ -22,9 +22,11 @@ from capsize.cluster.loading.declarations import (
     stored_system,
 )
 from capsize.cluster.loading.find import installed_systems, load
+from capsize.cluster.loading.toml_file import TOP_KEYS
 from capsize.cluster.loading.typed_values import convert, plain
 from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.config import INFREQUENT_FAULTS, FaultProfile
 from capsize.errors import StoreError
 
 from .test_loading import Peer
@@ -65,8 +67,28 @@ def test_a_toml_file_has_a_way_to_say_each_hook() -> None:
 @pytest.mark.parametrize("word", installed_systems())
 def test_each_attribute_of_a_built_in_system_can_be_written_as_data(word: str) -> None:
     for name, kind in ATTRIBUTES.items():
-        data = json.loads(json.dumps(plain(getattr(load(word), name))))
-        assert plain(convert(data, kind, name)) == data
+        value = getattr(load(word), name)
+        data = json.loads(json.dumps(plain(value)))
+        converted = convert(data, kind, name)
+        assert plain(converted) == data
+        # A subclass of a tuple or a dict may carry more than its items.
+        assert getattr(converted, "__dict__", None) == getattr(value, "__dict__", None), name
+
+
+def test_a_class_has_nothing_that_a_toml_file_cannot_say() -> None:
+    derived = {"nodes", "capabilities", "has_own_client"}
+    only_of_fetched_programs = {"provenance"}
+    public = {name for name in (*vars(System), *System.__annotations__) if not name.startswith("_")}
+    assert public - TOP_KEYS.keys() - HOOKS.keys() == derived | only_of_fetched_programs
+    assert {name for name, kind in ATTRIBUTES.items() if TOP_KEYS[name] != kind} == {"options"}
+
+
+def test_default_faults_may_bring_their_schedule(tmp_path: Path) -> None:
+    groups = 'default_faults.groups = [["kill-leader", "kill-all"], ["partition"], ["pause-disk"]]'
+    profile = described(tmp_path, f"{groups}\ndefault_faults.pattern.fault_interval = 14").default_faults
+    assert isinstance(profile, FaultProfile)
+    assert (profile, profile.pattern) == (INFREQUENT_FAULTS, INFREQUENT_FAULTS.pattern)
+    assert described(tmp_path, groups).default_faults.pattern is None
 
 
 def test_attributes_and_constant_hooks_are_keys(tmp_path: Path) -> None:
@@ -109,6 +131,9 @@ def test_attributes_and_constant_hooks_are_keys(tmp_path: Path) -> None:
         ('moments = ["became (leader"]', "", "moments: 'became (leader' is not a regular expression"),
         ('states = {x = {faults = ["kill"]}}', "", "states.x.seen is missing"),
         ('default_faults = ["kill"]', "", "default_faults[0] is 'kill'; expected a list"),
+        ("default_faults = {pattern = {}}", "", "default_faults.groups is missing"),
+        ("default_faults = {groups = [], pattern = {interval = 3}}", "", "unknown key default_faults.pattern.interval"),
+        ('default_faults = {groups = [], pattern = {mix = "turn"}}', "", "did you mean 'turns'?"),
         ('setup = "mongosh --eval x"', "", "setup is 'mongosh --eval x'; expected a list"),
         ('setup = ["{data}"]', "", "setup: unknown placeholder {data}"),
     ],
