@@ -16,7 +16,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.probes import LinkQuality
-from capsize.config import DEFAULT_FAULTS
+from capsize.config import DEFAULT_FAULTS, FaultProfile
 from capsize.errors import UsageError
 
 if TYPE_CHECKING:
@@ -173,8 +173,11 @@ class System(ABC):
     """Additional `HostConfig` arguments (docker-py) for its containers; `prepare` may set them."""
     provenance = cast("Program | None", None)  # not annotated: those attributes are keys of a TOML file
     """The tested program and its source, for run.json; `prepare` may set it."""
-    default_faults: Sequence[tuple[str, ...]] = DEFAULT_FAULTS
-    """The faults of a run without `--faults`: from each group, the first one that is possible."""
+    default_faults: Sequence[tuple[str, ...]] | FaultProfile = DEFAULT_FAULTS
+    """The faults of a run without `--faults`: from each group, the first one that is possible.
+
+    A `FaultProfile` also says how to schedule them.
+    """
     if_ended: str = ""
     """Advice for the user if every process ends before the cluster is ready."""
     left_out: Mapping[str, str] = {}

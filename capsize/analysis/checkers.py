@@ -97,7 +97,9 @@ def _check_alarms(evidence: Evidence) -> list[Verdict]:
     alarms = evidence.system.alarms
     if not alarms:
         return []
-    return [check_alarms({node: evidence.node_log(node) for node in evidence.nodes}, alarms, evidence.history)]
+    logs = {node: evidence.node_log(node) for node in evidence.nodes}
+    syncs = "power" not in evidence.system.unfair
+    return [check_alarms(logs, alarms, evidence.history, logged_at_ns=evidence.logged_at_ns, syncs=syncs)]
 
 
 def _list_untested(evidence: Evidence) -> list[Verdict]:

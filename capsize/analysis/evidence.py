@@ -29,6 +29,7 @@ from capsize.history.store import HISTORY, RAFT_LOG, RUN
 from capsize.history.timeline import Timeline
 from capsize.trace.clock_offsets import ClockOffset, on_one_clock, one_way_delays
 from capsize.trace.events import TraceEvent, parse_trace
+from capsize.trace.log_time import logged_at_ns
 from capsize.trace.origin import one_clock, recorded_origin_ns
 from capsize.workloads import Workload
 
@@ -145,6 +146,13 @@ class Evidence:
             for node in self.nodes:
                 times = installations_ns(self.node_log(node), origin_ns + offset_ns, self.history.last_ns)
                 yield from (NodeEvent(node, INSTALLED, time_ns) for time_ns in times)
+
+    def logged_at_ns(self, line: str) -> int | None:
+        """Return when a node wrote this line of its log; None if the line does not say, or hosts have own clocks."""
+        origin_ns, offset_ns = self.origin_ns, self.wall_offset_ns()
+        if origin_ns is None or offset_ns is None or not one_clock(self.run):
+            return None
+        return logged_at_ns(line, origin_ns + offset_ns, self.history.last_ns)
 
     def _files(self, name: str) -> dict[str, Path]:
         """Return the file of this name of each node that has one."""

@@ -3,42 +3,70 @@
     reported-corruption   a node logged that its data and its log contradict each other
 
 A server that notices this usually fetches everything from its peers again, so clients seldom see it. The adapter names
-the lines (`System.alarms`). Nothing is checked if a fault damaged data, or lost what the system had not synced.
+the lines (`System.alarms`). A sound node may log one after a disk fault, for instance about the torn end of its log.
+So a line is excused if such a fault can have reached the node, unless the line's own time shows that it came first.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from capsize.checker.checker import safety_verdict
+from capsize.history.active_faults import ActiveFault
 from capsize.history.columns import History
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.joining import joined
 
 NAME = "alarms"
-LOSE_DATA = ("power-loss", "dead-disk", "full-disk", "fail-fsync")
+POWER_LOSS = "power-loss"
+FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
+CLOCK_FAULTS = ("clock", "time-rate")
+ROUNDING_NS = 1_000_000_000
+"""Some logs have only whole seconds."""
 MAX_LINE = 300
 
 
-def check_alarms(logs: Mapping[str, Iterable[str]], alarms: Mapping[str, str], history: History) -> Verdict:
+def check_alarms(
+    logs: Mapping[str, Iterable[str]],
+    alarms: Mapping[str, str],
+    history: History,
+    *,
+    logged_at_ns: Callable[[str], int | None] = lambda line: None,
+    syncs: bool = True,
+) -> Verdict:
     """Return the verdict on the nodes' logs; `alarms`: regular expression for a line -> what it says.
 
-    Cost: linear in the logs.
+    `syncs` is False for a system that may lose acknowledged entries with its power. Cost: linear in the logs.
     """
-    if any(fault.may("damages") or fault.name.startswith(LOSE_DATA) for fault in Timeline.of(history).intended()):
-        why = "a fault damaged data, or lost what was not synced"
-        return Verdict(NAME, {}, figures={"unchecked": {"the servers' own reports of corruption": why}})
+    faults = Timeline.of(history).intended()
+    has_true_times = not any(fault.name.startswith(CLOCK_FAULTS) or fault.does is None for fault in faults)
     patterns = {re.compile(pattern): says for pattern, says in alarms.items()}
     found: dict[str, dict[str, str]] = {}
+    excused: dict[str, ActiveFault] = {}
     for node, lines in logs.items():
+        cause = next((fault for fault in faults if _may_harm(fault, node, syncs=syncs)), None)
         for line in lines:
-            for pattern, says in patterns.items():
-                if pattern.search(line):
+            for says in (says for pattern, says in patterns.items() if pattern.search(line)):
+                time_ns = logged_at_ns(line) if has_true_times else None
+                if cause is None or (time_ns is not None and time_ns + ROUNDING_NS < cause.start_ns):
                     found.setdefault(says, {}).setdefault(node, line.strip()[:MAX_LINE])
-    anomalies = tuple(_anomaly(says, lines) for says, lines in found.items())
-    return safety_verdict(NAME, anomalies) if anomalies else Verdict(NAME, {})
+                else:
+                    excused[node] = cause
+    if found:
+        return safety_verdict(NAME, tuple(_anomaly(says, lines) for says, lines in found.items()))
+    if not excused:
+        return Verdict(NAME, {})
+    why = f"{joined(sorted({fault.name for fault in excused.values()}))} may explain them"
+    return Verdict(NAME, {}, figures={"unchecked": {f"the reports of corruption from {joined(list(excused))}": why}})
+
+
+def _may_harm(fault: ActiveFault, node: str, *, syncs: bool) -> bool:
+    """Return whether the fault may have left wrong data on the node, also by way of another node."""
+    if fault.may("damages") or fault.name.startswith(FAILING_DISKS):
+        return True
+    return fault.name.startswith(POWER_LOSS) and (node in fault.targets or not fault.targets or not syncs)
 
 
 def _anomaly(says: str, lines: Mapping[str, str]) -> Anomaly:

@@ -44,6 +44,15 @@ def as_note(stall: Stall, unclaimed: frozenset[str]) -> str:
     return f"{headline(stall)}; Raft promises nothing with {joined(words)}, unless the system sets {joined(claims)}"
 
 
+def as_read_note(stall: Stall) -> str:
+    """Return a stall of reads alone, with their most frequent error."""
+    error, count = next(iter(stall.errors.items()))
+    return (
+        f"No read succeeded for {stall.seconds:.1f} s from {at(stall.start_ns)}, "
+        f"although {joined(list(stall.nodes))} took writes; reads got {count:,} × {error}"
+    )
+
+
 def _promise(stall: Stall) -> str:
     parts = [f"It lasted from {at(stall.start_ns)} until at least {at(stall.end_ns)}"]
     if stall.limit_s is not None:

@@ -22,14 +22,16 @@ import numpy as np
 
 from capsize.checker.cluster.digests import STILL_S
 from capsize.checker.cluster.readmission import refusals
-from capsize.checker.explain.stalls import as_anomaly, as_note, headline
+from capsize.checker.explain.stalls import as_anomaly, as_note, as_read_note, headline
 from capsize.checker.failures import NO_ANSWER, UNREACHABLE, reason_of
 from capsize.checker.liveness.majorities import CLAIMS, Period, periods, steady_effect
+from capsize.checker.liveness.reads import read_stalls
 from capsize.checker.liveness.stall import (
     DID_NOT_RECOVER,
     LEFT_BEHIND,
     MAJORITY_STALLED,
     NODE_STALLED,
+    READS_STALLED,
     Stall,
     frequent_errors,
 )
@@ -106,7 +108,11 @@ def check_progress(history: History, nodes: Sequence[str], reads: Collection[str
     finding = Finding("unknown", tuple(doubts)) if doubts else Finding(True)
     if proven:
         finding = Finding(False, tuple(anomaly.because[0] for anomaly in anomalies))
-    notes.sort(key=lambda note: -note[0].seconds)
+    if run.election_s:
+        min_ns = int(limit_s(run.election_s) / ELECTIONS * 1e9)
+        notes += [(stall, as_read_note(stall)) for stall in read_stalls(history, reads, min_ns)]
+    # The summary shows the first note, and no fault explains a stall of reads.
+    notes.sort(key=lambda note: (note[0].name != READS_STALLED, -note[0].seconds))
     figures = {
         "limit_s": run.limit_s,
         "failover_s": run.failover_s,

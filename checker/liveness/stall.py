@@ -14,6 +14,8 @@ MAJORITY_STALLED, NODE_STALLED = "majority-stalled", "node-stalled"
 DID_NOT_RECOVER, LEFT_BEHIND = "did-not-recover", "replica-left-behind"
 STALLS = frozenset({MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND})
 """The names of their anomalies."""
+READS_STALLED = "reads-stalled"
+"""Only a note: `nodes` took writes, and `errors` are those of their reads."""
 MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
 

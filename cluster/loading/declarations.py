@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 
 ATTRIBUTES: Mapping[str, Any] = {name: kind for name, kind in get_type_hints(System).items() if name != "nodes"}
 """Attribute -> its type."""
-NOT_STORED = frozenset({"options", "drawn", "states", "left_out", "container"})
+NOT_STORED = frozenset({"options", "drawn", "states", "left_out", "container", "default_faults"})
 """Attributes that only serve to plan a run."""
 
 BUILDS_THE_CLUSTER = frozenset({"prepare", "install", "command", "client", "own_client"})

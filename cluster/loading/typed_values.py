@@ -9,6 +9,9 @@ from collections.abc import Mapping, Sequence, Set
 from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
+from capsize.config import FaultProfile, SchedulePattern
+from capsize.errors import UsageError
+
 SCALARS: Mapping[type, str] = {
     str: "text",
     bool: "true or false",
@@ -21,6 +24,14 @@ LISTS = (list, tuple, set, frozenset, Sequence, Set)
 
 class WrongValueError(ValueError):
     """Data does not fit a type. The message says where, and what was expected."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class _ProfileTable:
+    """A `FaultProfile` as data. That class is a tuple, so it has no fields to derive the keys from."""
+
+    groups: Sequence[tuple[str, ...]]
+    pattern: SchedulePattern | None = None
 
 
 def convert(value: Any, kind: Any, where: str) -> Any:
@@ -37,6 +48,9 @@ def convert(value: Any, kind: Any, where: str) -> Any:
         return value
     if origin in (Union, UnionType):
         return _first_that_fits(value, kind, where)
+    if kind is FaultProfile:
+        table = convert(value, _ProfileTable, where)
+        return FaultProfile(table.groups, table.pattern)
     if origin is Literal and value in parts:
         return value
     if kind is float and type(value) in (int, float) and math.isfinite(value):
@@ -77,6 +91,8 @@ def expected(kind: Any) -> str:
 
 def plain(value: Any) -> Any:
     """Return `value` as data for JSON; `convert` undoes it."""
+    if isinstance(value, FaultProfile):
+        return plain(_ProfileTable(tuple(value), value.pattern))
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
     if isinstance(value, Mapping):
@@ -92,7 +108,15 @@ def _has_fixed_length(kind: Any) -> bool:
     return get_origin(kind) is tuple and Ellipsis not in get_args(kind)
 
 
+def _is_list(kind: Any) -> bool:
+    return (get_origin(kind) or kind) in LISTS
+
+
 def _first_that_fits(value: Any, union: Any, where: str) -> Any:
+    is_list = isinstance(value, list | tuple)
+    same_shape = [kind for kind in get_args(union) if kind not in SCALARS and _is_list(kind) == is_list]
+    if isinstance(value, dict | list | tuple) and len(same_shape) == 1:  # its error names the wrong part
+        return convert(value, same_shape[0], where)
     for kind in get_args(union):
         try:
             return convert(value, kind, where)
@@ -113,5 +137,5 @@ def _dataclass(table: Mapping[str, Any], kind: Any, where: str) -> Any:
     values = {name: convert(value, hints[name], f"{where}.{name}") for name, value in table.items()}
     try:
         return kind(**values)
-    except ValueError as error:
+    except (ValueError, UsageError) as error:
         raise WrongValueError(f"{where}: {error}") from None

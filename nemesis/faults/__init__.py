@@ -84,7 +84,12 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
             where = flag or "fault"
             raise UsageError(f"{where}: unknown fault {name!r}; expected module:{name} for a fault of your own")
         raise unknown_name("fault", name, FAULTS, flag=flag, listing="faults")
-    fault = load_class(name, flag=flag or "fault", what="fault")
+    try:
+        fault = load_class(name, flag=flag or "fault", what="fault")
+    except UsageError:
+        if _resembles_a_known_fault(name):
+            raise no_such("fault", name, FAULTS, flag=flag, listing="faults") from None
+        raise
     if not (isinstance(fault, type) and issubclass(fault, Fault)):
         raise UsageError(
             f"{flag or 'fault'}: {name} is not a subclass of capsize.nemesis.NodeFault (docs/extending.md)"
@@ -93,6 +98,13 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
     if problems:
         raise AdapterError(f"the fault {name} cannot be used: {'; '.join(problems)} (docs/extending.md)")
     return fault
+
+
+def _resembles_a_known_fault(name: str) -> bool:
+    """Return whether a name with a colon is more likely a mistyped `fault:variant` than a `module:Class`."""
+    kind, _, variant = name.partition(":")
+    kinds = {known.partition(":")[0] for known in FAULTS}
+    return not variant[:1].isupper() and bool(get_close_matches(kind, kinds, n=1, cutoff=0.8))
 
 
 def validate(fault: type[Fault]) -> list[str]:

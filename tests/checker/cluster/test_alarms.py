@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
-from capsize.checker.cluster.alarms import check_alarms
+import pytest
+
+from capsize.checker.cluster.alarms import CLOCK_FAULTS, check_alarms
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
+from capsize.nemesis.faults import FAULTS
+from capsize.trace.log_time import logged_at_ns
 
+S = 10**9
 ALARMS = {"last sequence mismatch": "its messages do not fit its log"}
 BAD, FINE = "[ERR] Error applying entries: last sequence mismatch\n", "[INF] Server is ready\n"
 
 
-def judged(logs: dict[str, list[str]], *faults: dict[str, Any]) -> Verdict:
+def judged(logs: dict[str, list[str]], *faults: dict[str, Any], syncs: bool = True) -> Verdict:
     events = [{"time_ns": 1, "process": "nemesis", "type": "info", **fault} for fault in faults]
-    return check_alarms(logs, ALARMS, History.from_events(events))
+    time_of = partial(logged_at_ns, start_wall_ns=0, length_ns=30 * S)
+    return check_alarms(logs, ALARMS, History.from_events(events), logged_at_ns=time_of, syncs=syncs)
 
 
 def test_a_node_that_reports_wrong_data_is_an_anomaly() -> None:
@@ -31,8 +38,39 @@ def test_other_lines_say_nothing() -> None:
     assert judged({"n1": [FINE]}).axes == {}
 
 
-def test_damaged_data_or_lost_power_explains_it() -> None:
-    for name, does in (("bit-flip", ["ends", "damages"]), ("power-loss", ["restarts"])):
-        fault = {"f": name, "value": {"id": 1, "phase": "intend", "targets": ["n2"], "does": does}}
-        assert judged({"n2": [BAD]}, fault).anomalies == ()
-        assert list(judged({"n2": [BAD]}, fault).figures["unchecked"]) == ["the servers' own reports of corruption"]
+def fault(name: str, *does: str) -> dict[str, Any]:
+    value = {"id": name, "phase": "intend", "targets": ["n2"], "does": list(does)}
+    return {"time_ns": 10 * S, "f": name, "value": value}
+
+
+POWER, FLIP = fault("power-loss", "restarts"), fault("bit-flip", "ends", "damages")
+
+
+@pytest.mark.parametrize(
+    ("node", "second", "faults", "syncs", "is_excused"),
+    [
+        ("n2", 12, [POWER], True, True),
+        ("n2", None, [POWER], True, True),
+        ("n2", 9, [POWER], True, True),
+        ("n2", 5, [POWER], True, False),
+        ("n2", 5, [POWER, fault("clock-jump")], True, True),
+        ("n1", 12, [POWER], True, False),
+        ("n1", 12, [POWER], False, True),
+        ("n1", 12, [FLIP], True, True),
+        ("n2", 5, [FLIP], True, False),
+    ],
+)
+def test_a_disk_fault_excuses_only_what_it_can_explain(
+    node: str, second: int | None, faults: list[dict[str, Any]], syncs: bool, is_excused: bool
+) -> None:
+    line = BAD if second is None else f"1970/01/01 00:00:{second:02} {BAD}"
+    verdict = judged({node: [line]}, *faults, syncs=syncs)
+    assert (bool(verdict.anomalies), "unchecked" in verdict.figures) == (not is_excused, is_excused)
+
+
+def test_a_power_loss_without_an_alarm_leaves_nothing_unchecked() -> None:
+    assert judged({"n2": [FINE]}, POWER).figures == {}
+
+
+def test_the_checker_knows_every_fault_that_sets_a_clock() -> None:
+    assert all(name.startswith(CLOCK_FAULTS) for name, kind in FAULTS.items() if "clock" in kind.needs)

@@ -224,3 +224,35 @@ def test_every_member_must_reach_the_index_of_the_leader(still_s: float, cpus: f
     verdict = judged(probes(NODES, 31, 32, final=True, outcome="ok"), waited, vitals(40, cpus=cpus))
     assert verdict.valid == valid
     assert all("n3 did not reach the leader's index 6785" in why for why in verdict.axes[Axis.LIVENESS].because)
+
+
+def reads(nodes: Iterable[str], start_s: int, end_s: int, error: str = "") -> Events:
+    events = writes(nodes, start_s, end_s, "fail" if error else "ok")
+    for event in events:
+        event |= {"f": "read", "value": None, "process": event["process"] + 500}
+        event |= {"error": error} if event["type"] == "fail" else {}
+    return events
+
+
+def test_a_cluster_that_takes_writes_but_refuses_reads_gets_a_note() -> None:
+    verdict = judged(writes(NODES, 0, 30), reads(NODES, 0, 5), reads(NODES, 5, 20, "not ready"), reads(NODES, 20, 30))
+    (stall,) = verdict.figures["stalls"]
+    assert (verdict.valid, stall["name"], stall["nodes"]) == (True, "reads-stalled", list(NODES))
+    assert (stall["seconds"], stall["errors"]) == (14.0, {"not ready": 87})
+
+
+@pytest.mark.parametrize(
+    "load",
+    [
+        writes(NODES, 0, 30),
+        writes(NODES, 0, 30) + reads(NODES, 5, 7, "not ready"),
+        writes(NODES, 0, 30) + reads(["n1"], 5, 6, "not ready") + reads(["n1"], 15, 16, "not ready"),
+        writes(NODES, 0, 30) + reads(NODES, 5, 20, "not the leader"),
+        writes(NODES, 0, 30) + reads(["n1"], 5, 20, "not ready") + reads(["n2"], 5, 20),
+        writes(["n2", "n3"], 0, 30) + reads(["n1"], 5, 20, "timed out"),
+        writes(NODES, 0, 5) + reads(NODES, 5, 20, "timed out") + writes(NODES, 20, 30),
+    ],
+    ids=["no reads", "short", "few", "not the leader", "another node reads", "cut off", "no writes either"],
+)
+def test_other_failed_reads_get_no_note(load: Events) -> None:
+    assert judged(load).figures["stalls"] == []
