@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 from capsize.analysis.evidence import Evidence
@@ -9,12 +10,13 @@ from capsize.checker.cluster import dumped
 from capsize.checker.cluster.durability import check_votes
 from capsize.checker.invariants import RaftInvariants
 from capsize.errors import HistoryError, in_words
+from capsize.gc_pause import uncollected
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.trace.election_log import RULES, election_traces, read_log
 
 RAFT = "raft-invariants"
 ELECTIONS = "Raft's rules for elections"
-MAX_HELD_BYTES = 24 << 20
+MAX_HELD_BYTES = 32 << 20
 """Traces up to this size, all together, are kept in memory instead of being read twice, which is faster."""
 
 
@@ -40,7 +42,8 @@ def _check_traces(evidence: Evidence) -> list[Verdict]:
         return []
     held = sum(trace.path.stat().st_size for trace in traces) <= MAX_HELD_BYTES
     try:
-        return [RaftInvariants(map(list, traces) if held else traces).check(evidence.history, evidence.budget)]
+        with uncollected() if held else nullcontext():
+            return [RaftInvariants(map(list, traces) if held else traces).check(evidence.history, evidence.budget)]
     except HistoryError as error:
         reason = f"the nodes' traces could not be read: {error}"
         return [Verdict(RAFT, {Axis.HARNESS: Finding("unknown", (reason,))})]

@@ -150,7 +150,8 @@ def causal_order(traces: Sequence[Iterable[TraceEvent]], contents: TraceContents
 def _in_order(traces: Sequence[Iterable[TraceEvent]], node: str, contents: TraceContents) -> Iterator[TraceEvent]:
     """Yield the events of one node by boot and counter; equal ones keep the order of the traces."""
     late = contents.late.get(node, 0)
-    parts = [_sorted((event for event in traces[place] if event.node == node), late) for place in contents.traces[node]]
+    own = [(event for event in traces[place] if event.node == node) for place in contents.traces[node]]
+    parts = [_sorted(events, late) if late else events for events in own]
     return parts[0] if len(parts) == 1 else heapq.merge(*parts, key=lambda event: (event.inc, event.lc))
 
 
@@ -158,9 +159,7 @@ def _sorted(events: Iterator[TraceEvent], late: float) -> Iterator[TraceEvent]:
     """Yield the events in order, given that none is more than `late` places too late."""
     held: list[tuple[int, int, int, TraceEvent]] = []
     for place, event in enumerate(events):
-        if not late:
-            yield event
-        elif len(held) < late:
+        if len(held) < late:
             heapq.heappush(held, (event.inc, event.lc, place, event))
         else:
             yield heapq.heappushpop(held, (event.inc, event.lc, place, event))[-1]

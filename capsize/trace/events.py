@@ -8,11 +8,10 @@ Lamport, "Time, Clocks, and the Ordering of Events in a Distributed System" (197
 
 from __future__ import annotations
 
-import contextlib
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any, NamedTuple, cast
 
 from capsize.errors import HistoryError
 from capsize.history.formats.blocks import parse_json
@@ -47,6 +46,9 @@ class NodeState(NamedTuple):
     base: Position | None = None
     dur: Position | None = None
     cfg: tuple[str, ...] | None = None
+
+
+_PLACES = {name: place for place, name in enumerate(NodeState._fields)}
 
 
 class Entry(NamedTuple):
@@ -233,13 +235,20 @@ def one_by_one(event: TraceEvent) -> Sequence[TraceEvent]:
     if hashes is None:
         return (event,)
     return [
-        replace(
-            event,
-            state=event.state._replace(applied=item["i"]),
-            e=(item,),
-            h=digest,
-            x=NOTHING,
+        TraceEvent(  # several times as fast as `dataclasses.replace`
+            event.node,
+            event.inc,
+            event.lc,
+            event.ev,
+            event.state._replace(applied=item["i"]),
+            event.msg,
+            (item,),
+            digest,
+            NOTHING,
+            event.mono,
+            event.wall,
             part=(place, len(event.e)),
+            shown=event.shown,
         )
         for place, (item, digest) in enumerate(zip(event.e, hashes, strict=True), 1)
     ]
@@ -274,12 +283,11 @@ def merged(state: NodeState, changed: Mapping[str, Any]) -> NodeState:
     >>> merged(NodeState(term=3, vote="n1"), {"term": 4, "vote": None, "last": [7, 3]}).last
     (7, 3)
     """
-    known: dict[str, Any] = {
-        key: tuple(value) if isinstance(value, list) else value
-        for key, value in changed.items()
-        if key in NodeState._fields
-    }
-    return state._replace(**known)
+    values: list[Any] = list(state)
+    for key in changed.keys() & _PLACES.keys():
+        value: Any = changed[key]
+        values[_PLACES[key]] = tuple(cast("list[Any]", value)) if isinstance(value, list) else value
+    return tuple.__new__(NodeState, values)  # three times as fast as `_replace`
 
 
 def parse_trace(lines: Iterable[str | bytes | Mapping[str, Any]], *, name: str = "trace") -> Iterator[TraceEvent]:
@@ -314,6 +322,8 @@ def parse_trace(lines: Iterable[str | bytes | Mapping[str, Any]], *, name: str =
 
 def _parsed(line: str | bytes) -> Any:
     if isinstance(line, bytes):
-        with contextlib.suppress(ValueError):
+        try:
             return parse_json(line)
+        except ValueError:
+            pass
     return json.loads(line)  # slower, but accepts NaN and explains what is wrong

@@ -61,9 +61,9 @@ def read_changes(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]
     Of a line whose events are none of `words` and change no state, only the time is read. Most lines are like this,
     and parsing them would take most of the time.
     """
-    marks = [b'"st"', *(f'"{word}"'.encode() for word in words)]
+    marks = re.compile(f'"(?:{"|".join(map(re.escape, ("st", *words)))})"'.encode())
     for line in _lines(paths):
-        if any(mark in line for mark in marks) or (at := _time(line)) is None or line[-2:] != b"}\n":
+        if marks.search(line) or (at := _time(line)) is None or line[-2:] != b"}\n":
             yield from parse_events(line) or [{}] if line.strip() else ()
         else:
             yield {"mono": at}
