@@ -21,8 +21,8 @@ from capsize.run.session import ClusterSession
 POLL_S = 0.1
 FIRST_WRITE_S = 10.0
 """How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
-LAST_START_S = 1.5
-"""In the last seconds of the load, queues start no optional fault."""
+LAST_START_S = 3.0
+"""In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
 LATE_S = 15.0
 """Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
 

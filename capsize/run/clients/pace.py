@@ -2,8 +2,8 @@
 
 All clients stay in step: the n-th request of each is due at about the same time. A workload derives from the seed what
 other clients are due to have written, and this is then mostly true when it compares with it. A client that was slow
-catches up with the others, but not in a burst. If all were delayed, they do not make up for it: a slow system gets
-fewer requests.
+catches up with the others, but not in a burst. If all were delayed, they make up for half a second of it at most: a
+change of leader costs no requests, but a slow system gets fewer.
 
 The clients that get answers share the whole rate. One whose requests fail tries again now and then, and leaves out the
 requests that the others have passed meanwhile.
@@ -17,6 +17,8 @@ from capsize.seed import stream
 
 CATCH_UP = 3
 """How many times as fast as usual a client may be that is behind the others."""
+MAKE_UP_NS = 500_000_000
+"""How far all clients together may be behind the rate. What they are late beyond that is not made up for."""
 MAX_SPEED_UP = 5
 """How many times as fast as usual the clients may be that send for those without service."""
 RETRY_NS = 100_000_000
@@ -55,7 +57,8 @@ class Pace:
             due_ns = max(in_step_ns, soonest_ns)
             if count > self._max_count:
                 self._max_count = count
-                self._begin_ns += max(0.0, now_ns - due_ns)
+                make_up_ns = MAKE_UP_NS * self._mean_ns / self._usual_ns
+                self._begin_ns += max(0.0, min(now_ns - due_ns, now_ns - in_step_ns - make_up_ns))
             self._counts[thread] = count + 1
             self._due_ns[thread] = max(due_ns, now_ns)
             return int(self._due_ns[thread])

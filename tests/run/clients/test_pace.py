@@ -1,4 +1,4 @@
-"""Clients stay in step: one that was delayed catches up, but all together do not."""
+"""Clients stay in step: one that was delayed catches up, but all together only a little."""
 
 from __future__ import annotations
 
@@ -40,9 +40,10 @@ def test_a_delayed_client_catches_up_but_not_in_a_burst() -> None:
     assert max(late) - min(late) <= 2
 
 
-def test_what_all_miss_is_not_made_up_for() -> None:
+def test_only_half_a_second_of_what_all_miss_is_made_up_for() -> None:
+    assert sum(counts(until_s=20, took_s={}, stuck=(2, 2.5, set(range(10))))) >= 1990
     sent = counts(until_s=20, took_s={}, stuck=(2, 6, set(range(10))))
-    assert 1550 <= sum(sent) <= 1650
+    assert 1630 <= sum(sent) <= 1690
     slow = counts(until_s=20, took_s=dict.fromkeys(range(10), 0.5), stuck=(0, 0, set()))
     assert 350 <= sum(slow) <= 410
 
