@@ -67,6 +67,8 @@ def _generate_queue(
         for kind in sorted(order.sample(list(kinds), len(kinds)), key=lambda kind: kind.last):
             rng = streams[kind.word]
             fault, duration_s = kind.draw(rng, nth).shortened(), rng.uniform(*durations_s)
+            if kind is PauseDisk and nth == 0:  # often the only one of a run
+                fault = replace(fault, target="leader")
             if nth == 0 or at_s < end_s:
                 step = step_of(kind, rng, nth, at_s, duration_s, fault)
                 steps.append(replace(step, queue=queue, optional=nth > 0))
@@ -82,7 +84,10 @@ def paced(step: Step, system: System, timeout_s: float) -> Step:
         return replace(step, when=Serving(for_s=BESIDE_GAP_S))
     step = replace(step, when=step.when or Serving(at_most_s=stall_s))
     if not _must_serve_under(fault, system):
-        return replace(step, duration_s=round(fault.stretch * max(MIN_TIMED_S, step.duration_s), 3))
+        shortest_s = MIN_TIMED_S
+        if isinstance(fault, PauseDisk) and fault.target == "leader":  # the others get the time to replace it
+            shortest_s = max(shortest_s, system.election_s)
+        return replace(step, duration_s=round(fault.stretch * max(shortest_s, step.duration_s), 3))
     linger_s = step.duration_s
     if isinstance(fault, PauseProcess):  # its clients time out and ask again, so that new requests wait for the resume
         linger_s = max(linger_s, round(timeout_s + 0.1, 3))

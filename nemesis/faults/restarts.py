@@ -6,13 +6,17 @@ Every upgrade does a rolling restart.
 
 from __future__ import annotations
 
+import contextlib
 import random
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from concurrent import futures
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.client import in_background
 from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
@@ -84,23 +88,31 @@ class CrashLoop(Kill):
 class KillAgain(Kill):
     """Kill all nodes repeatedly, each time shortly after the cluster has a leader again.
 
-    The cluster serves for `serve_s` between two kills, so that there are new writes to lose.
+    The cluster serves for `serve_s` between two kills, so that there are new writes to lose. With `in_snapshot`, every
+    second kill comes while the nodes take a snapshot: what they have saved by then must fit together.
     """
 
     target: tuple[str, ...] | str = "all"
     serve_s: float = 0.5
+    in_snapshot: bool = False
 
     word = "kill-again"
     hits = ("all",)
     stretch = 2.0
     phase = 0.22
 
+    def shortened(self) -> Fault:
+        return replace(self, in_snapshot=True)
+
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         kills = 1
         while not wait(0.0):
             active.bounce(number, plan.targets)
-            if _wait_for_leader(active, wait) or wait(self.serve_s):
+            snapshots = self.in_snapshot and kills % 2 == 1 and active.asks and active.admin.has("snapshot")
+            if _wait_for_leader(active, wait) or wait(self.serve_s / 2 if snapshots else self.serve_s):
                 break
+            if snapshots:
+                _begin_snapshots(plan.targets, active, self.serve_s)
             active.hold("down", number, [name for name in plan.targets if active.may_die(name)])
             kills += 1
         return {"kills": kills}
@@ -224,6 +236,15 @@ def _wait_for_leader(active: ActiveFaults, wait: Wait) -> bool:
     while not over and active.admin.leader(ANSWER_S)[0] is None:
         over = wait(POLL_S)
     return over
+
+
+def _begin_snapshots(names: Sequence[str], active: ActiveFaults, within_s: float) -> None:
+    """Ask these nodes for a snapshot; return when the first one has taken it, or after `within_s`."""
+    asked = [in_background(f"snapshot-{name}", partial(active.admin.snapshot, name)) for name in names]
+    with contextlib.suppress(TimeoutError):
+        for answer in futures.as_completed(asked, within_s):
+            if answer.exception() is None:
+                return
 
 
 def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, grace_s: float) -> Errors:

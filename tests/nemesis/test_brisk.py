@@ -55,6 +55,14 @@ def test_a_pause_outlasts_the_timeout_of_the_clients():
     assert all(step.until.for_s > 1.0 for step in steps_of(FakeSystem()) if step.kind == "pause-process")
 
 
+@pytest.mark.parametrize("seed", range(6))
+def test_the_first_paused_disk_is_the_leaders_and_hangs_for_a_whole_election(seed):
+    system = FakeSystem()
+    first = next(step for step in steps_of(system, seed) if step.kind == "pause-disk")
+    assert first.fault.target == "leader"
+    assert first.duration_s >= system.election_s
+
+
 class Queued:
     """Three kills in one queue, on a cluster that serves when `serves` is set."""
 

@@ -5,20 +5,31 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from capsize.cluster.agent.agent import KILLED_WITHIN_S
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import Node
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip, Wait
 from capsize.nemesis.faults.partition import link_probe, split
 from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.trigger import ANSWER_S
 
 RENAMES, OTHERS = (1, 2, 2), (0, 1, 2, 3, 4, 6, 8, 12, 16)
 """After how many renamed files a node dies, and then how many further changes."""
 THAWED_WITHIN_S = 4.0
 """How long to wait for the end of another fault that pauses a disk: until then SIGKILL has no effect."""
+APPLIED_WITHIN_S = 0.7
+POLL_S = 0.01
+
+
+@dataclass
+class RenameNotes:
+    """The faults whose first kill waited in vain for a renamed file."""
+
+    in_vain: set[int] = field(default_factory=set[int])
 
 
 @dataclass(frozen=True)
@@ -27,10 +38,14 @@ class KillCatchingUp(Kill):
 
     A node that missed much installs a snapshot, which takes several steps on its disk. capsize's own disk kills it
     exactly between two of them; on other disks, the moment is random.
+
+    A node that renames no file catches up from the log. With `when_applied`, it is then killed as soon as it has
+    applied what it missed: most of that has not reached its disk yet.
     """
 
     target: tuple[str, ...] | str = "minority"
     behind_s: float = 1.5
+    when_applied: bool = False
 
     word = "kill-catching-up"
     needs = frozenset({"processes", "network"})
@@ -44,7 +59,7 @@ class KillCatchingUp(Kill):
         return 3
 
     def shortened(self) -> Fault:
-        return replace(self, behind_s=self.behind_s / 2)
+        return replace(self, behind_s=self.behind_s / 2, when_applied=True)
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         plan = super().plan(situation, rng, active)
@@ -61,18 +76,30 @@ class KillCatchingUp(Kill):
         time.sleep(max(0.0, until - time.monotonic()))
         errors |= active.links.heal(number)
         wait_until(lambda: all(map(active.may_die, plan.targets)), THAWED_WITHIN_S)
-        return errors | self._kill(number, plan.targets, active, 0)
+        began = time.monotonic()
+        errors |= self._kill(number, plan.targets, active, 0)
+        if time.monotonic() - began >= KILLED_WITHIN_S:
+            active.notes(RenameNotes).in_vain.add(number)
+        return errors
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         kills = 1
+        from_log = self.when_applied and number in active.notes(RenameNotes).in_vain
         while not wait(0.1):
+            goal = _highest_applied(active) if from_log else 0
             started = active.bounce(number, plan.targets)
-            self._kill(number, [name for name in plan.targets if name not in started], active, kills)
+            self._kill(number, [name for name in plan.targets if name not in started], active, kills, goal)
             kills += 1
         return {"kills": kills}
 
-    def _kill(self, number: int, names: Any, active: ActiveFaults, nth: int) -> Errors:
+    def _kill(self, number: int, names: Any, active: ActiveFaults, nth: int, goal: int = 0) -> Errors:
+        """Kill each node when it has applied the index `goal`; without one, between two changes of its disk."""
+
         def kill(node: Node) -> None:
+            if goal:
+                wait_until(lambda: _applied(node, active) >= goal, APPLIED_WITHIN_S, every_s=POLL_S)
+                node.kill(wait_s=2.0)
+                return
             rng = random.Random(f"{number} {nth} {node.name}")
             node.kill(wait_s=2.0, between=(rng.choice(RENAMES), rng.choice(OTHERS)))
 
@@ -80,3 +107,16 @@ class KillCatchingUp(Kill):
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return active.links.heal(number) | super().heal(number, plan, active)
+
+
+def _highest_applied(active: ActiveFaults) -> int:
+    """Return the highest applied index of any node; 0 if the system reports none."""
+    if not (active.asks and active.admin.has("status")):
+        return 0
+    return max((status.applied_index or 0 for status in active.admin.statuses(ANSWER_S).values()), default=0)
+
+
+def _applied(node: Node, active: ActiveFaults) -> int:
+    """Return the applied index of a node; 0 while it does not answer."""
+    status = active.admin.statuses(ANSWER_S).get(node.name)
+    return 0 if status is None else status.applied_index or 0
