@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from capsize.errors import HistoryError
 from capsize.history.formats.blocks import parse_json
@@ -286,7 +286,7 @@ def merged(state: NodeState, changed: Mapping[str, Any]) -> NodeState:
     values: list[Any] = list(state)
     for key in changed.keys() & _PLACES.keys():
         value: Any = changed[key]
-        values[_PLACES[key]] = tuple(cast("list[Any]", value)) if isinstance(value, list) else value
+        values[_PLACES[key]] = tuple(value) if isinstance(value, list) else value
     return tuple.__new__(NodeState, values)  # three times as fast as `_replace`
 
 
