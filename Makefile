@@ -10,6 +10,7 @@ JOBS   ?= auto
 CORES   := $(shell getconf _NPROCESSORS_ONLN)
 PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 25
 PYRIGHT := PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
+COMPILE := $(BIN)/python -m compileall -q -x /templates/ capsize checker cluster nemesis raft workloads
 REAL    := realtime or docker
 # The slowest first.
 LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-imports lint-ruff
@@ -41,6 +42,8 @@ test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known
 	$(PYTEST) -m long $(ARGS)
 
 compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
+	@# The kits start capsize hundreds of times, and let it store no bytecode.
+	@$(COMPILE)
 	.ci/compat $(BIN)/capsize $(BIN)/python
 
 lint: $(VENV)/.dev           ## ruff and its format, import contracts, strict mypy and pyright for Linux and macOS
@@ -104,8 +107,8 @@ $(VENV)/.runtime: $(VENV)/.made pyproject.toml
 $(VENV)/.dev: $(VENV)/.made pyproject.toml
 	@echo "installing capsize and its tests' tools into $(VENV); once, about a minute"
 	@$(PIP) install --no-compile --editable '.[dev]'
-	@# Compile the tests once, and not in each of pytest's workers.
-	@$(BIN)/python -m pytest --collect-only -q -p no:cacheprovider >/dev/null || true
+	@# Compile once, and not in each of pytest's workers. pytest keeps bytecode of its own, which the command cannot use.
+	@$(BIN)/python -m pytest --collect-only -q -p no:cacheprovider >/dev/null & $(COMPILE); wait
 	@touch $@ $(VENV)/.runtime
 
 $(VENV)/.docs: $(VENV)/.made pyproject.toml

@@ -6,6 +6,7 @@ What a test needs is asked for by a marker; it is skipped with its reason, or fa
 from __future__ import annotations
 
 import functools
+import gc
 import os
 import shutil
 import subprocess
@@ -16,6 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import hypothesis
 import pytest
 
 from capsize.cluster.backends.local import why_no_fuse
@@ -26,6 +28,15 @@ HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE / "fakes"), str(HERE / "selftest" / "scenarios")]  # modules that tests of several folders use
 
 os.environ["CAPSIZE_MIRROR"] = "off"  # no test contacts the makers' hosts or an image registry, nor does its subprocess
+
+# A worker holds all modules and all tests. With Python's default it searches them for garbage again and again.
+gc.set_threshold(50_000, 20, 20)
+
+# By default Hypothesis fails an example that takes 0.2 s, as any may on a busy machine.
+hypothesis.settings.register_profile(
+    "untimed", hypothesis.settings.default, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("untimed")
 
 collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
 
@@ -96,9 +107,13 @@ def shelf(own_cache: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_auto_num_workers() -> int:
-    """Return a worker for each core, and one more because tests of real nodes wait. More would starve these nodes."""
-    return (os.cpu_count() or 1) + 1
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
+    """Return a worker for each core, and spare ones that compute while other tests wait.
+
+    Slow tests get only one spare worker: more would starve their real nodes.
+    """
+    only_fast = "not slow" in config.getoption("markexpr")
+    return (os.cpu_count() or 1) + (2 if only_fast else 1)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -106,8 +121,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Group tests for `--dist loadgroup`. A slow test may go to any worker; the others of a file stay together.
 
     So do slow tests that share a fixture of their module, which each further worker would have to set up again.
+    A test in a browser is slow: Chromium takes seconds to start and to draw, on several cores.
     """
     for item in items:
+        if item.get_closest_marker("browser"):
+            item.add_marker(pytest.mark.slow)
         if item.get_closest_marker("xdist_group"):
             continue
         if not item.get_closest_marker("slow") or shares_a_fixture(item):

@@ -93,7 +93,7 @@ class Kept(BaseHTTPRequestHandler):
 def server() -> Iterator[ThreadingHTTPServer]:
     Kept.values, Kept.asked = {}, []
     server = ThreadingHTTPServer(("127.0.0.1", 0), Kept)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     yield server
     server.shutdown()
     server.server_close()

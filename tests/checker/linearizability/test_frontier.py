@@ -100,6 +100,7 @@ def test_an_illegal_key_names_the_return_and_what_the_last_configurations_were(t
 
 
 @pytest.mark.slow
+@pytest.mark.xdist_group("compiles the search")
 def test_out_of_steps_is_unknown_with_the_place() -> None:
     lines = [f"        w:{n % 3}     |----------|" for n in range(9)]
     lines += [f"        r->{n % 3}     |----------|" for n in range(9)]
@@ -142,6 +143,7 @@ def test_every_search_agrees_with_the_oracle(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.slow
+@pytest.mark.xdist_group("compiles the search")
 def test_the_compiled_form_agrees_with_the_oracle() -> None:
     assert disagreements(200, compiled=True) == 0
 

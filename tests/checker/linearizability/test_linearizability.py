@@ -89,6 +89,7 @@ def test_equal_times_are_concurrent() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xdist_group("compiles the search")
 def test_the_budget_running_out_is_unknown_and_says_where() -> None:
     lines = [f"w:{n % 3}     |----------|" for n in range(9)] + [f"r->{n % 3}     |----------|" for n in range(9)]
     verdict = check_linearizable(history("\n".join(lines)), Register(), budget=Budget(steps=3))

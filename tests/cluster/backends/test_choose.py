@@ -58,7 +58,7 @@ def engine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Engine]:
     with Engine(("127.0.0.1", 0), Questions) as server:
         server.answers = {"_ping": "OK", "version": VERSION}
         monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{server.server_port}")
-        thread = threading.Thread(target=server.serve_forever)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         yield server
         server.shutdown()

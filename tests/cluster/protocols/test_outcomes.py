@@ -94,7 +94,7 @@ def http_server(status: int, body: object, **headers: str) -> Iterator[tuple[str
             return
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Answer)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     try:
         yield "127.0.0.1", server.server_port
     finally:

@@ -42,7 +42,7 @@ class Place:
 
 def test_the_other_members_start_when_the_one_that_they_ask_first_serves_its_peers() -> None:
     with HTTPServer(("127.0.0.1", 0), FirstMember) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         etcd = Etcd()
         nodes: Any = (Place("n1", server.server_port + 1), Place("n2", server.server_port))
         etcd.nodes = nodes

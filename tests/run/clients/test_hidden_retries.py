@@ -51,7 +51,7 @@ class Refused(Once):
 def address() -> Iterator[tuple[str, int]]:
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Acknowledges) as server:
         server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield cast("tuple[str, int]", server.server_address)
         server.shutdown()
 
