@@ -33,6 +33,8 @@ def simulated(folder: Path, monkeypatch: pytest.MonkeyPatch, **options: str) -> 
     monkeypatch.syspath_prepend(FAKES)
     config = RunConfig(system=SYSTEM, seed=5, options=options).to_json()
     (folder / store.RUN).write_text(json.dumps({"config": config}))
+    # A process cannot raise its priority again, so all later tests of this worker would starve.
+    monkeypatch.setattr(library_runs, "_lower_priority", lambda testbed: None)
     library_runs.simulate(folder)
     return library.check_library(folder)
 
