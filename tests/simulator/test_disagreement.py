@@ -46,6 +46,7 @@ REASONS = [
 
 
 @pytest.mark.parametrize(("mistake", "seed", "reason"), REASONS, ids=[mistake for mistake, *_ in REASONS])
+@pytest.mark.slow
 def test_the_verdict_says_how_a_mistake_let_nodes_apply_different_entries(mistake: str, seed: int, reason: str) -> None:
     for run in runs(mistake, range(seed, seed + 20)):
         verdict = judge(run)

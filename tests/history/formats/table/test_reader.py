@@ -93,6 +93,7 @@ SHAPES: dict[str, Callable[[list[Row]], str]] = {
 
 
 @pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.slow
 def test_a_history_gets_the_verdict_that_it_has_as_events(shape: str, tmp_path: Path) -> None:
     path, seen = tmp_path / "history", set[object]()
     for seed in range(40):
