@@ -15,13 +15,13 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from capsize.cluster import transfer
+from capsize.cluster import file_transfer
 from capsize.cluster.agent.protocol import begin
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.former_methods import former_method
-from capsize.cluster.probes import Arrivals, LinkQuality
+from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
 if TYPE_CHECKING:
@@ -158,7 +158,9 @@ class Node:
         """Copy a file or folder of the controller, or these bytes, to `target` on this node."""
         if not isinstance(source, bytes) and not source.is_dir() and not source.is_file():
             raise BackendError(f"{self.name}: cannot upload {source}: there is no such file or folder here")
-        transfer.upload(self.agent, source, target, mode=mode, work_dir=f"{self.root}/run", write_file=self._write_file)
+        file_transfer.upload(
+            self.agent, source, target, mode=mode, work_dir=f"{self.root}/run", write_file=self._write_file
+        )
 
     def _write_file(self, path: str, data: bytes) -> bool:
         """Write a new file in the node's work folder, if that is faster than through the agent; else return False."""
@@ -166,11 +168,11 @@ class Node:
 
     def download(self, source: str, target: Path) -> None:
         """Copy a file or folder of this node to `target` on the controller."""
-        transfer.download(self.agent, source, target)
+        file_transfer.download(self.agent, source, target)
 
     def read_tail(self, source: str, offset: int) -> tuple[bytes, int]:
         """Return what was appended to the file `source` since byte `offset`, and the new offset."""
-        return transfer.read_tail(self.agent, source, offset)
+        return file_transfer.read_tail(self.agent, source, offset)
 
     # -- the system's process --------------------------------------------------------------------------------
     def start(self, command: Command) -> int:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 from capsize.cluster.client import Client
 from capsize.cluster.known_bugs import KnownBug
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
-from capsize.cluster.probes import LinkQuality
 from capsize.config import DEFAULT_FAULTS, FaultProfile
 from capsize.errors import UsageError
 

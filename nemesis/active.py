@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from capsize.cluster.node import Node
 from capsize.errors import in_words
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.state.holds import Holds, StateRules
 from capsize.nemesis.state.links import Errors as Errors
 from capsize.nemesis.state.links import Links

@@ -80,7 +80,7 @@ def test_a_program_that_uses_no_old_name_imports_nothing_for_them() -> None:
 
 def test_partial_linearizations_are_still_orders_of_operations() -> None:
     with pytest.warns(DeprecationWarning, match="superseded by"):
-        old = fresh("capsize.checker.linearizations")
+        old = fresh("capsize.checker.deprecated_linearizations")
     write = Operation(0, "write", None, 1, 0, 1, "ok", None)
     read = Operation(1, "read", None, None, 2, 3, "ok", 2)
     model = MODELS["register"]()

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.analysis.consistency_model import ConsistencyModel, also_possible, undecided
 from capsize.checker.budget import Budget
 from capsize.checker.checker import checked
-from capsize.checker.evidence import lack_of_evidence
+from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.models import Model
 from capsize.errors import UsageError
 from capsize.history.columns import History

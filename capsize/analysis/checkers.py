@@ -8,18 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from capsize.analysis import coverage_gaps, library, raft_checks
+from capsize.analysis import coverage_gaps, library_verdict, raft_checks
 from capsize.analysis.evidence import Evidence
 from capsize.checker.checker import broken, checked
 from capsize.checker.cluster.alarms import check_alarms
 from capsize.checker.cluster.crashed import check_crashes
-from capsize.checker.cluster.digests import ReplicaDigests
 from capsize.checker.cluster.durability import check_durability
 from capsize.checker.cluster.health import Health
 from capsize.checker.cluster.observations import check_observations
-from capsize.checker.cluster.polled import PolledState
+from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.replaced_leaders import was_asked
+from capsize.checker.cluster.replica_digests import ReplicaDigests
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.liveness.progress import check_progress
 from capsize.checker.workloads.revisions import check_revisions
@@ -110,7 +110,7 @@ def _list_untested(evidence: Evidence) -> list[Verdict]:
         {fault.name for fault in timeline.faults.values() if fault.landed},
         replaced=not reads & history.asked or was_asked(history, reads),
         majority_lost_power=coverage_gaps.power_loss_hit_majority(timeline.landed(), len(evidence.nodes)),
-        simulated=library.was_simulated(evidence.folder),
+        simulated=library_verdict.was_simulated(evidence.folder),
         unverified=coverage_gaps.has_unverified_snapshots(timeline.faults.values()),
     )
     return [verdict]
@@ -133,7 +133,7 @@ CHECKERS: Mapping[str, RunChecker] = {
     "synced-files": _check_synced_files,
     "revisions": _check_revisions,
     "alarms": _check_alarms,
-    "library": lambda evidence: [library.check_library(evidence.folder)],
+    "library": lambda evidence: [library_verdict.check_library(evidence.folder)],
     "untested": _list_untested,
 }
 """No checker depends on another. Their order is that of the reasons in a verdict."""

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 from dataclasses import replace
 
 from capsize.analysis.evidence import Evidence
-from capsize.checker.cluster import dumped
+from capsize.checker.cluster import dumped_logs
 from capsize.checker.cluster.durability import check_votes
 from capsize.checker.invariants import RaftInvariants
 from capsize.errors import HistoryError, in_words
@@ -30,10 +30,10 @@ def check_dumped_logs(evidence: Evidence) -> list[Verdict]:
     """Compare the Raft logs that were dumped after the nodes had stopped, if there are any."""
     try:
         logs = evidence.dumped_logs()
-        return [dumped.check_dumped_logs(logs)] if logs else []
+        return [dumped_logs.check_dumped_logs(logs)] if logs else []
     except (ValueError, LookupError, TypeError, OSError) as error:
         reason = f"the nodes' dumped logs could not be read: {in_words(error)}"
-        return [Verdict(dumped.NAME, {Axis.HARNESS: Finding("unknown", (reason,))})]
+        return [Verdict(dumped_logs.NAME, {Axis.HARNESS: Finding("unknown", (reason,))})]
 
 
 def _check_traces(evidence: Evidence) -> list[Verdict]:

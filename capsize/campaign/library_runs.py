@@ -1,8 +1,8 @@
 """Simulates the Raft library of a run's system while the run goes on: `python -m capsize.campaign.library_runs FOLDER`.
 
-`capsize.run.library` starts this program for each run whose faults the user did not choose. It writes the sums to
-`library.json` in the run's folder after each batch of runs, in the form of `capsize simulate --json`. The first invalid
-run ends it, and is kept in the folder `library`, with a report of its own.
+`capsize.run.library_process` starts this program for each run whose faults the user did not choose. It writes the sums
+to `library.json` in the run's folder after each batch of runs, in the form of `capsize simulate --json`. The first
+invalid run ends it, and is kept in the folder `library`, with a report of its own.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, in_words
 from capsize.history import store
-from capsize.run.library import DONE, FOLDER, RUNS, SUMS
+from capsize.run.library_process import DONE, FOLDER, RUNS, SUMS
 from capsize.seed import stream
 
 IDLE_NICENESS = 19

@@ -21,7 +21,7 @@ from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.plan.planner import OpenPlace, check_backend, open_real, plan_run, supports_workload
-from capsize.run.progress import ProgressListener
+from capsize.run.progress_listener import ProgressListener
 from capsize.run.runner import Finished, run
 
 log = logging.getLogger(__name__)

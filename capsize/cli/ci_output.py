@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from capsize.config import RunConfig
-    from capsize.report.result import Result
+    from capsize.report.ci_result import Result
     from capsize.run.runner import Finished
 
 STEP_SUMMARY = "GITHUB_STEP_SUMMARY"
@@ -41,7 +41,7 @@ def deliver(
 
         _write(junit, junit_xml(results, name=title), "--junit")
     if summary is not None or step:
-        from capsize.report.summary import markdown
+        from capsize.report.github_summary import markdown
 
         text = markdown(results, title=title, repeat=repeat, note=note)
         if summary is not None:
@@ -55,7 +55,7 @@ def of_run(
 ) -> Result:
     """Return the result of a run; without `finished`, the `error` that kept it from running."""
     from capsize.analysis.ignoring import Ignored
-    from capsize.report.result import Result
+    from capsize.report.ci_result import Result
     from capsize.report.text import landed_counts, operations_of
 
     faults = finished.faults if finished is not None and finished.faults else config.faults

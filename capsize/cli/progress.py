@@ -20,7 +20,7 @@ from capsize.text.formatting import terminal_line
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from capsize.run.progress import RunProgress
+    from capsize.run.progress_listener import RunProgress
 
 PLAIN_EVERY_S = 5.0
 RATE_OVER_S = 2.0

@@ -10,7 +10,7 @@ from capsize.campaign.hunt.never_succeeded import NeverSucceeded
 from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
-from capsize.report.result import Result
+from capsize.report.ci_result import Result
 from capsize.report.text import diagnosis_lines
 from capsize.text.formatting import count
 

@@ -17,7 +17,7 @@ from capsize.diagnosis.kinds import line
 from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
 from capsize.diagnosis.root_cause import Story, opening_with, tell
 from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
-from capsize.diagnosis.traces.crash_context import circumstances
+from capsize.diagnosis.traces.circumstances import circumstances
 from capsize.diagnosis.traces.stuck import what_is_stuck
 from capsize.diagnosis.traces.write_outcomes import contradicted_response
 from capsize.diagnosis.unavailability import describe_unavailability
@@ -26,7 +26,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Diagnosis, Verdict
 from capsize.text.formatting import visible
 from capsize.trace.node_timeline import NodeTimeline, node_timelines
-from capsize.trace.recording import Traces, open_traces
+from capsize.trace.seeking_reader import Traces, open_traces
 
 log = logging.getLogger(__name__)
 MAX_TEXT = 600

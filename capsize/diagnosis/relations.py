@@ -9,7 +9,7 @@ from capsize.diagnosis.root_cause import Chapter, Story, first_sentence
 from capsize.diagnosis.root_cause.consequences import can_cause
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
-from capsize.trace.recording import Traces
+from capsize.trace.seeking_reader import Traces
 
 UNAVAILABLE = frozenset({"unavailable", "did-not-recover"})
 NO_IMPACT = "No wrong answer was found in this run; only the nodes' own events show the bug."

@@ -11,7 +11,7 @@ from pathlib import Path
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.system import OPTIONAL, System
-from capsize.doctor import leadership, lifecycle, operating, outcomes
+from capsize.doctor import leadership, lifecycle, optional_hooks, outcomes
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
@@ -35,12 +35,12 @@ CHECKS: Mapping[str, Check] = {
     "cache": outcomes.cache,
     "kill": lifecycle.kill,
     "restart": lifecycle.restart,
-    "transfer": operating.transfer,
-    "snapshot": operating.snapshot,
-    "failpoints": operating.failpoints,
-    "replica": operating.replica,
-    "dump-log": operating.dump_log,
-    "members": operating.members,
+    "transfer": optional_hooks.transfer,
+    "snapshot": optional_hooks.snapshot,
+    "failpoints": optional_hooks.failpoints,
+    "replica": optional_hooks.replica,
+    "dump-log": optional_hooks.dump_log,
+    "members": optional_hooks.members,
     "wipe": lifecycle.wipe,
     "logs": lifecycle.logs,
 }

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from capsize.history.active_faults import OLD_RECORDINGS, ActiveFault
-from capsize.history.status import Status, integer
+from capsize.history.node_status import Status, integer
 
 if TYPE_CHECKING:
     from capsize.history.columns import History

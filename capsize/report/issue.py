@@ -15,7 +15,7 @@ from capsize.diagnosis.root_cause import Chapter, Story
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
-from capsize.report.stored import Files, StoredRun, files_in
+from capsize.report.stored_run import Files, StoredRun, files_in
 from capsize.report.text import counted_names
 from capsize.text.formatting import command_line, several_lines, visible
 from capsize.version import __version__

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
-from capsize.report.result import Result
+from capsize.report.ci_result import Result
 from capsize.text.formatting import visible
 
 

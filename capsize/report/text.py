@@ -293,7 +293,7 @@ def low_rate(verdict: Verdict) -> str:
     wanted, asked = rate.get("wanted"), rate.get("asked")
     if wanted is None or asked is None:
         return ""
-    from capsize.checker.failures import NO_ANSWER
+    from capsize.checker.failure_reasons import NO_ANSWER
     from capsize.config import USUAL_RATE
 
     if asked >= (HARDLY_ANY if wanted in (USUAL_RATE, FORMER_RATE) else LOW_RATE) * wanted:
@@ -312,7 +312,7 @@ def few_succeeded(verdict: Verdict) -> str:
     ok, asked = (sum(by.get("ok", 0) for by in outcomes.values()), sum(sum(by.values()) for by in outcomes.values()))
     if verdict.valid is not True or asked - ok <= MANY_FAILED * asked:
         return ""
-    from capsize.checker.failures import NOT_LEADER
+    from capsize.checker.failure_reasons import NOT_LEADER
 
     if failures.get(NOT_LEADER, 0) > USUAL_REFUSALS * (asked - ok) and ok >= ENOUGH:
         return f"{failures[NOT_LEADER]:,} of {asked:,} operations asked other nodes than the leader, which refused them"

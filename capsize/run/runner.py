@@ -13,7 +13,7 @@ from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.run.plan.planner import OpenPlace, open_real, plan_run
-from capsize.run.progress import ProgressListener
+from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, write_reports
 from capsize.run.session import ClusterSession

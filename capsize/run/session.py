@@ -21,18 +21,18 @@ from capsize.history import store
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.clients.pool import ClientPool
 from capsize.run.interrupts import Interruption
-from capsize.run.library import LibrarySimulation
-from capsize.run.observe import StatusPoller
+from capsize.run.library_process import LibrarySimulation
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import OpenPlace, RunPlan, open_real, plan_for_backend, plan_for_ready_cluster
-from capsize.run.progress import ProgressListener, RunProgress
+from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.record import RunRecord
 from capsize.run.results import preload
+from capsize.run.status_poller import StatusPoller
 from capsize.run.teardown import (
     collect_logs_for_error,
     compare_replicas,

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.cluster.digests import STILL_S
+from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
@@ -21,7 +21,7 @@ from capsize.history.recorder import Recorder
 from capsize.history.store import RAFT_LOG
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
-from capsize.run.observe import StatusPoller
+from capsize.run.status_poller import StatusPoller
 
 log = logging.getLogger(__name__)
 
@@ -118,8 +118,8 @@ def compare_replicas(
     """Wait until all replicas have the same index and digest, at most `within_s`, and record them as `replicas`.
 
     Replicas catch up and compact at different times, so only a difference that lasts counts. A replica that is behind
-    and stands still has `recovery_s` to catch up, if that is longer. `checker/cluster/digests.py` checks the line.
-    Does nothing if the system has no replica().
+    and stands still has `recovery_s` to catch up, if that is longer. `checker/cluster/replica_digests.py` checks the
+    line. Does nothing if the system has no replica().
     """
     if "replica" not in cluster.system.capabilities():
         return
@@ -209,7 +209,7 @@ def collect_logs_for_error(cluster: Cluster, folder: Path) -> str:
 def dump_logs(cluster: Cluster, folder: Path) -> list[str]:
     """Write `folder`/<node>/raft-log.jsonl for every stopped node; return a sentence for each log that failed.
 
-    Evidence level L2: `checker/cluster/dumped.py` checks it.
+    Evidence level L2: `checker/cluster/dumped_logs.py` checks it.
     """
     if "dump_log" not in cluster.system.capabilities():
         return []

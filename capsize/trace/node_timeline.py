@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.status import Status
+from capsize.history.node_status import Status
 from capsize.history.timeline import Timeline
 from capsize.text.formatting import count, visible
 from capsize.trace.events import ROLES
 from capsize.trace.outages import ended_process
 from capsize.trace.reader import read_changes
-from capsize.trace.recording import Traces
+from capsize.trace.seeking_reader import Traces
 
 MAX_EVENTS = 3_000_000
 MAX_POINTS = 4_000

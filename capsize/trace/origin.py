@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
+from capsize.history.node_status import integer
 from capsize.history.operation import Operation
-from capsize.history.status import integer
 
 MAX_PLACED = 2_000
 """Operations that connect the two clocks."""

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from capsize.trace.events import STARTS, Entry, NodeState, TraceEvent
 from capsize.trace.reader import read_changes
 from capsize.trace.replica import Log, Replica
-from capsize.trace.tolerant import read_event, read_state
+from capsize.trace.single_event import read_event, read_state
 
 Moment = tuple[int, int, int]
 """The time of an event, its incarnation and its number: the order of one node's events."""

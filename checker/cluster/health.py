@@ -18,10 +18,10 @@ import numpy as np
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import crashed_nodes
-from capsize.checker.cluster.probed import fact, in_a_sentence
+from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.readmission import refusals
-from capsize.checker.evidence import lack_of_evidence
-from capsize.checker.failures import why_failed
+from capsize.checker.failure_reasons import why_failed
+from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.models.model import Model, typed
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject

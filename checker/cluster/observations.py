@@ -20,7 +20,7 @@ from capsize.checker.checker import safety_verdict
 from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.status import Status
+from capsize.history.node_status import Status
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Facts, Verdict
 

@@ -66,7 +66,7 @@ def _applied(events: Iterable[TraceEvent]) -> Iterator[tuple[tuple[int, int], in
 def _outvoted(timeline: Timeline) -> frozenset[str]:
     if not timeline.lines("replicas"):
         return frozenset()
-    from capsize.checker.cluster.digests import outvoted  # imports numpy, which small files do without
+    from capsize.checker.cluster.replica_digests import outvoted  # imports numpy, which small files do without
 
     return outvoted(timeline)
 

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.checker.explain.forwarding import Messages, rivals_of
 from capsize.history.active_faults import at
+from capsize.history.node_status import LETTERS, Role, Status, proven_roles
 from capsize.history.operation import Operation
-from capsize.history.status import LETTERS, Role, Status, proven_roles
 from capsize.history.timeline import Timeline
 
 if TYPE_CHECKING:

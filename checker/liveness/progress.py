@@ -20,10 +20,10 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.cluster.digests import STILL_S
 from capsize.checker.cluster.readmission import refusals
+from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.checker.explain.stalls import as_anomaly, as_note, as_read_note, headline
-from capsize.checker.failures import NO_ANSWER, UNREACHABLE, reason_of
+from capsize.checker.failure_reasons import NO_ANSWER, UNREACHABLE, reason_of
 from capsize.checker.liveness.majorities import CLAIMS, Period, periods, steady_effect
 from capsize.checker.liveness.reads import read_stalls
 from capsize.checker.liveness.stall import (

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 import numpy as np
 
-from capsize.checker.failures import NOT_LEADER, reason_of
+from capsize.checker.failure_reasons import NOT_LEADER, reason_of
 from capsize.checker.liveness.stall import READS_STALLED, Stall, frequent_errors
 from capsize.history.columns import OK, History
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from functools import lru_cache
 
-from capsize.checker.failures import NO_ANSWER, NOT_LEADER, UNREACHABLE, reason_of
+from capsize.checker.failure_reasons import NO_ANSWER, NOT_LEADER, UNREACHABLE, reason_of
 from capsize.history.operation import Outcome
 
 FORWARD, REFUSE = "forward", "refuse"

@@ -19,8 +19,8 @@ from capsize.checker.models.model import plain
 from capsize.checker.transactions.anomalies import NO_ORDER, Explainer
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.edges import KNOWN, WR, WW, Edges
-from capsize.checker.transactions.ignored import ignored_cycle
 from capsize.checker.transactions.levels import BY_KNOWLEDGE, LEVELS, REFUTED_BY, STRICT, Level, implied_by, parse_level
+from capsize.checker.transactions.stale_read_cycle import ignored_cycle
 from capsize.checker.transactions.table import UNKNOWN, Transactions, transactions_of
 from capsize.checker.transactions.versions import LOST_UPDATE
 from capsize.gc_pause import uncollected

@@ -11,7 +11,7 @@ from capsize.checker.explain.anomalies.phrases import where_it_differs
 from capsize.checker.models.model import kind_of, plain, typed
 from capsize.checker.transactions import versions as v
 from capsize.checker.transactions.edges import KNOWN, RW, SESSION, TIME, WR, WW
-from capsize.checker.transactions.forbidden import Step
+from capsize.checker.transactions.forbidden_cycles import Step
 from capsize.checker.transactions.levels import BY_KNOWLEDGE, Level
 from capsize.checker.transactions.table import READS, Transactions
 from capsize.history.columns import History

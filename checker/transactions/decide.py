@@ -17,6 +17,8 @@ from functools import cached_property
 
 import numpy as np
 
+from capsize.checker.transactions.causal_levels import Commits, accesses_of
+from capsize.checker.transactions.causal_past import Accesses
 from capsize.checker.transactions.edges import (
     KINDS,
     KNOWN,
@@ -33,12 +35,10 @@ from capsize.checker.transactions.edges import (
     session_edges,
     successors_of,
 )
-from capsize.checker.transactions.forbidden import Forbidden, OneReplacement
+from capsize.checker.transactions.forbidden_cycles import Forbidden, OneReplacement
 from capsize.checker.transactions.graph import Graph
-from capsize.checker.transactions.knowledge import Commits, accesses_of
 from capsize.checker.transactions.levels import BY_KNOWLEDGE, LEVELS, REFUTED_BY, STRICT, Level, Order, implied_by
 from capsize.checker.transactions.orders import IN_TWO, Inference, in_two
-from capsize.checker.transactions.past import Accesses
 from capsize.checker.transactions.table import NEVER, Flags, Ints, Transactions
 from capsize.checker.transactions.versions import LOST_UPDATE, LOST_WRITE, versions_of
 from capsize.checker.transactions.weak_edges import acknowledged_edges, unforced, weak_edges

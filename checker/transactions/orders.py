@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from capsize.checker.transactions.edges import KINDS, KNOWN, RW, WW, Edges
-from capsize.checker.transactions.forbidden import Step
+from capsize.checker.transactions.forbidden_cycles import Step
 from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.levels import Level
 from capsize.checker.transactions.table import Ints

@@ -34,9 +34,9 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.fuse import open_kernel, unmount
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
-from capsize.cluster.probes import LinkQuality
 from capsize.errors import BackendError, Refused
 
 if TYPE_CHECKING:  # it imports asyncio, which takes long

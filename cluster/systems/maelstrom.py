@@ -17,11 +17,11 @@ from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.loading import declarations
 from capsize.cluster.loading.requested_hooks import HookRequests, requested
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command, Node
-from capsize.cluster.probes import LinkQuality
 from capsize.cluster.system import OPTIONAL, NodeStatus, System
 from capsize.cluster.systems.maelstrom_client import REQUESTS, LogClient, MaelstromClient
 from capsize.errors import UsageError, no_such

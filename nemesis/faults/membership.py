@@ -20,7 +20,7 @@ from typing import Any
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
-from capsize.nemesis.admin import MemberRefused
+from capsize.nemesis.cluster_admin import MemberRefused
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_until
 from capsize.nemesis.faults.process import probe_gone, probe_processes
 

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from capsize.cluster.probes import Arrivals, LinkQuality
+from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.errors import Declined, UsageError, no_such
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, preset, probe_each

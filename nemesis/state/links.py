@@ -10,8 +10,8 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from typing import TypeVar
 
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Node
-from capsize.cluster.probes import LinkQuality
 from capsize.nemesis.state.connectivity import Cuts
 
 Errors = dict[str, str]

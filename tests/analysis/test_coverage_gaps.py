@@ -23,8 +23,8 @@ from capsize.history.active_faults import ActiveFault
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.nemesis.trigger import BecomesLeader
+from capsize.report.github_summary import markdown
 from capsize.report.html.page import render
-from capsize.report.summary import markdown
 from capsize.report.text import not_tested
 from capsize.run.plan.planner import Place, RunPlan, check_backend, plan_for_backend, plan_for_ready_cluster, plan_run
 from capsize.run.plan.rare_states import find_unreached

@@ -18,9 +18,9 @@ from typing import Any
 from capsize.analysis.analyze import judge
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
-from capsize.checker.cluster.digests import ReplicaDigests
-from capsize.checker.cluster.dumped import check_dumped_logs
-from capsize.checker.cluster.polled import PolledState
+from capsize.checker.cluster.dumped_logs import check_dumped_logs
+from capsize.checker.cluster.polled_status import PolledState
+from capsize.checker.cluster.replica_digests import ReplicaDigests
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Legal

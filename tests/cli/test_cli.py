@@ -23,7 +23,7 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.store import write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe_code
-from capsize.run.progress import RunProgress
+from capsize.run.progress_listener import RunProgress
 from capsize.run.runner import Finished, OnFinished
 
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from capsize.checker.cluster.polled import PolledState
+from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.invariants import INVARIANTS
 from capsize.checker.liveness import stall
 from capsize.checker.transactions.anomalies import HEADLINES

@@ -10,7 +10,7 @@ from capsize.diagnosis.traces.stuck import what_is_stuck
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.trace.node_timeline import NodeTimeline, Span
-from capsize.trace.recording import Traces
+from capsize.trace.seeking_reader import Traces
 
 END_NS = 10**10
 STATE = {"term": 2, "commit": 5, "applied": 5, "last": [9, 2], "dur": [9, 2], "cfg": ["n1", "n2", "n3"]}

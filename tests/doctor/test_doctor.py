@@ -17,7 +17,7 @@ from capsize.cluster.loading.guard import guard
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.systems.raft import ReferenceRaft
-from capsize.doctor import CHECKS, Examination, examine, leadership, operating
+from capsize.doctor import CHECKS, Examination, examine, leadership, optional_hooks
 from capsize.doctor.coverage import coverage
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
@@ -161,7 +161,7 @@ def test_the_doctor_names_what_is_wrong(adapter: type[ReferenceRaft], check: str
 @pytest.mark.realtime
 @pytest.mark.long
 def test_the_doctor_names_every_hook_of_an_operator_that_does_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(operating, "DONE_S", 2.0)
+    monkeypatch.setattr(optional_hooks, "DONE_S", 2.0)
     checks = {
         "transfer": "was asked to hand over to",
         "failpoints": "accepted a failpoint that does not exist",

@@ -17,8 +17,8 @@ from typing import Any
 from capsize.cluster.agent.results import ClockReading, Damage, DiskProbe, Limits, PowerCut, ProcessState
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.cluster.node import Command, Completed
-from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.cluster.system import Library, NodeStatus, System
 from capsize.errors import AdapterError, BackendError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from capsize.history.status import proven_roles
+from capsize.history.node_status import proven_roles
 from capsize.history.timeline import Timeline
 
 

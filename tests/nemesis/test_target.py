@@ -12,7 +12,7 @@ from fake_cluster import FakeSystem, World, nodes_of
 
 from capsize.cluster.system import NodeStatus
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.state.connectivity import connectivity

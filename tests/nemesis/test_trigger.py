@@ -16,7 +16,7 @@ from capsize.config import RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
 from capsize.nemesis.trigger import Trigger, trigger_from_json

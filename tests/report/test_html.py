@@ -19,7 +19,7 @@ from capsize.report.html.timeline.faults import fault_rows
 from capsize.report.html.timeline.lanes import lay_out
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import origin_ns
-from capsize.trace.recording import open_traces
+from capsize.trace.seeking_reader import open_traces
 
 HOSTILE = '</script><script>alert(1)</script><img src=x onerror="alert(2)">\u202e\u2028\x00\x1b[31m../../etc/passwd'
 

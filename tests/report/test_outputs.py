@@ -23,9 +23,9 @@ from capsize.cli.commands.bisect import as_data
 from capsize.errors import CapsizeError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.schedule import Schedule
+from capsize.report.ci_result import Result
+from capsize.report.github_summary import markdown
 from capsize.report.junit import junit_xml
-from capsize.report.result import Result
-from capsize.report.summary import markdown
 from capsize.run import runner
 from capsize.run.plan.planner import Place, RunPlan, plan_for_backend
 from capsize.run.plan.requirements import OWN_CLIENTS_ONLY

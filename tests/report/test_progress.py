@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from capsize.cli.progress import Progress
-from capsize.run.progress import RunProgress
+from capsize.run.progress_listener import RunProgress
 
 PROGRAM = """
 from capsize.cli.progress import Progress
-from capsize.run.progress import RunProgress
+from capsize.run.progress_listener import RunProgress
 with Progress() as progress:
     progress.say("backend   [bold]here[/bold]")
     for second in range(13):

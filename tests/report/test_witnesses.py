@@ -30,8 +30,8 @@ from capsize.report.html.sequence.selection import Traces, around_operations
 from capsize.trace.events import TraceEvent
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import read_events
-from capsize.trace.recording import open_traces
 from capsize.trace.requests import Request
+from capsize.trace.seeking_reader import open_traces
 
 PLAYED = {
     "read.leader_local": "two_halves_and_a_bridge",

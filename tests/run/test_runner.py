@@ -24,7 +24,7 @@ from capsize.history.verdict import Axis, Verdict
 from capsize.run.clients import load
 from capsize.run.plan import planner
 from capsize.run.plan.planner import Place, RunPlan, check_backend, plan_for_backend, plan_for_ready_cluster, plan_run
-from capsize.run.progress import ProgressListener, RunProgress
+from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, OnFinished, run
 
 pytestmark = pytest.mark.realtime

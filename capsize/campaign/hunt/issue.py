@@ -17,7 +17,7 @@ from capsize.history import store
 from capsize.history.formats import read_history
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.report.issue import diagnosis_paragraphs, known_bugs, proof, to_repeat, where, write_issue
-from capsize.report.stored import FINDING, StoredRun
+from capsize.report.stored_run import FINDING, StoredRun
 from capsize.text.formatting import count, visible
 
 

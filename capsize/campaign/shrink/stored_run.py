@@ -14,7 +14,7 @@ from capsize.history import store
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule
 from capsize.run.interrupts import EndedEarly
-from capsize.run.progress import ProgressListener
+from capsize.run.progress_listener import ProgressListener
 from capsize.run.provenance import commit
 from capsize.run.runner import run
 from capsize.text.formatting import count

@@ -23,7 +23,7 @@ from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import Schedule
-from capsize.report.stored import FINDING
+from capsize.report.stored_run import FINDING
 from capsize.run.provenance import origin
 from capsize.trace.events import TraceEvent
 

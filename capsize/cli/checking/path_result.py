@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from capsize.cli.checking.reading import Kind
     from capsize.cli.checking.refusal import Refusal
     from capsize.history.formats.mapping.options import Chosen
-    from capsize.report.result import Result
+    from capsize.report.ci_result import Result
 
 Progress = Callable[[int, int], None]
 
@@ -112,7 +112,7 @@ class PathResult:
 
     def to_test_case(self) -> Result:
         """Return the result for JUnit XML and the summary of a CI job."""
-        from capsize.report.result import Result
+        from capsize.report.ci_result import Result
 
         known = (("model", self.model), ("operations", f"{self.operations:,}"))
         return Result(

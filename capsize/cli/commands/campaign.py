@@ -28,7 +28,7 @@ from capsize.run.runner import Finished
 from capsize.text.formatting import count
 
 if TYPE_CHECKING:
-    from capsize.report.result import Result
+    from capsize.report.ci_result import Result
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""

@@ -172,7 +172,7 @@ def _mutants() -> list[dict[str, Any]]:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from capsize.report.stored import StoredRun
+    from capsize.report.stored_run import StoredRun
 
     rows: list[dict[str, Any]] = []
     for folder in runs(store):

@@ -97,7 +97,7 @@ def run_and_print(
 
 def as_text(finished: Finished, ignore: Sequence[str] = ()) -> str:
     """Return the text for stdout."""
-    from capsize.report.stored import StoredRun
+    from capsize.report.stored_run import StoredRun
 
     config, run = finished.config, StoredRun.read(finished.folder)
     note, commands = _note_on_repeating(finished)
@@ -123,7 +123,7 @@ def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
 
     Both are empty unless this run, or an earlier one of this seed, is invalid.
     """
-    from capsize.report.stored import StoredRun
+    from capsize.report.stored_run import StoredRun
 
     folder, config = finished.folder, finished.config
     if finished.verdict.valid is False:

@@ -9,15 +9,15 @@ from itertools import islice
 
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.root_cause import Chapter
-from capsize.diagnosis.traces.crash_context import command_of
+from capsize.diagnosis.traces.circumstances import command_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import count, name_text, visible
 from capsize.text.joining import joined
 from capsize.trace.events import ROLES, STARTS, Entry, TraceEvent
-from capsize.trace.recording import Traces
 from capsize.trace.requests import session_of
-from capsize.trace.tolerant import read_event
+from capsize.trace.seeking_reader import Traces
+from capsize.trace.single_event import read_event
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")

@@ -10,8 +10,8 @@ from typing import NamedTuple
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
 from capsize.trace.events import TraceEvent
-from capsize.trace.recording import Traces
 from capsize.trace.replica import Replica
+from capsize.trace.seeking_reader import Traces
 
 MIN_PATTERN = 5
 """The fewest commits that make a pattern."""

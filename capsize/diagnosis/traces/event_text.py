@@ -41,7 +41,7 @@ FIELD_TEXTS = {
 def event_text(event: TraceEvent) -> str:
     """Return what happened.
 
-    >>> from capsize.trace.tolerant import read_event
+    >>> from capsize.trace.single_event import read_event
     >>> event_text(read_event({"ev": "persist", "x": {"what": "meta", "term": 3, "vote": None}}))
     'syncs term 3 and no vote to its disk'
     """
@@ -108,7 +108,7 @@ def _lacks_term(message: JsonObject) -> bool:
 def went_back(earlier: TraceEvent, later: TraceEvent) -> str:
     """Return what went back between two events of a node; "" if nothing did.
 
-    >>> from capsize.trace.tolerant import read_event
+    >>> from capsize.trace.single_event import read_event
     >>> went_back(*(read_event({"st": {"term": 1, "commit": commit}}) for commit in (55, 52)))
     'its commit index falls from 55 to 52'
     """

@@ -7,17 +7,17 @@ from dataclasses import replace
 
 from capsize.diagnosis.legacy import facts_of
 from capsize.diagnosis.legacy_times import truncations_at_s
-from capsize.diagnosis.traces.crash_context import ROUNDED_NS, at_its_start
+from capsize.diagnosis.traces.circumstances import ROUNDED_NS, at_its_start
 from capsize.diagnosis.traces.event_text import state_text
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import visible
 from capsize.trace.events import TraceEvent
+from capsize.trace.nearby_events import SAME_INSTANT, SECOND_NS, Trail
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import outage_at
 from capsize.trace.replay import LATEST
-from capsize.trace.trail import SAME_INSTANT, SECOND_NS, Trail
 
 
 def crash_steps(anomaly: Anomaly, trail: Trail) -> Iterator[Step]:

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from capsize.trace.events import TraceEvent
-from capsize.trace.recording import Traces
 from capsize.trace.replica import majority_value
+from capsize.trace.seeking_reader import Traces
 
 MS = 1_000_000
 

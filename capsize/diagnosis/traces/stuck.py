@@ -16,8 +16,8 @@ from capsize.trace.events import Position, TraceEvent
 from capsize.trace.marks import sent_entries
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.reader import MAX_LINES
-from capsize.trace.recording import Traces
 from capsize.trace.replica import Replica, majority_value
+from capsize.trace.seeking_reader import Traces
 
 PERIODS_NS = (5_000_000_000, 200_000_000)
 """The end of the run that is looked at; the shorter one if the longer one has too many events."""

@@ -7,14 +7,14 @@ from dataclasses import replace
 
 from capsize.diagnosis.root_cause.parts import hash_names
 from capsize.diagnosis.traces.apply import OF_DATA
-from capsize.diagnosis.traces.crash_context import command_of, is_replayed
+from capsize.diagnosis.traces.circumstances import command_of, is_replayed
 from capsize.diagnosis.traces.event_text import entries_text, reaction, state_text, went_back
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import duration, visible
 from capsize.trace.events import ROLES, STARTS, Position, TraceEvent
-from capsize.trace.trail import NEAR_NS, SAME_INSTANT, SECOND_NS, Trail
+from capsize.trace.nearby_events import NEAR_NS, SAME_INSTANT, SECOND_NS, Trail
 
 MAX_VOTES = 4
 LATE_NS = 20_000_000

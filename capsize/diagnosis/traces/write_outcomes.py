@@ -7,15 +7,15 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from capsize.diagnosis.recorded import row_of
-from capsize.diagnosis.traces.crash_context import REACH_NS
+from capsize.diagnosis.traces.circumstances import REACH_NS
 from capsize.diagnosis.traces.event_text import entry_text
 from capsize.history.columns import FAIL, History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import duration, seconds, visible
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, request_ids, session_of
+from capsize.trace.seeking_reader import Traces
 
 MAX_OPERATIONS = 40
 MAX_FAILED = 12

@@ -14,7 +14,7 @@ from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS, model_named
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
-from capsize.report.stored import StoredRun
+from capsize.report.stored_run import StoredRun
 
 MAX_OF_A_KEY = 1_000
 MAX_STEPS_OF_A_KEY = 5_000

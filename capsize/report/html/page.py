@@ -46,12 +46,12 @@ from capsize.report.html.summary.groups import ShownGroup, chapters, counted
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page
-from capsize.report.stored import Files, StoredRun, files_in, read_stored
+from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.node_timeline import node_timelines
-from capsize.trace.recording import open_traces
+from capsize.trace.seeking_reader import open_traces
 
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `shown_unavailability` explains."""

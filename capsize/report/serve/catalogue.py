@@ -16,7 +16,7 @@ from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT
 from capsize.report.serve.confined import Confined
-from capsize.report.stored import StoredRun
+from capsize.report.stored_run import StoredRun
 from capsize.report.text import faults_landed, health_of
 from capsize.text.formatting import command_line, name_text, visible
 

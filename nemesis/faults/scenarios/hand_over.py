@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from capsize.cluster.probes import LinkQuality
+from capsize.cluster.link_quality import LinkQuality
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip, Wait

@@ -14,8 +14,8 @@ import pytest
 from appender import ask, ask_through
 
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.cluster.node import Command, Node
-from capsize.cluster.probes import Arrivals, LinkQuality
 from capsize.errors import BackendError, Refused
 
 pytestmark = pytest.mark.realtime

@@ -12,6 +12,7 @@ import pytest
 
 from capsize.adapter import AdapterError, DefiniteError, Library, NodeStatus, RareState, System, from_toml
 from capsize.analysis.evidence import Evidence
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.loading.check import HOOKS, validate
 from capsize.cluster.loading.declarations import (
     ATTRIBUTES,
@@ -24,7 +25,6 @@ from capsize.cluster.loading.declarations import (
 from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.loading.toml_file import TOP_KEYS
 from capsize.cluster.loading.typed_values import convert, plain
-from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.config import INFREQUENT_FAULTS, FaultProfile
 from capsize.errors import StoreError

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.checker.cluster.dumped import check_dumped_logs
+from capsize.checker.cluster.dumped_logs import check_dumped_logs
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.systems.etcd import Etcd, wal

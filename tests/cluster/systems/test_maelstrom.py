@@ -23,16 +23,16 @@ from capsize.cli.options import run_config
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import READY_KEY, Cluster
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.network import router
 from capsize.cluster.node import Node
-from capsize.cluster.probes import LinkQuality
 from capsize.cluster.system import NodeStatus
 from capsize.cluster.systems.maelstrom import Maelstrom
 from capsize.cluster.systems.maelstrom_client import Indefinite
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, DefiniteError, Refused, UsageError
 from capsize.history.operation import Invocation
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan.planner import RunPlan, plan_for_ready_cluster, plan_run
 

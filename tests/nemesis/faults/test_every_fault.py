@@ -23,7 +23,7 @@ from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, draw

@@ -16,7 +16,7 @@ from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import DefiniteError
 from capsize.history.recorder import Recorder
-from capsize.nemesis import admin
+from capsize.nemesis import cluster_admin
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults.membership import MembershipNotes, WipeAndRejoin
@@ -61,7 +61,7 @@ class OneLearner(System):
         nodes = cast(list[Node], list(self.processes.values()))
         self.cluster = Cluster(self, cast(Backend, None), nodes)
         self.cluster.statuses = self._statuses  # type: ignore[method-assign]
-        self.active = ActiveFaults(nodes, self.cluster.restart, admin.ClusterAdmin(self.cluster, timeout_s=1.0))
+        self.active = ActiveFaults(nodes, self.cluster.restart, cluster_admin.ClusterAdmin(self.cluster, timeout_s=1.0))
 
     def install(self, node: Node) -> None: ...
 
@@ -119,7 +119,7 @@ def system(monkeypatch: pytest.MonkeyPatch) -> OneLearner:
     def sleep(seconds: float) -> None:
         system.now_s += 5 * seconds
 
-    monkeypatch.setattr(admin, "time", SimpleNamespace(monotonic=lambda: system.now_s, sleep=sleep))
+    monkeypatch.setattr(cluster_admin, "time", SimpleNamespace(monotonic=lambda: system.now_s, sleep=sleep))
     return system
 
 

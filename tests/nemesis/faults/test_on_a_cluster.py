@@ -22,10 +22,10 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
-from capsize.run.observe import StatusPoller
+from capsize.run.status_poller import StatusPoller
 from capsize.trace.events import events_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]

@@ -19,8 +19,8 @@ from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import answer_text, middle_out, name_text, seconds, several_lines, value_text, visible
 from capsize.trace.events import ROLES
-from capsize.trace.recording import Traces
-from capsize.trace.tolerant import read_event
+from capsize.trace.seeking_reader import Traces
+from capsize.trace.single_event import read_event
 
 MAX_DRAWN = 40
 WRITES = frozenset({"write", "put", "append", "enqueue"})

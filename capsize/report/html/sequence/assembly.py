@@ -10,8 +10,8 @@ from math import ceil
 from capsize.report.html.sequence.steps import ARRIVAL, LATE_NS, OUTAGE, Diagram, Step, connect, in_order, steps_of
 from capsize.trace.marks import Mark
 from capsize.trace.outages import Outage, cut_text, listed, outage_at
-from capsize.trace.recording import Traces
 from capsize.trace.replay import LATEST, Known
+from capsize.trace.seeking_reader import Traces
 
 CAUSE, WAY, SCENE, FILLER = 1, 2, 3, 4
 """Ranks: what led to the anomaly; how its entries travelled; what else changed; other traffic."""

@@ -16,8 +16,8 @@ from capsize.report.html.sequence.steps import Diagram
 from capsize.trace.events import STARTS, TraceEvent
 from capsize.trace.marks import ELECTIONS, TURNS, Mark, mark_of, sent_entries
 from capsize.trace.outages import listed
-from capsize.trace.recording import Traces
 from capsize.trace.requests import Request, appended, client_marks, named, open_requests, request_ids, sessions_of
+from capsize.trace.seeking_reader import Traces
 
 __all__ = ["Traces", "around_operations", "before_a_violation"]
 

@@ -19,12 +19,12 @@ from capsize.report.html.summary.mini_timeline import Lane, scene
 from capsize.report.html.summary.mini_timeline_steps import steps_of
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
-from capsize.report.stored import StoredRun
+from capsize.report.stored_run import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 from capsize.text.formatting import visible
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import unprobed_cuts
-from capsize.trace.recording import Traces
+from capsize.trace.seeking_reader import Traces
 
 DID_NOT_ANSWER = "The system did not answer again."
 

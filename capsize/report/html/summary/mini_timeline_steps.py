@@ -13,9 +13,9 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
 from capsize.text.formatting import visible
+from capsize.trace.nearby_events import Trail
 from capsize.trace.node_timeline import NodeTimeline
-from capsize.trace.recording import Traces
-from capsize.trace.trail import Trail
+from capsize.trace.seeking_reader import Traces
 
 MAX_OPERATIONS, MAX_EVENTS, MAX_POLLED = 6, 4, 7
 LOST = frozenset({"lost-write", "lost-element"})

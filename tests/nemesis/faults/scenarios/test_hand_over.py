@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from fake_cluster import World, nodes_of
 
-from capsize.cluster.probes import LinkQuality
+from capsize.cluster.link_quality import LinkQuality
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.scenarios import hand_over

@@ -1,4 +1,4 @@
-"""The verdict on the Raft library of a system, from the simulation that ran beside a run (`run/library.py`)."""
+"""The verdict on the Raft library of a system, from the simulation that ran beside a run (`run/library_process.py`)."""
 
 from __future__ import annotations
 

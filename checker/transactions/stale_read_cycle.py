@@ -7,10 +7,10 @@ from collections.abc import Callable
 
 import numpy as np
 
+from capsize.checker.transactions.causal_levels import Commits
 from capsize.checker.transactions.edges import RW, SESSION, TIME, WR
-from capsize.checker.transactions.forbidden import Step
+from capsize.checker.transactions.forbidden_cycles import Step
 from capsize.checker.transactions.graph import Graph
-from capsize.checker.transactions.knowledge import Commits
 from capsize.checker.transactions.versions import Versions
 
 MAX_READS = 50

@@ -13,7 +13,7 @@ from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import why_missing
 from capsize.doctor.examined_cluster import ExaminedCluster
-from capsize.nemesis.admin import ClusterAdmin
+from capsize.nemesis.cluster_admin import ClusterAdmin
 
 DONE_S = 20.0
 MOVED_S = 3.0

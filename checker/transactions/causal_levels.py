@@ -14,10 +14,10 @@ from functools import cached_property
 
 import numpy as np
 
+from capsize.checker.transactions.causal_past import Accesses, Past, TooManyVisitsError
 from capsize.checker.transactions.edges import KNOWN, SESSION, WR, Edges
 from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.levels import BY_KNOWLEDGE, Order
-from capsize.checker.transactions.past import Accesses, Past, TooManyVisitsError
 from capsize.checker.transactions.table import NEVER, Ints, Transactions
 from capsize.checker.transactions.versions import Versions
 

@@ -13,8 +13,8 @@ from typing import TypeVar
 
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Node
-from capsize.cluster.probes import LinkQuality
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError, CapsizeError, DefiniteError

@@ -14,7 +14,7 @@ from typing import Any
 import psutil
 import pytest
 
-from capsize.analysis import library
+from capsize.analysis import library_verdict
 from capsize.campaign import library_runs
 from capsize.cli import invoke
 from capsize.config import RunConfig
@@ -36,7 +36,7 @@ def simulated(folder: Path, monkeypatch: pytest.MonkeyPatch, **options: str) -> 
     # A process cannot raise its priority again, so all later tests of this worker would starve.
     monkeypatch.setattr(library_runs, "_lower_priority", lambda testbed: None)
     library_runs.simulate(folder)
-    return library.check_library(folder)
+    return library_verdict.check_library(folder)
 
 
 @pytest.mark.slow
@@ -47,8 +47,8 @@ def test_a_mistake_of_the_library_is_a_finding_with_the_command_that_repeats_it(
     assert verdict.valid is False
     (found,) = verdict.anomalies
     assert found.name.startswith("library-")
-    assert (tmp_path / library.FOLDER / store.REPORT).is_file()
-    sums = json.loads((tmp_path / library.SUMS).read_text())
+    assert (tmp_path / library_verdict.FOLDER / store.REPORT).is_file()
+    sums = json.loads((tmp_path / library_verdict.SUMS).read_text())
     assert sums["repeat"] in found.because[-1]
     assert found.because[0] in render(verdict, workload="register", seed=5, report=None, repeat="")
     assert invoke([*sums["repeat"].split()[1:], "--json"]) == 1
@@ -79,7 +79,7 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
             begun.append(folder)
 
         def finish(self) -> None:
-            (begun[0] / library.SUMS).write_text(sums(runs=64))
+            (begun[0] / library_verdict.SUMS).write_text(sums(runs=64))
 
         def end(self) -> None:
             pass
@@ -98,7 +98,7 @@ def test_the_simulation_ends_with_a_run_that_is_killed(tmp_path: Path) -> None:
     config = RunConfig(system=SYSTEM, seed=5).to_json()
     (tmp_path / store.RUN).write_text(json.dumps({"config": config}))
     script = (
-        "import sys, time; from pathlib import Path; from capsize.run.library import LibrarySimulation;"
+        "import sys, time; from pathlib import Path; from capsize.run.library_process import LibrarySimulation;"
         f"simulation = LibrarySimulation({library_runs.__name__!r}, Path({str(tmp_path)!r}));"
         "print(simulation._process.pid, flush=True); time.sleep(60)"
     )
@@ -117,13 +117,13 @@ def sums(*found: dict[str, Any], runs: int) -> str:
 
 
 def test_runs_that_prove_too_little_are_no_finding(tmp_path: Path) -> None:
-    assert library.check_library(tmp_path).figures == {}
+    assert library_verdict.check_library(tmp_path).figures == {}
     weak = {"seed": 4, "valid": "unknown", "alarms": [], "because": ["no write succeeded"]}
-    (tmp_path / library.SUMS).write_text(sums(weak, runs=64))
-    judged = library.check_library(tmp_path)
-    assert (judged.axes, library.was_simulated(tmp_path)) == ({}, True)
+    (tmp_path / library_verdict.SUMS).write_text(sums(weak, runs=64))
+    judged = library_verdict.check_library(tmp_path)
+    assert (judged.axes, library_verdict.was_simulated(tmp_path)) == ({}, True)
     wrong = {"seed": 5, "valid": False, "alarms": ["I1"], "because": ["n1 led twice."]}
-    (tmp_path / library.SUMS).write_text(sums(weak, wrong, runs=16))
-    (anomaly,) = library.check_library(tmp_path).anomalies
+    (tmp_path / library_verdict.SUMS).write_text(sums(weak, wrong, runs=16))
+    (anomaly,) = library_verdict.check_library(tmp_path).anomalies
     assert anomaly.name == "library-two-leaders-in-a-term"
     assert anomaly.because[0].endswith("without the servers: n1 led twice.")

@@ -7,7 +7,7 @@ import sys
 import tarfile
 from pathlib import Path
 
-from capsize.cluster.transfer import packed
+from capsize.cluster.file_transfer import packed
 
 
 def packed_files(folder: Path) -> dict[str, bytes]:

@@ -14,9 +14,9 @@ from typing import NamedTuple
 import numpy as np
 
 from capsize.checker.linearizability.key_columns import distinct
+from capsize.checker.transactions.causal_past import Accesses, Past
 from capsize.checker.transactions.edges import RW, TIME, Edges
 from capsize.checker.transactions.graph import Graph
-from capsize.checker.transactions.past import Accesses, Past
 from capsize.checker.transactions.table import NEVER, Ints
 
 MAX_STARTS = 2_000

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from html import escape
 
-from capsize.report.result import Result
+from capsize.report.ci_result import Result
 from capsize.text.formatting import visible
 
 SIGNS = {"invalid": "❌", "error": "🛑", "unknown": "⚠️", "ignored": "☑️", "valid": "✅"}

@@ -9,12 +9,12 @@ from typing import Any, cast
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-import capsize.run.observe as module
+import capsize.run.status_poller as module
 from capsize.cluster.cluster import Cluster, Poll
 from capsize.cluster.system import NodeStatus
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.run.observe import StatusPoller
+from capsize.run.status_poller import StatusPoller
 from capsize.run.teardown import look_for_starvation
 
 

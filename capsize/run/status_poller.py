@@ -2,8 +2,8 @@
 
 A `leader` line names the current leader. A `status` line has the answer of one node. The first two equal answers are
 recorded: a node may read its role and its term at two different moments, but two equal answers prove that both were
-true together. `checker/cluster/polled.py` checks them. A status with new `observations` is always recorded, with only
-those. A `crash` line reports a process that ended without a fault.
+true together. `checker/cluster/polled_status.py` checks them. A status with new `observations` is always recorded, with
+only those. A `crash` line reports a process that ended without a fault.
 """
 
 from __future__ import annotations

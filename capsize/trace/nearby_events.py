@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 from capsize.trace.events import TraceEvent
 from capsize.trace.reader import MAX_LINES, events_between, message_event
-from capsize.trace.recording import Traces
 from capsize.trace.replay import LATEST
-from capsize.trace.tolerant import read_event
+from capsize.trace.seeking_reader import Traces
+from capsize.trace.single_event import read_event
 
 SAME_INSTANT, NEAR_NS, SECOND_NS, FAR_NS = 0, 100_000_000, 1_000_000_000, 8_000_000_000
 """How far from an event its neighbours are searched. Most are near, so the search widens step by step."""

@@ -11,7 +11,7 @@ from typing import Any, cast
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.cluster.digests import ReplicaDigests
+from capsize.checker.cluster.replica_digests import ReplicaDigests
 from capsize.cluster.cluster import Cluster
 from capsize.history.columns import History
 from capsize.history.recorder import Recorder

@@ -1,7 +1,7 @@
 """The Raft library of the tested system, simulated beside a run with the processor time that the cluster leaves free.
 
 Bugs in votes and log conflicts need rare moments on real nodes, and show within seconds in virtual time. A separate
-process simulates the library and writes `library.json`, which `analysis/library.py` reads.
+process simulates the library and writes `library.json`, which `analysis/library_verdict.py` reads.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from capsize.analysis.library import FOLDER, MIN_RUNS, SUMS, find_invalid_run, read_results
+from capsize.analysis.library_verdict import FOLDER, MIN_RUNS, SUMS, find_invalid_run, read_results
 
 __all__ = ["DONE", "FOLDER", "RUNS", "SUMS", "LibrarySimulation"]
 

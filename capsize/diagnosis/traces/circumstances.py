@@ -17,9 +17,9 @@ from capsize.text.formatting import answer_text, count, duration, middle_out, na
 from capsize.text.joining import joined
 from capsize.trace.events import STARTS, Entry, TraceEvent
 from capsize.trace.reader import MAX_LINES
-from capsize.trace.recording import Traces
 from capsize.trace.requests import open_requests, request_ids, session_of
-from capsize.trace.tolerant import read_event
+from capsize.trace.seeking_reader import Traces
+from capsize.trace.single_event import read_event
 
 ROUNDED_NS = 500_000
 """Old verdicts have the time of a crash to the millisecond."""

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
-from capsize.checker.cluster.polled import PolledState
+from capsize.checker.cluster.polled_status import PolledState
 from capsize.history.active_faults import OLD_RECORDINGS
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict

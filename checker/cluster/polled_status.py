@@ -34,7 +34,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.history.active_faults import ActiveFault, at, faults_between, may_have
 from capsize.history.columns import OK, History
-from capsize.history.status import Status, proven_roles
+from capsize.history.node_status import Status, proven_roles
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined

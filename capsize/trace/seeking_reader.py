@@ -19,7 +19,7 @@ from capsize.trace.origin import one_clock, recorded_origin_ns
 from capsize.trace.outages import Outage, natural, outages_of
 from capsize.trace.reader import MAX_LINES, events_between, host_shifts, message_event, origin_ns, trace_files
 from capsize.trace.replay import Replay
-from capsize.trace.tolerant import read_event
+from capsize.trace.single_event import read_event
 
 
 class NodeClock(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capsize.checker.cluster.dumped import Entry, check_dumped_logs
+from capsize.checker.cluster.dumped_logs import Entry, check_dumped_logs
 from capsize.history.verdict import Verdict
 
 
