@@ -16,7 +16,7 @@ from capsize.checker.checker import Checker
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import Model
 from capsize.history.columns import History
-from capsize.history.interning import NONE, ValueTable
+from capsize.history.value_table import NONE, ValueTable
 from capsize.history.verdict import Verdict
 
 EVERY = 256

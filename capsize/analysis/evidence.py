@@ -27,10 +27,10 @@ from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.store import HISTORY, RAFT_LOG, RUN
 from capsize.history.timeline import Timeline
-from capsize.trace.clock_offsets import ClockOffset, on_one_clock, one_way_delays
+from capsize.trace.clocks.log_time import logged_at_ns
+from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
+from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
 from capsize.trace.events import TraceEvent, parse_trace
-from capsize.trace.log_time import logged_at_ns
-from capsize.trace.origin import one_clock, recorded_origin_ns
 from capsize.workloads import Workload
 
 DISK_LOG = "disk.jsonl"

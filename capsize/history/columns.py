@@ -16,9 +16,9 @@ import numpy.typing as npt
 
 from capsize.errors import HistoryError
 from capsize.history.extras import Extras
-from capsize.history.interning import ValueTable
 from capsize.history.operation import FAIL, INFO, OK, OUTCOME_CODES, OUTCOMES, Operation, Value
 from capsize.history.recording import Columns, Ints, Recording
+from capsize.history.value_table import ValueTable
 
 __all__ = ["FAIL", "INFO", "OK", "Columns", "History", "Ints"]
 

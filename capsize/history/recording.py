@@ -11,7 +11,7 @@ import numpy.typing as npt
 
 from capsize.history.extras import Extras
 from capsize.history.file_times import FileTimes
-from capsize.history.interning import ValueTable
+from capsize.history.value_table import ValueTable
 
 Ints = npt.NDArray[np.int64]
 Codes = npt.NDArray[np.int32]

@@ -18,13 +18,13 @@ from capsize.history.columns import History
 from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.core import MAX_NODES, About, Event
 from capsize.simulator.liveness import Liveness
+from capsize.simulator.message_flood import Flood
 from capsize.simulator.nemesis.admin import ADMIN_REQUESTS
 from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.network import Network
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.settings import Settings
 from capsize.simulator.successes import Successes
-from capsize.simulator.traffic import Flood
 from capsize.simulator.world import Crash, Hooks, Steps, World
 from capsize.trace.events import TraceEvent
 

@@ -16,11 +16,11 @@ from typing import Any
 from capsize.errors import AdapterError
 from capsize.simulator.drivers.core import MAX_NODES, About, Answer, Event
 from capsize.simulator.drivers.tracing import in_true_time
+from capsize.simulator.message_flood import CHECK_INTERVAL_US, Traffic
 from capsize.simulator.network import Network
 from capsize.simulator.node import RARE_WRITE, SimulatedNode, write_kind
 from capsize.simulator.recorder import Recorder
 from capsize.simulator.settings import Settings
-from capsize.simulator.traffic import CHECK_INTERVAL_US, Traffic
 
 TICK_DELAY_US = 4_000
 """A tick comes this much later than requested: often another event wakes the node first, which saves the tick."""

@@ -1,7 +1,7 @@
-"""Read the nodes' traces, and find the time on their clock at which the run began (`capsize/trace/origin.py`).
+"""Read the nodes' traces, and find the time on their clock at which the run began (`capsize/trace/clocks/origin.py`).
 
 Over ssh, each host has its own clock. Messages between hosts give the shifts to one clock
-(`capsize/trace/clock_offsets.py`); a host without messages is placed by its own answers.
+(`capsize/trace/clocks/offsets.py`); a host without messages is placed by its own answers.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from typing import Any, BinaryIO, cast
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_object
 from capsize.history.json_object import JsonObject
-from capsize.trace.clock_offsets import OneWayDelays
+from capsize.trace.clocks.offsets import OneWayDelays
+from capsize.trace.clocks.origin import computed_origin_ns, one_clock, recorded_origin_ns
 from capsize.trace.events import events_of
-from capsize.trace.origin import computed_origin_ns, one_clock, recorded_origin_ns
 
 MAX_APPLIED = 3_000
 """Applied entries read from each trace to find the origin."""

@@ -13,9 +13,9 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.text.formatting import visible
+from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
 from capsize.trace.events import TraceEvent
 from capsize.trace.marks import Mark, mark_of
-from capsize.trace.origin import one_clock, recorded_origin_ns
 from capsize.trace.outages import Outage, natural, outages_of
 from capsize.trace.reader import MAX_LINES, events_between, host_shifts, message_event, origin_ns, trace_files
 from capsize.trace.replay import Replay

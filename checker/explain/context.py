@@ -12,7 +12,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.text.joining import joined
-from capsize.trace.origin import MAX_PLACED, computed_origin_ns, log_position
+from capsize.trace.clocks.origin import MAX_PLACED, computed_origin_ns, log_position
 
 if TYPE_CHECKING:
     from capsize.trace.events import Entry, TraceEvent

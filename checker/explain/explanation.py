@@ -20,7 +20,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.trace.origin import log_position
+from capsize.trace.clocks.origin import log_position
 
 if TYPE_CHECKING:
     from capsize.trace.events import TraceEvent

@@ -18,8 +18,8 @@ from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED,
 from capsize.checker.linearizability.states import ABSENT, UNSEEN, Appends
 from capsize.checker.linearizability.strings import COMPILE_FROM, Texts, hash_table, texts_of, values_of
 from capsize.checker.models.model import plain
-from capsize.history.interning import NONE, ValueTable
 from capsize.history.operation import Value
+from capsize.history.value_table import NONE, ValueTable
 
 ROOM_AT_FIRST = 1 << 20
 """Room for this many prefixes of strings, and as many edges; it grows if they need more."""

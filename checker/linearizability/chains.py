@@ -29,7 +29,7 @@ from capsize.checker.linearizability.key_columns import (
     distinct,
 )
 from capsize.checker.linearizability.strings import COMPILE_FROM, Texts, hash_table, texts_of_codes
-from capsize.history.interning import ValueTable
+from capsize.history.value_table import ValueTable
 
 Mask = npt.NDArray[np.bool_]
 

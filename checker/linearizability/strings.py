@@ -10,8 +10,8 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.linearizability.key_columns import Ints, Slots
-from capsize.history.interning import ValueTable
 from capsize.history.operation import Value
+from capsize.history.value_table import ValueTable
 
 COMPILE_FROM = 4_000
 """From this many operations on, compiled kernels are worth their loading time."""

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from capsize.history.columns import History
-from capsize.history.interning import NONE
 from capsize.history.operation import FAIL, OK, Value
+from capsize.history.value_table import NONE
 
 READS = frozenset({"read", "get"})
 OPERATIONS = READS | {"write", "put", "cas", "delete"}

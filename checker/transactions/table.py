@@ -19,9 +19,9 @@ import numpy.typing as npt
 from capsize.checker.models.model import plain, typed
 from capsize.errors import HistoryError
 from capsize.history.columns import INFO, OK, History
-from capsize.history.interning import NONE
 from capsize.history.operation import Operation, Value
 from capsize.history.timeline import Timeline
+from capsize.history.value_table import NONE
 
 Ints = npt.NDArray[np.signedinteger[Any]]
 Flags = npt.NDArray[np.bool_]

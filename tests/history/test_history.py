@@ -15,8 +15,8 @@ from capsize.errors import HistoryError
 from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.formats import read_history
-from capsize.history.interning import ValueTable
 from capsize.history.operation import Operation
+from capsize.history.value_table import ValueTable
 
 HEADER = b'{"capsize":"history","version":1}\n'
 

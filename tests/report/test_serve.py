@@ -23,11 +23,11 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.report.html.page import write_html
 from capsize.report.serve import logs
 from capsize.report.serve.app import grid
-from capsize.report.serve.catalogue import Catalogue, choose
 from capsize.report.serve.compare import compare
 from capsize.report.serve.confined import Absent, Confined, parts_of
 from capsize.report.serve.live import Tail
 from capsize.report.serve.pages import html
+from capsize.report.serve.run_list import Catalogue, choose
 
 SECRET = "nobody may read this"
 HOSTILE = "<script>alert(1)</script>\u202e'\" onload=x"

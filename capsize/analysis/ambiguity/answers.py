@@ -17,8 +17,8 @@ from capsize.history.columns import History
 from capsize.history.formats.mapping.omissions import shown
 from capsize.history.formats.mapping.options import READS, open_word
 from capsize.history.formats.mapping.vocabulary import is_nothing
-from capsize.history.interning import NONE
 from capsize.history.operation import OK
+from capsize.history.value_table import NONE
 
 if TYPE_CHECKING:
     from capsize.analysis.ambiguity.checked_log import CheckedLog

@@ -11,7 +11,7 @@ from capsize.history.columns import History
 from capsize.history.formats.mapping.field_names import part_of, unit_of
 from capsize.history.formats.mapping.options import READS, Chosen, fields_beside, open_part, spellings
 from capsize.history.formats.mapping.vocabulary import EXPIRY, plain
-from capsize.history.interning import NONE
+from capsize.history.value_table import NONE
 
 if TYPE_CHECKING:
     from capsize.analysis.ambiguity.checked_log import CheckedLog

@@ -28,8 +28,8 @@ from capsize.history.formats.mapping.vocabulary import (
     UNANSWERED,
     plain,
 )
-from capsize.history.interning import NONE
 from capsize.history.operation import INFO, OK
+from capsize.history.value_table import NONE
 
 if TYPE_CHECKING:
     from capsize.analysis.ambiguity.checked_log import CheckedLog

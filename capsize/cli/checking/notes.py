@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from capsize.checker.models import MODELS
 from capsize.checker.models.model import plain
 from capsize.history.columns import History
-from capsize.history.interning import NONE
+from capsize.history.value_table import NONE
 from capsize.history.verdict import Verdict
 from capsize.report.text import ANOMALIES_SHOWN
 

@@ -16,8 +16,8 @@ from capsize.cli.checking.notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
-from capsize.history.folders import is_run
 from capsize.history.formats import read_history, recognise
+from capsize.history.formats.folders import is_run
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import ANOMALIES_SHOWN, first_line, problems, unchecked, untested_lines

@@ -57,7 +57,7 @@ def check_histories(
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from capsize.cli.checking.path_result import analyze_path, unmatched_options
-    from capsize.history.folders import histories_in
+    from capsize.history.formats.folders import histories_in
     from capsize.history.verdict import most_severe_code
 
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)

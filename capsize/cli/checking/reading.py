@@ -10,8 +10,8 @@ import numpy as np
 from capsize.history.columns import History
 from capsize.history.formats.mapping.omissions import shown
 from capsize.history.formats.mapping.options import READS
-from capsize.history.interning import NONE
 from capsize.history.operation import OK
+from capsize.history.value_table import NONE
 
 KINDS_SHOWN = 24
 _ANSWERS = ("", "nothing", "true", "false")

@@ -62,7 +62,7 @@ def _recorded(folder: Path) -> tuple[Sequence[TraceEvent], str]:
 
     Reads only files below the run's folder.
     """
-    from capsize.trace.clock_offsets import on_one_clock, one_way_delays
+    from capsize.trace.clocks.offsets import on_one_clock, one_way_delays
 
     files = sorted(run_folder(folder).glob("nodes/*/trace.jsonl"))
     if not files:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from capsize.trace.log_time import logged_at_ns
+from capsize.trace.clocks.log_time import logged_at_ns
 
 INSTALLED = re.compile(r"\b(installed|applied) (\w+ ){0,2}snapshot|snapshot (\w+ )?installed", re.IGNORECASE)
 DENIED = re.compile(r"\b(not|failed|cannot)\b", re.IGNORECASE)

@@ -18,9 +18,9 @@ import numpy as np
 from capsize.errors import HistoryError
 from capsize.history.assembly.ordering import TIME_LIMIT, in_order
 from capsize.history.extras import Extras
-from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO, OK, OUTCOME_CODES
 from capsize.history.recording import AnyRecording, Columns
+from capsize.history.value_table import ValueTable
 
 _CALL = 3
 _KINDS = {"invoke": _CALL, **OUTCOME_CODES}

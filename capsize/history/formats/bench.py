@@ -18,8 +18,8 @@ from capsize.errors import HistoryError
 from capsize.history.assembly.ordering import UNTIMED_NS
 from capsize.history.columns import Columns, History, Ints
 from capsize.history.formats.blocks import blocks_of_lines
-from capsize.history.interning import NONE, ValueTable
 from capsize.history.operation import INFO, OK
+from capsize.history.value_table import NONE, ValueTable
 
 _WORDS = {b"r": "read", b"w": "write", b"c": "cas", b"g": "get", b"p": "put", b"a": "append"}
 _F_LETTERS = b"".join(_WORDS)

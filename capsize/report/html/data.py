@@ -13,9 +13,9 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.history.columns import OK, History
-from capsize.history.interning import NONE
 from capsize.history.timeline import Timeline
-from capsize.report.html.anomaly.accounts import bank_value_text
+from capsize.history.value_table import NONE
+from capsize.report.html.anomaly.bank_accounts import bank_value_text
 from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.report.html.imported import file_columns, file_data, is_imported, own_fields

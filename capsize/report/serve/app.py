@@ -34,12 +34,12 @@ from capsize.errors import StoreError
 from capsize.history.store import REPORT
 from capsize.report.html.page import render
 from capsize.report.serve import logs
-from capsize.report.serve.catalogue import SORTS, STATES, Catalogue, RunRow, choose
 from capsize.report.serve.compare import compare
 from capsize.report.serve.confined import Absent, Confined, StoredFile, parts_of
 from capsize.report.serve.hunts import hunt_page, hunts
 from capsize.report.serve.live import Tail
 from capsize.report.serve.pages import STATIC, html
+from capsize.report.serve.run_list import SORTS, STATES, Catalogue, RunRow, choose
 from capsize.report.text import axes_of
 
 log = logging.getLogger(__name__)

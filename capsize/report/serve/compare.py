@@ -14,8 +14,8 @@ from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY
 from capsize.history.verdict import Verdict
 from capsize.report.html.timeline.faults import FaultRow, fault_rows
-from capsize.report.serve.catalogue import Catalogue, RunRow
 from capsize.report.serve.confined import Confined
+from capsize.report.serve.run_list import Catalogue, RunRow
 from capsize.report.text import ShownAxis, axes_of
 from capsize.text.formatting import duration, name_text, value_text, visible
 

@@ -16,6 +16,7 @@ from typing import Any
 
 from capsize.simulator.clients import Request
 from capsize.simulator.drivers.core import About, Answer, Event
+from capsize.simulator.message_flood import Flood
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.run import Run
 from capsize.simulator.scripts.messages import HOP_US, Router
@@ -23,7 +24,6 @@ from capsize.simulator.scripts.nemesis import ScriptedClients, ScriptedNemesis
 from capsize.simulator.scripts.parser import REQUESTS, Action, Line, Script
 from capsize.simulator.scripts.single_faults import CUT_OFF_LINES, EARLY_MS, Decision
 from capsize.simulator.settings import Settings
-from capsize.simulator.traffic import Flood
 from capsize.simulator.world import TICK_DELAY_US, Steps, World
 
 LINE_US = 12_000

@@ -10,7 +10,7 @@ from capsize.checker.explain.anomalies.phrases import client, counted, server, s
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.effects import READS, observed, written
 from capsize.history.operation import Operation
-from capsize.trace.origin import log_position
+from capsize.trace.clocks.origin import log_position
 
 
 @dataclass(frozen=True, slots=True)

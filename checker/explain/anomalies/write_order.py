@@ -15,7 +15,7 @@ from capsize.checker.explain.anomalies.phrases import name, short
 from capsize.checker.explain.effects import observed, written
 from capsize.checker.models.model import same
 from capsize.history.operation import Operation, Value
-from capsize.trace.origin import log_position
+from capsize.trace.clocks.origin import log_position
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from capsize.checker.cluster.alarms import CLOCK_FAULTS, check_alarms
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 from capsize.nemesis.faults import FAULTS
-from capsize.trace.log_time import logged_at_ns
+from capsize.trace.clocks.log_time import logged_at_ns
 
 S = 10**9
 ALARMS = {"last sequence mismatch": "its messages do not fit its log"}

@@ -12,9 +12,9 @@ import numpy as np
 
 from capsize.history.assembly.ordering import rearranged
 from capsize.history.columns import History
-from capsize.history.interning import NONE
 from capsize.history.operation import FAIL, INFO, OK
 from capsize.history.recording import Codes, Ints
+from capsize.history.value_table import NONE
 
 DRAIN, DEQUEUE, READ = "drain", "dequeue", "read"
 

@@ -13,8 +13,8 @@ import numpy as np
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.jepsen.edn_values import is_pair
-from capsize.history.interning import NONE
 from capsize.history.operation import OK
+from capsize.history.value_table import NONE
 
 ANSWERS = frozenset({"read", "get", "dequeue", "txn"})
 """Their `:ok` line always has the answer."""

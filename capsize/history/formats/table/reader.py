@@ -22,7 +22,6 @@ from capsize.history.formats.mapping.options import NOTHING_CHOSEN, READS, Chose
 from capsize.history.formats.mapping.vocabulary import Part
 from capsize.history.formats.table.answers import Answers
 from capsize.history.formats.table.cells import Cells, Ints, cells_of, empty_cells, filled, mapped, numbered, unpacked
-from capsize.history.formats.table.clients import processes_of
 from capsize.history.formats.table.columns import LogTable, read_table
 from capsize.history.formats.table.fields import (
     Layout,
@@ -35,10 +34,11 @@ from capsize.history.formats.table.fields import (
 )
 from capsize.history.formats.table.outcomes import LOCKED, Operations, Outcomes
 from capsize.history.formats.table.pairs import of_answers, with_calls_joined
+from capsize.history.formats.table.processes import processes_of
 from capsize.history.formats.table.times import NEVER, read_times
 from capsize.history.formats.table.values import with_types
-from capsize.history.interning import ValueTable
 from capsize.history.operation import INFO
+from capsize.history.value_table import ValueTable
 
 BLOCK = 2048
 """The number of rows that get their codes at once."""

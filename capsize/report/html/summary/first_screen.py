@@ -11,7 +11,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
-from capsize.report.html.anomaly.accounts import accounts, banking_text
+from capsize.report.html.anomaly.bank_accounts import accounts, banking_text
 from capsize.report.html.anomaly.difference import Difference, difference, name_the_gaps
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly, add_operations, linked, place
 from capsize.report.html.file_terms import in_file_times

@@ -11,9 +11,9 @@ from capsize.history.verdict import Verdict
 from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.judge import judge
+from capsize.simulator.message_flood import CHECK_INTERVAL_US, USUAL_PER_S, Flood, Traffic
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
-from capsize.simulator.traffic import CHECK_INTERVAL_US, USUAL_PER_S, Flood, Traffic
 
 
 class Quarrel(Primary):

@@ -8,7 +8,7 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.errors import UsageError
-from capsize.history.folders import histories_in
+from capsize.history.formats.folders import histories_in
 
 HISTORY = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value nil}\n"
 WHOLE_RUN = (

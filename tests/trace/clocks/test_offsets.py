@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import hypothesis.strategies as st
 from hypothesis import given
 
-from capsize.trace.clock_offsets import ClockOffset, OneWayDelays, on_one_clock, one_way_delays
+from capsize.trace.clocks.offsets import ClockOffset, OneWayDelays, on_one_clock, one_way_delays
 from capsize.trace.events import NodeState, TraceEvent
 
 MS = 1_000_000
