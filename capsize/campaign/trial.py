@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
+from capsize.analysis.coverage_point import CoveragePoint, points_of_result
 from capsize.analysis.ignoring import first_ignored
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
@@ -150,8 +151,8 @@ class TrialResult:
     valid: bool | Literal["unknown"]
     alarms: tuple[str, ...] = ()
     """What was wrong, each once: names of anomalies, or ids of Raft invariants."""
-    situations: tuple[str, ...] = ()
-    """Sentences, each once: "kill of the leader while one leads"."""
+    situations: tuple[CoveragePoint, ...] = ()
+    """Each once, in the order of their first occurrence."""
     seconds: float = 0.0
     evidence: str = ""
     """The run's folder, relative to the hunt's; empty where the trial alone repeats everything."""
@@ -208,7 +209,8 @@ class TrialResult:
             "trial": self.trial.to_json(),
             "valid": self.valid,
             "alarms": list(self.alarms),
-            "cells": list(self.situations),
+            "cells": [point.label for point in self.situations],
+            "points": [point.to_json() for point in self.situations],
             "seconds": round(self.seconds, 3),
             "evidence": self.evidence,
             "missing": self.missing,
@@ -217,12 +219,12 @@ class TrialResult:
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> TrialResult:
-        """Return the result that `to_json` wrote. In older files "cells" is an object with the situations as keys."""
+        """Return the result that `to_json` wrote."""
         return cls(
             Trial.from_json(data["trial"]),
             data["valid"],
             tuple(data["alarms"]),
-            tuple(data["cells"]),
+            points_of_result(data),
             data["seconds"],
             data["evidence"],
             data.get("missing", ""),

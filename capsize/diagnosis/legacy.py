@@ -6,6 +6,7 @@ The wording here is that of the releases that wrote these verdicts. Do not adapt
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from string import ascii_uppercase
 
 from capsize.history.json_object import JsonObject
@@ -38,21 +39,28 @@ def facts_of(anomaly: Anomaly) -> Facts:
     if anomaly.facts is not None:
         return anomaly.facts
     details = JsonObject(anomaly.details)
-    kind, after = _split(details.text("deed"))
-    first = next(iter(anomaly.because), "")
     at_s = details.number("at_s")
-    if at_s is None and anomaly.name == "crashed" and (time := _TIME.search(first)):
-        at_s = float(time[1])
-    letters = _letters(first, anomaly) if "invariant" in details else {}
-    cites_invariant = "invariant" in details or anomaly.name.startswith("library-")
-    return Facts(
-        kind=kind,
-        after=after,
+    facts = Facts(
         nodes=tuple(node for node in details.texts("nodes") or [details.text("node")] if node),
         time_ns=None if at_s is None else round(at_s * 1e9),
-        summary=_summary(first, letters, anomaly) if cites_invariant else None,
-        hashes=tuple(letters),
     )
+    # Today's checkers give facts to every anomaly of these kinds.
+    is_old = "deed" in details or _cites_invariant(anomaly) or anomaly.name == "crashed"
+    return _with_parsed_sentence(facts, anomaly) if is_old else facts
+
+
+def _cites_invariant(anomaly: Anomaly) -> bool:
+    return "invariant" in anomaly.details or anomaly.name.startswith("library-")
+
+
+def _with_parsed_sentence(facts: Facts, anomaly: Anomaly) -> Facts:
+    kind, after = _split(JsonObject(anomaly.details).text("deed"))
+    first = next(iter(anomaly.because), "")
+    if facts.time_ns is None and anomaly.name == "crashed" and (time := _TIME.search(first)):
+        facts = replace(facts, time_ns=round(float(time[1]) * 1e9))
+    letters = _letters(first, anomaly) if "invariant" in anomaly.details else {}
+    summary = _summary(first, letters, anomaly) if _cites_invariant(anomaly) else None
+    return replace(facts, kind=kind, after=after, summary=summary, hashes=tuple(letters))
 
 
 def violations_in(figures: JsonObject) -> list[JsonObject]:

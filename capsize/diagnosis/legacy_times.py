@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from capsize.history.json_object import JsonObject
@@ -11,6 +11,7 @@ from capsize.history.verdict import Anomaly
 
 _AT = re.compile(r" at (\d{1,9}\.\d{3}) s\b(?! before )")
 _TIME = re.compile(r"\b(\d{1,9}\.\d{3}) s\b(?! before )")
+_LOSSES = ("lost-write", "lost-element", "lost-increment")
 
 
 def observed_at_s(event: Mapping[str, Any]) -> float | None:
@@ -22,8 +23,7 @@ def observed_at_s(event: Mapping[str, Any]) -> float | None:
     fields = JsonObject(event)
     if "at_s" in fields:
         return fields.number("at_s")
-    match = _AT.search(fields.text("ev"))
-    return float(match[1]) if match else None
+    return next(iter(_parsed_times(_AT, [fields.text("ev")])), None)
 
 
 def truncations_at_s(anomaly: Anomaly, node: str) -> list[float]:
@@ -31,4 +31,9 @@ def truncations_at_s(anomaly: Anomaly, node: str) -> list[float]:
     if "truncations" in anomaly.details:
         truncations = JsonObject(anomaly.details).children("truncations")
         return [each.number("at_s") or 0.0 for each in truncations if each.text("node") == node]
-    return [float(time) for reason in anomaly.because[1:] for time in _TIME.findall(reason)]
+    is_old_loss = anomaly.name in _LOSSES and "proven_by" in anomaly.details  # a new one always has "truncations"
+    return _parsed_times(_TIME, anomaly.because[1:]) if is_old_loss else []
+
+
+def _parsed_times(pattern: re.Pattern[str], sentences: Iterable[str]) -> list[float]:
+    return [float(time) for sentence in sentences for time in pattern.findall(sentence)]

@@ -74,5 +74,5 @@ def _anomaly(says: str, lines: Mapping[str, str]) -> Anomaly:
     because = [f"{node} logged that {says}: {line}"]
     if len(lines) > 1:
         because.append(f"The same holds for {joined([other for other in lines if other != node])}.")
-    events = tuple({"node": name, "ev": f"logged: {text}"} for name, text in lines.items())
+    events = tuple({"node": name, "ev": f"logged: {text}", "at_s": None} for name, text in lines.items())
     return Anomaly("reported-corruption", tuple(because), events=events, details={"line": line})

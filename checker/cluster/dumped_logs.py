@@ -55,7 +55,7 @@ def _fell(node: str, entries: Sequence[Entry]) -> Anomaly | None:
 
 def _event(node: str, entry: Entry) -> Mapping[str, Any]:
     """Return an entry as a node event, for the report."""
-    return {"node": node, "ev": f"holds entry {entry['index']} of term {entry['term']}", "x": dict(entry)}
+    return {"node": node, "ev": f"holds entry {entry['index']} of term {entry['term']}", "at_s": None, "x": dict(entry)}
 
 
 def _unlike(one: str, mine: Sequence[Entry], other: str, theirs: Sequence[Entry]) -> Anomaly | None:

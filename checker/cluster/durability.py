@@ -102,7 +102,7 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
             last_ns = int(before[-1])
             events.append({"node": node, "ev": f"had last synced at {at(last_ns)}", "at_s": last_ns / 1e9})
         else:
-            events.append({"node": node, "ev": "had synced nothing in this run"})
+            events.append({"node": node, "ev": "had synced nothing in this run", "at_s": None})
     last_syncs = joined([f"{event['node']} {event['ev']}" for event in events])
     synced = {node: disk.around(write.call_ns, write.return_ns) for node, disk in disks.items()}
     some = any(time <= write.return_ns for times in synced.values() for time in times)

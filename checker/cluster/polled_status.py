@@ -1,4 +1,4 @@
-"""Check the status that nodes reported when they were polled against Raft's rules (evidence level L1).
+"""Check the status that nodes reported when they were polled against Raft's invariants (evidence level L1).
 
 Polls see a node a few times a second and miss most events, but each violation they show is certain:
 
@@ -75,12 +75,12 @@ class PolledState:
             ):
                 word = f"{anomaly.name}, unless it was caused by a fault whose effects are not recorded"
                 checker.unproven.setdefault(which, f"{word}: {anomaly.because[0]}")
-        told: dict[tuple[str, str], Anomaly] = {}
+        reported: dict[tuple[str, str], Anomaly] = {}
         for status in polls:
             if status.line.get("wrong"):
-                anomaly = _told(status)
-                told.setdefault((status.node, anomaly.name), anomaly)
-        anomalies = (*checker.anomalies.values(), *told.values())
+                anomaly = _reported_anomaly(status)
+                reported.setdefault((status.node, anomaly.name), anomaly)
+        anomalies = (*checker.anomalies.values(), *reported.values())
         figures = {
             "polls": len(polls),
             "terms_led": len(checker.leaders),
@@ -236,7 +236,7 @@ class _PollChecker:
         return crashed or may_have(self.faults, "restarts", node, since_ns, until_ns)
 
 
-def _told(status: Status) -> Anomaly:
+def _reported_anomaly(status: Status) -> Anomaly:
     """Return the anomaly that the adapter itself saw."""
     name, _, sentence = str(status.line["wrong"]).partition(": ")
     return Anomaly(name, (f"{sentence} That was seen at {at(status.time_ns)}.",), events=(_event(status),))

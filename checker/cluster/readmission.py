@@ -63,5 +63,5 @@ def _anomaly(line: Mapping[str, Any]) -> Anomaly:
         f"healed and {leader} was leader.",
         f"capsize repeated the request for {line.get('tried_s', 0):g} s. The last answer was: {line.get('error')}",
     )
-    events = ({"node": node, "ev": "was removed, and not taken back"},)
+    events = ({"node": node, "ev": "was removed, and not taken back", "at_s": None},)
     return Anomaly(LINE, because, events=events, details={"node": node, "told": dict(line)})

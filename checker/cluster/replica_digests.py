@@ -86,7 +86,7 @@ def _behind(left: Mapping[str, Mapping[str, Any]], answers: Mapping[str, Any]) -
         f"After {answers['waited_s']:g} s, the data still ended on {ends}, and elsewhere at {farthest}. It had not "
         f"grown for {still_s:g} s: this is stuck, not slow.",
     )
-    events = [{"node": node, "ev": f"ends at {each['at']} of {farthest}"} for node, each in left.items()]
+    events = [{"node": node, "ev": f"ends at {each['at']} of {farthest}", "at_s": None} for node, each in left.items()]
     return Anomaly("replica-left-behind", because, events=tuple(events), details={"told": dict(answers)})
 
 
@@ -124,5 +124,7 @@ def _diverged(at: int, groups: Sequence[Sequence[NodeDigest]], answers: Mapping[
         f"{first}: {states}.",
         "Their digests were taken after all faults were healed and the final reads were answered.",
     )
-    events = [{"node": node, "ev": f"holds {digest} at {at}"} for alike in groups for node, digest in alike]
+    events = [
+        {"node": node, "ev": f"holds {digest} at {at}", "at_s": None} for alike in groups for node, digest in alike
+    ]
     return Anomaly("diverged-replicas", because, events=tuple(events), details={"told": dict(answers)})

@@ -118,15 +118,13 @@ def explain(
         "model": model.name,
         **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),
     }
-    if truncations := _truncations(proof, case):
-        details["truncations"] = truncations
+    if proof.name in ("lost-write", "lost-element", "lost-increment"):
+        details["truncations"] = _truncations(proof, case)
     return replace(anomaly, name=proof.name, because=tuple(sentences), operations=tuple(witness), details=details)
 
 
 def _truncations(proof: Match, case: Case) -> list[dict[str, Any]]:
     """Return the node and time of each truncation that removed the log entry of a lost change."""
-    if proof.name not in ("lost-write", "lost-element", "lost-increment"):
-        return []
     changes = [item.shown for item in proof.items if item.shown.outcome == "ok" and item.shown.f not in READS]
     lost = proof.wrong or max(changes, key=lambda op: op.call, default=None)
     if lost is None:

@@ -45,9 +45,9 @@ def test_a_history_shows_what_struck_when_and_how_it_answered(tmp_path: Path) ->
     ]  # fmt: skip
     path = tmp_path / "history.jsonl"
     path.write_text("".join(json.dumps(event) + "\n" for event in events) + '{"time_ns": 9')
-    assert situations(path) == (
+    assert tuple(point.label for point in situations(path)) == (
         "kill of the leader while one leads",
-        "a client was told: … refused it after … ms",
+        "client error: … refused it after … ms",
         "halves of all while nobody leads, another fault lasts",
         "after kill clients waited 0.5 to 2 s",
         "kill of others while a new one leads",

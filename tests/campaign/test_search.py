@@ -7,6 +7,7 @@ import random
 from dataclasses import replace
 from pathlib import Path
 
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.hunt.search import GENERATION_SIZE, Search
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
@@ -34,7 +35,7 @@ class Table(Testbed):
 
     def execute(self, trial: Trial) -> TrialResult:
         situations = f"size: {trial.options['nodes']} nodes", f"faults: {len(trial.schedule.steps)}"
-        return TrialResult(trial, True, (), situations, 0.5)
+        return TrialResult(trial, True, (), tuple(map(CoveragePoint, situations)), 0.5)
 
 
 def test_a_trial_and_its_result_survive_json() -> None:

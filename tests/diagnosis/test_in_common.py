@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from capsize.diagnosis.root_cause.in_common import INSTALLED, NodeEvent, with_what_is_common
+import pytest
+
+from capsize.diagnosis.root_cause.in_common import INSTALLED, InCommon, NodeEvent, as_sentence, with_what_is_common
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -23,9 +25,10 @@ def stale(node: str, at_s: float) -> Anomaly:
     return Anomaly("stale-read", ("old.",), (read(node, at_s),), details={"wrong": wrong})
 
 
-def last_sentence(anomalies: list[Anomaly], events: list[NodeEvent]) -> str:
+def common(anomalies: list[Anomaly], events: list[NodeEvent]) -> InCommon | None:
     verdict = Verdict("run", {Axis.SAFETY: Finding(False)}, tuple(anomalies))
-    return with_what_is_common(verdict, HISTORY, events).anomalies[0].because[-1]
+    stored = with_what_is_common(verdict, HISTORY, events).anomalies[0].details.get("in_common")
+    return stored and InCommon(**{name: value for name, value in stored.items() if name != "sentence"})
 
 
 RESTARTS = [NodeEvent(node, "restarted", S) for node in NODES]
@@ -33,26 +36,31 @@ SNAPSHOTS = [NodeEvent("n2", INSTALLED, 10 * S), NodeEvent("n4", INSTALLED, 20 *
 
 
 def test_stale_reads_that_follow_installed_snapshots_say_so() -> None:
-    assert last_sentence([stale("n2", 10.2), stale("n2", 10.4), stale("n4", 20.5)], RESTARTS + SNAPSHOTS) == (
-        "All 3 wrong answers came from n2 and n4, each within 0.5 s after the node installed a snapshot; "
-        "only 1 % of all answers did."
-    )
+    found = common([stale("n2", 10.2), stale("n2", 10.4), stale("n4", 20.5)], RESTARTS + SNAPSHOTS)
+    assert found == InCommon(["n2", "n4"], 3, INSTALLED, 0.5, pytest.approx(0.01, abs=0.005))
+
+
+def test_an_anomaly_that_singles_out_no_answer_is_counted_apart() -> None:
+    ambiguous = Anomaly("stale-read", ("old.",), (read("n1", 5), read("n3", 6)))
+    found = common([stale("n2", 10.2), stale("n4", 20.5), ambiguous], SNAPSHOTS)
+    assert (found.answers, found.unattributed) == (2, 1)
+    assert as_sentence(found).startswith("2 of the 3 wrong answers")
 
 
 def test_an_event_that_most_answers_follow_is_not_named() -> None:
-    assert last_sentence([stale("n2", 19), stale("n4", 25)], RESTARTS) == "old."
+    assert common([stale("n2", 19), stale("n4", 25)], RESTARTS) is None
 
 
 def test_one_wrong_answer_without_the_event_is_enough_to_drop_it() -> None:
-    assert last_sentence([stale("n2", 10.2), stale("n4", 20.5), stale("n1", 21)], SNAPSHOTS) == "old."
+    assert common([stale("n2", 10.2), stale("n4", 20.5), stale("n1", 21)], SNAPSHOTS) is None
 
 
 def test_many_wrong_answers_of_one_node_name_it() -> None:
-    sentence = last_sentence([stale("n3", at_s) for at_s in (4, 12, 27)], RESTARTS)
-    assert sentence == "All 3 wrong answers came from n3, although other nodes answered, too."
+    assert common([stale("n3", at_s) for at_s in (4, 12, 27)], RESTARTS) == InCommon(["n3"], 3)
 
 
 def test_a_lost_write_counts_for_the_node_that_showed_the_loss() -> None:
     write = Operation(9, "write", 1, 2, 8 * S, 9 * S, "ok", None, node="n1")
     lost = Anomaly("lost-write", ("lost.",), (write, read("n2", 10.3)), details={"wrong": {"node": "n1"}})
-    assert "from n2, within 0.3 s after the node installed a snapshot" in last_sentence([lost], SNAPSHOTS)
+    found = common([lost], SNAPSHOTS)
+    assert (found.nodes, found.event, found.within_s) == (["n2"], INSTALLED, 0.3)

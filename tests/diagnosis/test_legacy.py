@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from capsize.diagnosis.legacy import facts_of
+from capsize.diagnosis.legacy_times import observed_at_s, truncations_at_s
 from capsize.diagnosis.root_cause import first_sentence, tell
 from capsize.history.verdict import Anomaly, Facts, Verdict
 
@@ -42,3 +43,14 @@ def test_the_time_of_an_old_simulated_crash_comes_from_its_sentence() -> None:
 
 def test_the_sentence_of_an_anomaly_with_facts_is_not_read() -> None:
     assert facts_of(replace(TWO_STATES, facts=Facts())) == Facts()
+
+
+def test_only_an_old_loss_has_its_truncations_in_sentences() -> None:
+    old = Anomaly("lost-write", ("Lost.", "n1 truncated its log at 2.500 s."), details={"proven_by": "wgl"})
+    assert truncations_at_s(old, "n1") == [2.5]
+    assert truncations_at_s(replace(old, details={"proven_by": "wgl", "truncations": []}), "n1") == []
+    assert truncations_at_s(replace(old, name="stale-read"), "n1") == []
+
+
+def test_a_time_in_a_quoted_log_line_is_not_the_time_of_its_event() -> None:
+    assert observed_at_s({"ev": "logged: lease ended at 3.000 s", "at_s": None}) is None

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.errors import StoreError
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.hunts import hunt_page, hunts, matrix
@@ -113,10 +114,12 @@ def test_a_folder_without_a_hunt_is_none(tmp_path: Path) -> None:
     assert hunt_page(Confined(tmp_path), "register") is None
 
 
-def test_what_clients_were_told_is_no_fault_that_struck() -> None:
-    assert matrix({"a client was told: Client.Timeout exceeded while awaiting headers": 3}).rows == {}
+def test_an_error_of_a_client_is_not_a_fault() -> None:
+    assert matrix({CoveragePoint.of_client_error("Client.Timeout exceeded while awaiting headers"): 3}).rows == {}
 
 
-def test_states_are_told_apart_by_who_leads() -> None:
-    seen = matrix({"kill of all while one leads, logs differ": 1, "ring of all while nobody leads": 1, "follower": 9})
-    assert seen.never == ["kill was never injected while nobody leads.", "ring was never injected while one leads."]
+def test_untested_states_differ_only_by_their_leadership() -> None:
+    kill = CoveragePoint.of_fault("kill", "all", "one leads", "logs differ")
+    ring = CoveragePoint.of_fault("ring", "all", "nobody leads")
+    seen = matrix({kill: 1, ring: 1, CoveragePoint("follower"): 9})
+    assert seen.untested == (("kill", "nobody leads"), ("ring", "one leads"))

@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 
+from capsize.analysis.coverage_point import CoveragePoint, point_of_count
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.seed import stream
@@ -38,7 +39,7 @@ class Search:
         self.testbed = testbed
         self.learned = 0
         """Finished generations: the number of the next one."""
-        self.situations = Counter[str]()
+        self.situations = Counter[CoveragePoint]()
         """Every situation seen so far, with the number of trials that were in it."""
 
     def generation(self, number: int) -> list[Trial]:
@@ -67,13 +68,13 @@ class Search:
         """Yield the counts as JSON lines."""
         yield json.dumps({"version": 1, "seed": self.seed, "learned": self.learned})
         for situation, trials in self.situations.items():
-            yield json.dumps({"cell": situation, "trials": trials})
+            yield json.dumps({"cell": situation.label, "point": situation.to_json(), "trials": trials})
 
     def restore(self, lines: Iterable[str]) -> None:
         """Read the counts that `lines` of the same hunt wrote. Older versions also wrote "way" lines: ignored."""
         for data in map(json.loads, lines):
             if "cell" in data:
-                self.situations[data["cell"]] = data["trials"]
+                self.situations[point_of_count(data)] = data["trials"]
             elif "learned" in data:
                 assert data["seed"] == self.seed, f"these lines belong to the hunt with seed {data['seed']}"
                 self.learned = data["learned"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.hunt.state import CurvePoint
 from capsize.text.formatting import count
 
@@ -12,7 +13,7 @@ MIN_RUNS_FOR_ESTIMATE = 20
 RECENT_RUNS = 100
 
 
-def status_line(runs: int, findings: int, situations: Counter[str], curve: Sequence[CurvePoint]) -> str:
+def status_line(runs: int, findings: int, situations: Counter[CoveragePoint], curve: Sequence[CurvePoint]) -> str:
     """Return the progress in one line, with an estimate of when the next new situation comes.
 
     `situations` has the number of runs that reached each situation.

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.history import store
 from capsize.history.timeline import Leader, RecordedFault, Timeline
 
@@ -16,17 +17,17 @@ MAX_ERRORS = 20
 """Different errors of clients that count as situations, of one run."""
 
 
-def situations(history: Path) -> tuple[str, ...]:
-    """Return a run's situations as sentences, each once, in the order of their first occurrence.
+def situations(history: Path) -> tuple[CoveragePoint, ...]:
+    """Return a run's situations, each once, in the order of their first occurrence.
 
     kill of the leader while one leads             fault × state of the cluster: `capsize serve` shows them as a matrix
     after halves clients waited 0.5 to 2 s         how long the fault kept clients from an answer
-    a client was told: not leader                  the errors that clients received
+    client error: not leader                       the errors that clients received
     """
-    return tuple(dict.fromkeys(_sentences(history)))
+    return tuple(dict.fromkeys(_points(history)))
 
 
-def _sentences(history: Path) -> Iterator[str]:
+def _points(history: Path) -> Iterator[CoveragePoint]:
     timeline = Timeline()
     waiting: list[tuple[int, str]] = []
     errors: set[str] = set()
@@ -36,24 +37,25 @@ def _sentences(history: Path) -> Iterator[str]:
         if event["process"] != "nemesis":
             if event["type"] == "ok":
                 for injected_ns, kind in waiting:
-                    yield f"after {kind} clients waited {_bucket((event['time_ns'] - injected_ns) / 1e9)}"
+                    waited = _bucket((event["time_ns"] - injected_ns) / 1e9)
+                    yield CoveragePoint(f"after {kind} clients waited {waited}")
                 waiting.clear()
             elif event.get("error") and len(errors) < MAX_ERRORS:
                 errors.add(text := _mask_numbers(str(event["error"])))
-                yield f"a client was told: {text}"
+                yield CoveragePoint.of_client_error(text)
         elif (line := timeline.add(event)) and line.fault_id is not None:
             fault = timeline.faults[line.fault_id]
             alone = all(other is fault or other.over_ns is not None for other in timeline.faults.values())
             if line.value["phase"] == "intend":
-                leader, others = timeline.leader, "" if alone else ", another fault lasts"
-                yield f"{fault.name} of {_target(fault, leader)} while {_state(leader, line.time_ns)}{others}"
+                target, leadership = _target(fault, timeline.leader), _leadership(timeline.leader, line.time_ns)
+                yield CoveragePoint.of_fault(fault.name, target, leadership, None if alone else "another fault lasts")
             elif line.value["phase"] == "probe" and fault.landed and alone:  # else it is unclear what clients wait for
                 waiting.append((line.time_ns, fault.name))
     if changes := sum(leader.node is not None for leader in timeline.leaders):
-        yield f"leaders were elected {('once', 'twice', 'several times')[min(changes, 3) - 1]}"
+        yield CoveragePoint(f"leaders were elected {('once', 'twice', 'several times')[min(changes, 3) - 1]}")
 
 
-def _state(leader: Leader, at_ns: int) -> str:
+def _leadership(leader: Leader, at_ns: int) -> str:
     if leader.node is None:
         return "nobody leads"
     return "a new one leads" if at_ns - leader.time_ns < NEW_LEADER_S * 1e9 else "one leads"

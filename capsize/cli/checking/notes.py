@@ -43,7 +43,7 @@ def notes_on(
     if verdict.valid is not True:
         from capsize.cli.checking.row_numbers import origins
 
-        yield origins(history, (text for anomaly in verdict.anomalies[:ANOMALIES_SHOWN] for text in anomaly.because))
+        yield origins(history, verdict.anomalies[:ANOMALIES_SHOWN])
     if verdict.valid is not False:
         if _has_coarse_times(history):
             yield COARSE + ("; log finer times" if format == "operations" else ONLY_ORDER)

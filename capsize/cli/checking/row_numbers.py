@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
-from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.columns import History
+from capsize.history.verdict import Anomaly
 
-_PROCESS = re.compile(r"\bp(\d+)\b")
 SHOWN = 6
 
 
-def origins(history: History, texts: Iterable[str]) -> str:
-    """Return a note for the operations and processes in `texts`: `#1 is line 3; p0 is anna`; "" without a table."""
+def origins(history: History, anomalies: Iterable[Anomaly]) -> str:
+    """Return a note for the anomalies' witnesses: `#1 is line 3; p0 is anna`; "" without a table."""
     if not history.lines:
         return ""
-    text = "\n".join(texts)
-    rows = dict.fromkeys(int(part.target) for part in parts_of(text) if part.kind == "operation")
-    numbers = (int(number) for number in dict.fromkeys(_PROCESS.findall(text)))
-    lines = [f"#{row} is line {history.lines[row]}" for row in rows if row < len(history.lines)]
+    witnesses = [op for anomaly in anomalies for op in anomaly.operations]
+    rows = dict.fromkeys(op.row for op in witnesses)
+    numbers = dict.fromkeys(op.process for op in witnesses)
+    lines = [f"#{row} is line {history.lines[row]}" for row in rows if 0 <= row < len(history.lines)]
     clients = [f"p{number} is {history.clients[number]}" for number in numbers if number in history.clients]
     unit = [f"times name no unit and count as {history.assumed_unit}"] if history.assumed_unit else []
     return "; ".join([*lines[:SHOWN], *clients[:SHOWN], *unit])

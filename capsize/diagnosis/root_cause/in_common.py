@@ -58,6 +58,8 @@ class InCommon:
     within_s: float | None = None
     share: float | None = None
     """The share of all answers that came as soon after such an event."""
+    unattributed: int = 0
+    """Further anomalies of this kind, whose witness does not show which node gave the wrong answer."""
 
 
 def with_what_is_common(verdict: Verdict, history: History, events: Iterable[NodeEvent] = ()) -> Verdict:
@@ -68,10 +70,16 @@ def with_what_is_common(verdict: Verdict, history: History, events: Iterable[Nod
     losses = [index for index in wrong if anomalies[index].name in LOSSES]
     stale = [index for index in wrong if index not in losses]
     both = in_common(list(wrong.values()), known, history) if losses and stale else None
-    for indices in (losses, stale):
-        common = both if both and both.event else in_common([wrong[index] for index in indices], known, history)
-        for index in indices if common else ():
-            assert common is not None
+    unattributed = [anomaly.name for index, anomaly in enumerate(anomalies) if index not in wrong]
+    for indices, names in ((losses, {*LOSSES}), (stale, {"stale-read"})):
+        if both and both.event:
+            common, counted = both, {*LOSSES, "stale-read"}
+        else:
+            common, counted = in_common([wrong[index] for index in indices], known, history), names
+        if common is None:
+            continue
+        common = replace(common, unattributed=sum(name in counted for name in unattributed))
+        for index in indices:
             anomaly, text = anomalies[index], as_sentence(common)
             details = {**anomaly.details, "in_common": {**asdict(common), "sentence": text}}
             anomalies[index] = replace(anomaly, because=(*anomaly.because, text), details=details)
@@ -166,10 +174,17 @@ def as_sentence(common: InCommon) -> str:
     'All 5 wrong answers came from n2 and n4, each within 0.4 s after the node restarted; only 3 % of all answers did.'
     """
     several = common.answers > 1
-    start = (
-        f"{f'All {common.answers} wrong answers' if several else 'The wrong answer'} came from {joined(common.nodes)}"
-    )
+    rest = ""
+    if common.unattributed:
+        subject = f"{common.answers} of the {common.answers + common.unattributed} wrong answers"
+        others = "one" if common.unattributed == 1 else common.unattributed
+        rest = f" For the other {others}, the history does not show which node answered wrongly."
+    elif several:
+        subject = f"All {common.answers} wrong answers"
+    else:
+        subject = "The wrong answer"
+    start = f"{subject} came from {joined(common.nodes)}"
     if common.event is None:
-        return f"{start}, although other nodes answered, too."
+        return f"{start}, although other nodes answered, too.{rest}"
     when = f"{'each ' if several else ''}within {common.within_s:g} s after the node {EVENTS[common.event]}"
-    return f"{start}, {when}; only {max(1, round(100 * (common.share or 0)))} % of all answers did."
+    return f"{start}, {when}; only {max(1, round(100 * (common.share or 0)))} % of all answers did.{rest}"

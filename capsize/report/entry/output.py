@@ -75,7 +75,7 @@ def summary(trace: EntryTrace) -> str:
     """
     if not trace.committed:
         replies = [step for step in trace.steps if step.phase == "reply" and step.kind == "client"]
-        answer = f"The client got {replies[0].text.rpartition(' ')[2]}" if replies else "No client got an answer"
+        answer = f"The client got {replies[0].outcome}" if replies else "No client got an answer"
         return f"Appended by {trace.leader}, but not committed within these traces. {answer}."
     done = next(step for step in trace.steps if step.kind == "commit")
     applied = sum(step.kind == "apply" for step in trace.steps)

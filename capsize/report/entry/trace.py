@@ -31,6 +31,8 @@ class TraceStep:
     to: str = ""
     phase: str = ""
     label: str = ""
+    outcome: str | None = None
+    """Of an answer to a client: ok, fail or info."""
 
 
 PHASES: dict[str, tuple[str, str]] = {
@@ -225,7 +227,9 @@ def _add_event(draft: _Draft, event: TraceEvent) -> None:
             phase = "commit" if event.node == draft.leader else "learn"
             draft.add(event, "apply", f"applies index {draft.entry.index} to its state machine{state}", phase)
     elif event.ev == "client_reply" and (event.node, event.x.get("rid")) == draft.origin:
-        draft.add(event, "client", f"answers the client: {event.x.get('outcome')}", "reply")
+        outcome = str(event.x.get("outcome"))
+        draft.add(event, "client", f"answers the client: {outcome}", "reply")
+        draft.steps[-1] = replace(draft.steps[-1], outcome=outcome)
         draft.origin = None
     elif event.ev in ("recover", "stop", "become_leader") and event.state.term >= draft.entry.term:
         words = {"recover": "starts", "stop": "stops", "become_leader": f"becomes leader of term {event.state.term}"}

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from capsize.analysis.coverage_point import CoveragePoint, point_of_count, points_of_result
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.errors import StoreError
@@ -16,10 +17,6 @@ from capsize.report.serve.confined import Absent, Confined
 from capsize.text.formatting import command_line, visible
 
 HUNT, FINDINGS = "hunt.json", "findings"
-WHILE = " while "
-"""Separates the fault from the state of the cluster in the sentence of a situation."""
-ANSWER_SITUATION = "a client was told: "
-"""Begin of situations that quote a server's answer, which may contain "while"."""
 WIDTH, HEIGHT = 720, 180
 
 
@@ -30,35 +27,41 @@ class Matrix:
     states: tuple[str, ...]
     rows: Mapping[str, Mapping[str, int]]
     """Fault -> state -> runs."""
+    untested: tuple[tuple[str, str | None], ...]
+    """Each fault with a leadership that only other faults met, or with None if it was never injected."""
 
     @property
     def never(self) -> list[str]:
-        """Return the untested combinations as sentences; states are reduced to their leadership."""
-        leads = sorted({_leads(state) for state in self.states})
+        """Return the untested combinations as sentences."""
         return [
-            f"{fault} was never injected while {state}." if row else f"{fault} was never injected."
-            for fault, row in self.rows.items()
-            for state in (leads if row else ("",))
-            if state not in map(_leads, row)
+            f"{fault} was never injected while {leadership}." if leadership else f"{fault} was never injected."
+            for fault, leadership in self.untested
         ]
 
 
-def _leads(state: str) -> str:
-    return state.partition(",")[0]
-
-
-def matrix(situations: Mapping[str, int], faults: Iterable[str] = ()) -> Matrix:
+def matrix(situations: Mapping[CoveragePoint, int], faults: Iterable[str] = ()) -> Matrix:
     """Return the matrix of all situations that name a fault.
 
-    >>> matrix({"kill of all while nobody leads": 2, "ring of all while one leads": 1}, ["halves"]).never[:2]
+    >>> kill, ring = CoveragePoint("", "kill", "two lead"), CoveragePoint("", "ring", "one leads")
+    >>> matrix({kill: 2, ring: 1}, ["halves"]).never[:2]
     ['halves was never injected.', 'kill was never injected while one leads.']
     """
-    rows: dict[str, Counter[str]] = {fault: Counter() for fault in sorted(faults)}
-    for sentence, runs in situations.items():
-        struck, found, state = sentence.partition(WHILE)
-        if found and not sentence.startswith(ANSWER_SITUATION):
-            rows.setdefault(struck.partition(" of ")[0], Counter())[state] += runs
-    return Matrix(tuple(sorted({state for row in rows.values() for state in row})), dict(sorted(rows.items())))
+    rows: dict[str, Counter[str]] = {fault: Counter() for fault in faults}
+    tested: set[tuple[str, str]] = set()
+    for point, runs in situations.items():
+        if point.fault and point.leadership and point.state:
+            fault = visible(point.fault, 200)
+            rows.setdefault(fault, Counter())[visible(point.state, 200)] += runs
+            tested.add((fault, visible(point.leadership, 200)))
+    rows = dict(sorted(rows.items()))
+    leaderships = sorted({leadership for _, leadership in tested})
+    untested = tuple(
+        (fault, leadership)
+        for fault, row in rows.items()
+        for leadership in (leaderships if row else [None])
+        if (fault, leadership) not in tested
+    )
+    return Matrix(tuple(sorted({state for row in rows.values() for state in row})), rows, untested)
 
 
 def hunts(store: Confined) -> list[dict[str, Any]]:
@@ -79,12 +82,12 @@ def hunt_page(store: Confined, name: str) -> dict[str, Any] | None:
     hunt = _hunt(store, name)
     if hunt is None:
         return None
-    situations = Counter[str]()
+    situations = Counter[CoveragePoint]()
     for line in _lines(store, name, "learned.jsonl"):
         if "cell" in line:
-            situations[visible(str(line["cell"]), 200)] += int(line["trials"])
+            situations[point_of_count(line)] += int(line["trials"])
     for line in _lines(store, name, "generation.jsonl"):
-        situations.update(visible(str(cell), 200) for cell in line.get("cells", {}))
+        situations.update(points_of_result(line))
     return hunt | {
         "situations": situations,
         "matrix": matrix(situations, hunt["faults"]),

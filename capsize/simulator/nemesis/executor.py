@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.partition import Partition, split
@@ -45,7 +46,7 @@ class SimulatedNemesis:
         self.operator = Operator(world, self.log, successes)
         self.triggers = Triggers(world)
         self.ended = False
-        self.situations: dict[str, None] = {}
+        self.situations: dict[CoveragePoint, None] = {}
         """An ordered set of coverage points: which fault hit which nodes, in which state of the cluster."""
         self.damaged: set[int] = set()
         """The nodes whose files were ever damaged."""
@@ -328,14 +329,15 @@ class SimulatedNemesis:
         self.log.end()
 
 
-def _coverage_point(world: World, step: Step, targets: Sequence[str]) -> str:
-    """Describe which fault hits which nodes, and the state of the cluster. Hunts store and count these labels."""
+def _coverage_point(world: World, step: Step, targets: Sequence[str]) -> CoveragePoint:
+    """Return which fault hits which nodes, and the state of the cluster."""
     nodes = world.nodes.values()
     up = sum(node.up for node in nodes)
     leaders = sum(node.up and node.state.role == "L" for node in nodes)
-    state = ("nobody leads", "one leads", "two lead")[min(2, leaders)]
+    leadership = ("nobody leads", "one leads", "two lead")[min(2, leaders)]
+    condition = None
     if up < len(nodes):
-        state += ", most are down" if up * 2 <= len(nodes) else ", some are down"
+        condition = "most are down" if up * 2 <= len(nodes) else "some are down"
     if len(targets) == len(nodes):
         hit = "all"
     elif world.leader_name() in targets:
@@ -343,4 +345,4 @@ def _coverage_point(world: World, step: Step, targets: Sequence[str]) -> str:
     else:
         hit = "others"
     fault = step.fault.shape if isinstance(step.fault, Partition) else step.fault.word
-    return f"{fault} of {hit} while {state}"
+    return CoveragePoint.of_fault(fault, hit, leadership, condition)

@@ -1,0 +1,75 @@
+"""A situation that a run of a hunt was in. Hunts count these, and `capsize serve` shows them as a matrix."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from typing import Any
+
+
+@dataclass(frozen=True, slots=True)
+class CoveragePoint:
+    """`label` is for people. The other fields are set if the situation is a fault in a state of the cluster."""
+
+    label: str
+    fault: str | None = None
+    leadership: str | None = None
+    condition: str | None = None
+    """What else was true of the cluster, such as "some are down"."""
+
+    @classmethod
+    def of_fault(cls, fault: str, target: str, leadership: str, condition: str | None = None) -> CoveragePoint:
+        """Return the point of a fault that hit `target`.
+
+        >>> CoveragePoint.of_fault("kill", "the leader", "one leads", "some are down").label
+        'kill of the leader while one leads, some are down'
+        """
+        return cls(f"{fault} of {target} while {_state(leadership, condition)}", fault, leadership, condition)
+
+    @classmethod
+    def of_client_error(cls, error: str) -> CoveragePoint:
+        """Return the point of an error that a client received."""
+        return cls(f"client error: {error}")
+
+    @property
+    def state(self) -> str | None:
+        """The leadership with the condition."""
+        return None if self.leadership is None else _state(self.leadership, self.condition)
+
+    def to_json(self) -> dict[str, str]:
+        """Return the fields that are set."""
+        return {name: value for name, value in asdict(self).items() if value is not None}
+
+    @classmethod
+    def from_json(cls, stored: Mapping[str, Any]) -> CoveragePoint:
+        """Return the point that `to_json` wrote."""
+        fields = (stored.get(name) for name in ("fault", "leadership", "condition"))
+        return cls(str(stored["label"]), *(None if value is None else str(value) for value in fields))
+
+
+def point_of_count(line: Mapping[str, Any]) -> CoveragePoint:
+    """Return the point that a line of learned.jsonl counts."""
+    return CoveragePoint.from_json(line["point"]) if "point" in line else _from_legacy_label(str(line["cell"]))
+
+
+def points_of_result(result: Mapping[str, Any]) -> tuple[CoveragePoint, ...]:
+    """Return the points of a stored trial result. In the oldest files, "cells" is an object with labels as keys."""
+    if "points" in result:
+        return tuple(CoveragePoint.from_json(point) for point in result["points"])
+    return tuple(_from_legacy_label(str(label)) for label in result.get("cells", ()))
+
+
+def _state(leadership: str, condition: str | None) -> str:
+    return leadership if condition is None else f"{leadership}, {condition}"
+
+
+def _from_legacy_label(label: str) -> CoveragePoint:
+    """Return the point of a hunt that stored only labels. The wording is that of those releases: do not adapt it."""
+    if (error := label.removeprefix("a client was told: ")) != label:
+        return CoveragePoint.of_client_error(error)
+    injection, _, state = label.partition(" while ")
+    if not state:
+        return CoveragePoint(label)
+    fault, _, target = injection.partition(" of ")
+    leadership, _, condition = state.partition(", ")
+    return CoveragePoint.of_fault(fault, target, leadership, condition or None)
