@@ -15,7 +15,7 @@ from typing import Any
 
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
-from capsize.diagnosis.root_cause import Story, opening_with, tell
+from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
 from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
 from capsize.diagnosis.traces.circumstances import circumstances
 from capsize.diagnosis.traces.stuck import what_is_stuck
@@ -43,17 +43,17 @@ def with_diagnosis(
         return verdict
     metadata = JsonObject.of(run)
     try:
-        story = opening_with(tell(verdict), metadata.text("finding"))
+        root_cause = opening_with(find_root_cause(verdict), metadata.text("finding"))
         traces = open_traces(folder, metadata, history)
     except Exception:  # the verdict stands without a diagnosis
         log.debug("the run was not diagnosed", exc_info=True)
         return verdict
-    return replace(verdict, diagnosis=diagnose(verdict, story, traces))
+    return replace(verdict, diagnosis=diagnose(verdict, root_cause, traces))
 
 
 def diagnose(
     verdict: Verdict,
-    story: Story,
+    root_cause: RootCause,
     traces: Traces,
     nodes: Sequence[NodeTimeline] | None = None,
     problems: list[str] | None = None,
@@ -63,7 +63,7 @@ def diagnose(
     Pass `nodes` if they are at hand; otherwise they are read if liveness is broken, which is linear in the traces.
     """
     lines: list[Diagnosis] = []
-    for part in _Parts(verdict, story, traces, nodes).in_order():
+    for part in _Parts(verdict, root_cause, traces, nodes).in_order():
         try:
             lines += part()
         except Exception as error:  # damaged traces must not cost the other lines
@@ -76,19 +76,21 @@ def diagnose(
 class _Parts:
     """The independent parts of a diagnosis."""
 
-    def __init__(self, verdict: Verdict, story: Story, traces: Traces, nodes: Sequence[NodeTimeline] | None) -> None:
-        self.verdict, self.story, self.traces, self._nodes = verdict, story, traces, nodes
+    def __init__(
+        self, verdict: Verdict, root_cause: RootCause, traces: Traces, nodes: Sequence[NodeTimeline] | None
+    ) -> None:
+        self.verdict, self.root_cause, self.traces, self._nodes = verdict, root_cause, traces, nodes
 
     @cached_property
     def nodes(self) -> Sequence[NodeTimeline]:
         return node_timelines(self.traces, []) if self._nodes is None else self._nodes
 
     def in_order(self) -> list[Callable[[], Iterable[Diagnosis]]]:
-        if not self.story.chapters:
+        if not self.root_cause.problems:
             return [self.stuck, self.unavailability]
         return [
-            lambda: cause_of_headline(self.story, self.traces),
-            lambda: circumstances(self.story.chapters[0].lead, self.traces),
+            lambda: cause_of_headline(self.root_cause, self.traces),
+            lambda: circumstances(self.root_cause.problems[0].lead, self.traces),
             self.applied_entries,
             self.responses,
             self.stuck,
@@ -103,26 +105,28 @@ class _Parts:
         return liveness is not None and liveness.valid is False
 
     def applied_entries(self) -> Iterator[Diagnosis]:
-        first = self.story.chapters[0]
-        of_data = next((chapter for chapter in self.story.chapters if chapter.lead.name in OF_DATA), first)
+        first = self.root_cause.problems[0]
+        of_data = next((problem for problem in self.root_cause.problems if problem.lead.name in OF_DATA), first)
         if of_data is first or first.lead.operations:  # wrong responses that no violated invariant explains
-            yield from what_was_applied(of_data, self.story.effect or first.seen or first.lead, self.traces)
+            yield from what_was_applied(of_data, self.root_cause.effect or first.seen or first.lead, self.traces)
 
     def responses(self) -> Iterator[Diagnosis]:
         if self.traces.files:
-            yield line("response-contradicts-log", contradicted_response(main_anomalies(self.story)[0], self.traces))
+            yield line(
+                "response-contradicts-log", contradicted_response(main_anomalies(self.root_cause)[0], self.traces)
+            )
 
     def stuck(self) -> Iterator[Diagnosis]:
         if self.liveness_is_broken:
             yield line("stuck", what_is_stuck(self.nodes, self.traces))
 
     def impact_and_other_problems(self) -> Iterator[Diagnosis]:
-        impact = list(client_impact(self.story, self.verdict))
+        impact = list(client_impact(self.root_cause, self.verdict))
         yield from impact
-        yield from other_problems(self.story, quoted={each.text for each in impact})
+        yield from other_problems(self.root_cause, quoted={each.text for each in impact})
 
     def transfers(self) -> Iterator[Diagnosis]:
-        for anomalies in main_anomalies(self.story):
+        for anomalies in main_anomalies(self.root_cause):
             for anomaly in anomalies:
                 if anomaly.name == "wrong-total":
                     from capsize.diagnosis.bank.wrong_total import explain_wrong_total  # only banks need its imports

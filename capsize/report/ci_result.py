@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from capsize.diagnosis.root_cause import tell
+from capsize.diagnosis.root_cause import find_root_cause
 from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import anomaly_line, problems
 from capsize.text.formatting import visible
@@ -42,8 +42,10 @@ class Result:
         """The first problem in one line, or ""."""
         if self.verdict is None or self.verdict.valid is not False or not self.verdict.anomalies:
             return visible(next(iter(self.reasons()), ""), 600)
-        story, others = tell(self.verdict), len(self.verdict.anomalies) - 1
-        return visible(anomaly_line(story.order[0], story.sentence) + (f" (and {others} more)" if others else ""), 600)
+        root_cause, others = find_root_cause(self.verdict), len(self.verdict.anomalies) - 1
+        return visible(
+            anomaly_line(root_cause.order[0], root_cause.sentence) + (f" (and {others} more)" if others else ""), 600
+        )
 
     def reasons(self) -> list[str]:
         """Return all problems in lines, the most severe first."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from capsize.config import RunConfig
 from capsize.diagnosis.catalog import meaning_of
 from capsize.diagnosis.known_bugs import matches
-from capsize.diagnosis.root_cause import Chapter, Story
+from capsize.diagnosis.root_cause import Problem, RootCause
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
@@ -80,18 +80,18 @@ def _ran_on_real_nodes(run: JsonObject) -> bool:
 
 
 def _problems(system: str, stored: StoredRun) -> list[str]:
-    story = stored.story
-    lines = [f"# {system}: {visible(_title(story), 300).rstrip('.')}", *known_bugs(story.order)]
-    for number, chapter in enumerate(story.chapters[:MAX_GROUPS]):
+    root_cause = stored.root_cause
+    lines = [f"# {system}: {visible(_title(root_cause), 300).rstrip('.')}", *known_bugs(root_cause.order)]
+    for number, problem in enumerate(root_cause.problems[:MAX_GROUPS]):
         if number:
-            lines += ["", f"## Also seen: {visible(chapter.sentence, 300).rstrip('.')}"]
-        lines += _evidence(chapter)
+            lines += ["", f"## Also seen: {visible(problem.sentence, 300).rstrip('.')}"]
+        lines += _evidence(problem)
         if number == 0:
             lines += diagnosis_paragraphs(stored.verdict)
-    if not story.chapters:
+    if not root_cause.problems:
         lines += diagnosis_paragraphs(stored.verdict)
-    if len(story.chapters) > 1:
-        more = len(story.chapters) - MAX_GROUPS
+    if len(root_cause.problems) > 1:
+        more = len(root_cause.problems) - MAX_GROUPS
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
         lines += ["", "Whether these problems have the same cause is unknown."]
     return lines + _after_that(stored.verdict)
@@ -103,13 +103,13 @@ def known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:
     return [line for match in matches(anomalies) for line in ("", f"> {match}. {doubt}")]
 
 
-def _title(story: Story) -> str:
-    """Return the story's sentence; for a single anomaly, whose sentence has values and times, what its name means."""
-    if not story.chapters:
-        return story.sentence
-    if story.chapters[0].sums_up:
-        return story.chapters[0].sentence
-    return meaning_of(story.order[0].name, story.order[0].details).sentence or story.sentence
+def _title(root_cause: RootCause) -> str:
+    """Return the root cause; for a single anomaly, whose sentence has values and times, what its name means."""
+    if not root_cause.problems:
+        return root_cause.sentence
+    if root_cause.problems[0].sums_up:
+        return root_cause.problems[0].sentence
+    return meaning_of(root_cause.order[0].name, root_cause.order[0].details).sentence or root_cause.sentence
 
 
 def tested(config: RunConfig, run: JsonObject) -> str:
@@ -136,15 +136,15 @@ def _own_files(config: RunConfig, client: str) -> dict[str, str]:
     return files
 
 
-def _evidence(chapter: Chapter) -> Iterator[str]:
+def _evidence(problem: Problem) -> Iterator[str]:
     """Yield the proof of a problem, and what clients saw of it."""
-    yield from proof(chapter.lead)
-    if again := len(chapter.shown_by) - 1:
+    yield from proof(problem.lead)
+    if again := len(problem.shown_by) - 1:
         yield from ("", f"The same was seen {'once more' if again == 1 else f'{again} more times'}.")
-    if chapter.follow:
-        yield from ("", f"It can explain what came later: {counted_names(chapter.follow)}.")
-    if chapter.seen:
-        yield from ("", "What clients saw of it:", *proof(chapter.seen))
+    if problem.follow:
+        yield from ("", f"It can explain what came later: {counted_names(problem.follow)}.")
+    if problem.seen:
+        yield from ("", "What clients saw of it:", *proof(problem.seen))
 
 
 def diagnosis_paragraphs(verdict: Verdict) -> Iterator[str]:

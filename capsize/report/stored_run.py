@@ -16,7 +16,7 @@ from capsize.history.verdict import Verdict, validity_name
 from capsize.text.formatting import visible
 
 if TYPE_CHECKING:
-    from capsize.diagnosis.root_cause import Story
+    from capsize.diagnosis.root_cause import RootCause
 
 FINDING = "finding"
 """The key in run.json for the name of the finding that the run was kept for."""
@@ -60,14 +60,19 @@ class StoredRun:
         return "unreadable" if self.problems else self.word or "not judged"
 
     @cached_property
-    def story(self) -> Story:
-        """The anomalies by cause, the run's finding first; as one chapter if their details are damaged."""
-        from capsize.diagnosis.root_cause import Chapter, Story, opening_with, tell  # lists do without the models
+    def root_cause(self) -> RootCause:
+        """The anomalies by cause, the run's finding first; as one problem if their details are damaged."""
+        from capsize.diagnosis.root_cause import (  # lists do without the models
+            Problem,
+            RootCause,
+            find_root_cause,
+            opening_with,
+        )
 
         try:
-            return opening_with(tell(self.verdict), self.facts.text(FINDING))
+            return opening_with(find_root_cause(self.verdict), self.facts.text(FINDING))
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
-            return Story((Chapter("", self.verdict.anomalies),), "")
+            return RootCause((Problem("", self.verdict.anomalies),), "")
 
 
 def files_in(folder: Path) -> Files:

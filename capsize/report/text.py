@@ -148,11 +148,11 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
         if (more := len(because) - REASONS_SHOWN) > 0:
             because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
-    story = _story_lines(verdict, in_full, rest) if verdict.anomalies else []
-    story += diagnosis_lines(verdict, rest)
-    story += _known_lines(verdict)
+    lines = _root_cause_lines(verdict, in_full, rest) if verdict.anomalies else []
+    lines += diagnosis_lines(verdict, rest)
+    lines += _known_lines(verdict)
     # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
-    return story + reasons if verdict.valid is False else reasons + story
+    return lines + reasons if verdict.valid is False else reasons + lines
 
 
 def diagnosis_lines(verdict: Verdict, rest: str = ", in the report") -> list[str]:
@@ -194,25 +194,25 @@ def axes_of(verdict: Verdict) -> list[ShownAxis]:
     return [ShownAxis(axis, words.get(axis, "not judged"), reasons_of(verdict, axis)) for axis in Axis]
 
 
-def _story_lines(verdict: Verdict, in_full: int, rest: str) -> list[str]:
+def _root_cause_lines(verdict: Verdict, in_full: int, rest: str) -> list[str]:
     """Return each cause in one sentence, the anomaly that shows it, then what follows from it.
 
     Of a cause and what clients saw of it, the latter is explained in full.
     """
-    from capsize.diagnosis.root_cause import tell
+    from capsize.diagnosis.root_cause import find_root_cause
 
     lines: list[str] = []
     shown = 0
-    for chapter in tell(verdict).chapters:
+    for problem in find_root_cause(verdict).problems:
         if shown >= max(ANOMALIES_SHOWN, in_full):
             break
-        lines += [chapter.sentence] if chapter.sums_up else []
-        lines += _explained(chapter.lead, in_full=shown < in_full and not chapter.seen)
-        if chapter.follow:
-            lines.append(f"follows from this: {counted_names(chapter.follow)}")
-        if chapter.seen:
-            lines += _explained(chapter.seen, in_full=shown < in_full)
-        shown += 2 if chapter.seen else 1
+        lines += [problem.sentence] if problem.sums_up else []
+        lines += _explained(problem.lead, in_full=shown < in_full and not problem.seen)
+        if problem.follow:
+            lines.append(f"follows from this: {counted_names(problem.follow)}")
+        if problem.seen:
+            lines += _explained(problem.seen, in_full=shown < in_full)
+        shown += 2 if problem.seen else 1
     if len(verdict.anomalies) > shown:
         lines.append(f"… and {len(verdict.anomalies) - shown} more{rest}")
     return lines
@@ -223,7 +223,7 @@ def _explained(anomaly: Anomaly, *, in_full: bool) -> list[str]:
 
 
 def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
-    """Return an anomaly's name, key and first reason, or `sentence`. The time of a broken rule is added."""
+    """Return an anomaly's name, key and first reason, or `sentence`. The time of a violated invariant is added."""
     from capsize.diagnosis.root_cause.parts import short_key, with_short_keys
 
     key = "" if anomaly.key is None else f"  key {short_key(anomaly.key)}"

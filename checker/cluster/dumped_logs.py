@@ -1,4 +1,4 @@
-"""Check the logs dumped from stopped nodes against Raft's rules (evidence level L2).
+"""Check the logs dumped from stopped nodes against Raft's invariants (evidence level L2).
 
     term-fell-in-log    an entry has a lower term than the one before it: terms never decrease (§5.1), and a leader
                         appends entries of its own term (§5.3), so the terms in a log never decrease

@@ -21,7 +21,7 @@ __all__ = ["NOT_LINEARIZABLE", "explain", "explained"]
 
 
 def __getattr__(name: str) -> Any:
-    """Import the explanations at their first use: `story` needs none of them."""
+    """Import the explanations at their first use: the diagnosis needs none of them."""
     if name.startswith("__"):
         raise AttributeError(name)
     return getattr(import_module("capsize.checker.explain.explanation"), name)

@@ -1,6 +1,6 @@
 """I1, I2, I5, I21, I22, I23: one leader per term, elected by a majority of votes for an up-to-date log.
 
-I21 to I23 are not in the catalogues' twenty rules. They check the causes of I1 and of lost liveness directly.
+I21 to I23 are not in the catalogues' twenty invariants. They check the causes of I1 and of lost liveness directly.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class ElectionSafety(Invariant):
 class VoteOnce(Invariant):
     """I2: a server votes for at most one candidate per term, itself included, also across restarts.
 
-    Leave this rule out for a system that by design lets a candidate vote again after it stepped down within the term,
+    Leave this out for a system that by design lets a candidate vote again after it stepped down within the term,
     as CCF does.
     """
 
@@ -175,7 +175,7 @@ class LogTerms(Invariant):
 class ElectedByMajority(Invariant):
     """I21: a new leader has votes of its own term from a majority, with each voter counted once.
 
-    This is the rule behind I1: a leader that counted wrong replies is rarely the second one of its term.
+    This is the invariant behind I1: a leader that counted wrong replies is rarely the second one of its term.
     """
 
     id = "I21"

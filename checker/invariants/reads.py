@@ -18,7 +18,7 @@ class ReadIndex(Invariant):
     - The read waits until that index is applied, also on another node that serves it.
     - A node acknowledges a round only after it has received it.
 
-    This rule needs no clock. Whether the answer was fresh in real time is checked by linearizability.
+    This invariant needs no clock. Whether the answer was fresh in real time is checked by linearizability.
     """
 
     id = "I19"

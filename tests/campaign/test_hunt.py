@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, choose_folder, claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.simulated import simulated_testbed
@@ -83,7 +84,7 @@ class Table(Testbed):
             (self.root / evidence).mkdir()
             (self.root / evidence / store.RUN).write_text(json.dumps({"padding": "x" * 1000}))
             store.write_json(self.root / evidence / store.VERDICT, {})
-        return TrialResult(trial, not alarms, alarms, tuple(sorted(kinds)), 0.1, evidence)
+        return TrialResult(trial, not alarms, alarms, tuple(map(CoveragePoint, sorted(kinds))), 0.1, evidence)
 
 
 def hunt(folder: Path, testbed: Table, **more: object) -> Hunt:

@@ -40,13 +40,12 @@ class Table(Testbed):
 
 def test_a_trial_and_its_result_survive_json() -> None:
     trial = Table().draw(5)
-    result = TrialResult(trial, "unknown", ("I7",), ("a leader fell",), 1.25, "hunts/1")
+    result = TrialResult(trial, "unknown", ("I7",), (CoveragePoint("a leader fell"),), 1.25, "hunts/1")
     again = TrialResult.from_json(json.loads(json.dumps(result.to_json())))
     assert again == result
     assert again.trial.name == trial.name
-    assert TrialResult.from_json({**result.to_json(), "cells": {"a leader fell": 250}}) == result, (
-        "as older files have it"
-    )
+    older = {key: value for key, value in result.to_json().items() if key != "points"}
+    assert TrialResult.from_json({**older, "cells": {"a leader fell": 250}}) == result, "as older files have it"
 
 
 def test_a_drawn_trial_has_the_name_that_it_has_after_an_interruption() -> None:

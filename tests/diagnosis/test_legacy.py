@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from capsize.diagnosis.legacy import facts_of
 from capsize.diagnosis.legacy_times import observed_at_s, truncations_at_s
-from capsize.diagnosis.root_cause import first_sentence, tell
+from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.history.verdict import Anomaly, Facts, Verdict
 
 ELECTED = "became leader without the votes of a majority"
@@ -22,7 +22,7 @@ def cause(deeds: dict[str, dict[str, int]]) -> str:
     details = {"invariant": "I21", "node": "n1", "deed": LATE, "event": 1}
     anomaly = {"name": "elected-without-a-majority", "because": ["?"], "details": details}
     figures = {"raft-invariants": {"nodes": ["n1", "n2", "n3"], "deeds": {"I21": deeds}}}
-    return tell(Verdict.from_json({"anomalies": [anomaly], "figures": figures})).sentence
+    return find_root_cause(Verdict.from_json({"anomalies": [anomaly], "figures": figures})).sentence
 
 
 def test_the_phrases_of_an_old_verdict_make_its_root_cause() -> None:

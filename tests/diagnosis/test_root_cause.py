@@ -1,10 +1,10 @@
-"""One cause, one story: the earliest violation that explains others comes first, and one sentence says what it is."""
+"""The earliest violation that explains others comes first, and one sentence says what it is."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from capsize.diagnosis.root_cause import in_order, tell
+from capsize.diagnosis.root_cause import find_root_cause, in_order
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 
@@ -39,10 +39,10 @@ def test_the_earliest_violation_that_explains_others_comes_first_and_the_others_
         broken("applied-before-committed", "n1", 3, "applied-before-commit"),
         broken("applied-before-committed", "n2", 4, "applied-before-commit"),
     )
-    story = tell(told)
-    assert story.sentence == "n1 and n2 applied entries before they were committed."
-    (chapter,) = story.chapters
-    assert (chapter.shown_by, chapter.follow) == (told.anomalies[2:], told.anomalies[1::-1])
+    root_cause = find_root_cause(told)
+    assert root_cause.sentence == "n1 and n2 applied entries before they were committed."
+    (problem,) = root_cause.problems
+    assert (problem.shown_by, problem.follow) == (told.anomalies[2:], told.anomalies[1::-1])
     assert [anomaly.name for anomaly in in_order(told).anomalies][2:] == ["state-machines-differ", "stale-read"]
 
 
@@ -54,9 +54,9 @@ def test_what_came_before_a_violation_or_cannot_be_its_effect_does_not_follow_fr
         answer("stale-read", "n2", 9),
     )
     later = answer("stale-read", "n1", 8)
-    story = tell(verdict(unsafe, earlier, lost, elsewhere, later))
-    assert story.chapters[0].follow == (later,)
-    assert len(story.order) == 5
+    root_cause = find_root_cause(verdict(unsafe, earlier, lost, elsewhere, later))
+    assert root_cause.problems[0].follow == (later,)
+    assert len(root_cause.order) == 5
 
 
 def test_a_violation_by_every_node_is_said_of_all_nodes() -> None:
@@ -68,84 +68,95 @@ def test_a_violation_by_every_node_is_said_of_all_nodes() -> None:
     assert stored["cause"] == "All nodes acknowledged entries before they were on their disks."
     phrase = stored["anomalies"][0]["details"]["deed"]
     assert stored["figures"]["raft-invariants"]["deeds"] == {"I14": {phrase: {"n1": 7, "n2": 1}}}
-    assert tell(Verdict.from_json(stored)).sentence == stored["cause"]
+    assert find_root_cause(Verdict.from_json(stored)).sentence == stored["cause"]
 
 
 def test_reads_of_a_deposed_leader_are_named_by_the_two_terms() -> None:
     roles: dict[str, Any] = {"role": "L", "term": 2, "leader": "n2", "led": 3}
-    story = tell(verdict(*(answer("stale-read", "n3", at_s, at_s, **roles) for at_s in (1, 2))))
-    assert story.sentence == "n3 kept answering reads as leader of term 2 while n2 led term 3."
+    root_cause = find_root_cause(verdict(*(answer("stale-read", "n3", at_s, at_s, **roles) for at_s in (1, 2))))
+    assert root_cause.sentence == "n3 kept answering reads as leader of term 2 while n2 led term 3."
 
 
 def test_replaced_leaders_are_one_cause_also_if_there_were_several() -> None:
     of_n1 = [answer("stale-read", "n1", at_s, at_s, role="L", term=1, leader="n2", led=2) for at_s in (1, 2)]
     of_n2 = answer("stale-read", "n2", 3, 3, role="L", term=2, leader="n3", led=3)
     others = [answer("stale-read", f"n{at_s}", at_s, at_s) for at_s in (4, 5, 6)]
-    story = tell(verdict(*others, of_n2, *of_n1))
-    assert story.sentence == "n1 kept answering reads as leader of term 1 while n2 led term 2."
-    assert tell(verdict(*others, of_n2)).sentence != "n2 answered a read as leader of term 2 while n3 led term 3."
+    root_cause = find_root_cause(verdict(*others, of_n2, *of_n1))
+    assert root_cause.sentence == "n1 kept answering reads as leader of term 1 while n2 led term 2."
+    assert (
+        find_root_cause(verdict(*others, of_n2)).sentence
+        != "n2 answered a read as leader of term 2 while n3 led term 3."
+    )
 
 
 def test_only_a_leader_is_called_a_replaced_leader() -> None:
     newer: dict[str, Any] = {"term": 2, "leader": "n4", "led": 4}
     candidate = [answer("stale-read", "n2", at_s, at_s, role="P", **newer) for at_s in (1, 2)]
-    assert tell(verdict(*candidate)).sentence == "n2 answered reads with old values although it was not leader."
+    assert (
+        find_root_cause(verdict(*candidate)).sentence == "n2 answered reads with old values although it was not leader."
+    )
     follower = answer("stale-read", "n3", 3, role="F", **newer)
-    assert tell(verdict(follower)).sentence == "n3 answered a read as a follower, with an old value."
-    both = tell(verdict(*candidate, follower))
+    assert find_root_cause(verdict(follower)).sentence == "n3 answered a read as a follower, with an old value."
+    both = find_root_cause(verdict(*candidate, follower))
     assert both.sentence == "n2 and n3 answered reads with old values although they were not leaders."
 
 
 def test_a_node_that_forwarded_reads_is_not_accused_of_their_answers() -> None:
     roles: dict[str, Any] = {"role": "L", "term": 5, "through": "n0"}
-    several = tell(verdict(*(answer("stale-read", "n1", at_s, at_s, **roles) for at_s in (1, 2))))
+    several = find_root_cause(verdict(*(answer("stale-read", "n1", at_s, at_s, **roles) for at_s in (1, 2))))
     assert several.sentence == "n0 forwarded reads to n1, leader of term 5, which answered with old values."
-    one = tell(verdict(answer("stale-read", "n1", 1, **roles)))
+    one = find_root_cause(verdict(answer("stale-read", "n1", 1, **roles)))
     assert one.sentence == "n0 forwarded a read to n1, leader of term 5, which answered with an old value."
 
 
 def test_a_sentence_that_ends_with_a_question_gets_no_full_stop() -> None:
     facts = Facts(kind="process-crashed", nodes=("n1",))
-    story = tell(verdict(Anomaly("crashed", ("?",), details={"error": "panic: was the log lost?"}, facts=facts)))
-    assert story.sentence == "n1 crashed: panic: was the log lost?"
+    root_cause = find_root_cause(
+        verdict(Anomaly("crashed", ("?",), details={"error": "panic: was the log lost?"}, facts=facts))
+    )
+    assert root_cause.sentence == "n1 crashed: panic: was the log lost?"
 
 
 def test_without_traces_the_terms_of_the_answers_show_a_deposed_leader() -> None:
-    story = tell(verdict(*(answer("stale-read", "n3", at_s, at_s, term=2, after=[3, "n1"]) for at_s in (1, 2))))
-    assert story.sentence == "n3 kept answering reads in term 2 after n1 had answered in term 3."
+    root_cause = find_root_cause(
+        verdict(*(answer("stale-read", "n3", at_s, at_s, term=2, after=[3, "n1"]) for at_s in (1, 2)))
+    )
+    assert root_cause.sentence == "n3 kept answering reads in term 2 after n1 had answered in term 3."
 
 
 def test_wrong_answers_of_one_kind_of_request_are_said_to_come_from_it() -> None:
     outcomes = {"read": {"ok": 9}, "cas": {"ok": 9}}
     wrong = [answer("stale-read", f"n{at_s}", at_s, at_s, "cas") for at_s in (1, 2)]
-    story = tell(verdict(*wrong, health={"outcomes": outcomes}))
-    assert story.sentence == (
+    root_cause = find_root_cause(verdict(*wrong, health={"outcomes": outcomes}))
+    assert root_cause.sentence == (
         "Every wrong answer came from cas: 2 answers showed old values between 1.000 s and 2.000 s."
     )
 
 
 def test_without_anything_in_common_the_first_anomaly_speaks_for_itself() -> None:
-    assert tell(verdict(answer("lost-write", "n1", 1))).sentence == "a client saw it on n1"
+    assert find_root_cause(verdict(answer("lost-write", "n1", 1))).sentence == "a client saw it on n1"
 
 
 def test_a_verdict_without_anomalies_says_why_it_is_invalid() -> None:
     silent = Verdict("run", {Axis.LIVENESS: Finding(False, ("no node answered",))})
-    assert tell(silent).sentence == "no node answered"
-    assert tell(Verdict("run", {Axis.SAFETY: Finding(True)})).sentence == ""
+    assert find_root_cause(silent).sentence == "no node answered"
+    assert find_root_cause(Verdict("run", {Axis.SAFETY: Finding(True)})).sentence == ""
 
 
 def test_what_came_before_a_violation_is_no_cause_if_other_nodes_did_the_same_without_it() -> None:
     kind, after = "elected-by-minority", "late-pre-votes"
     elected = broken("elected-without-a-majority", "n1", 1, kind, "I21", after)
     late = counted("I21", kind, after, n1=1)
-    assert tell(verdict(elected, violations=[late])).sentence.endswith("after it had received late pre-votes.")
-    both = tell(verdict(elected, violations=[late, counted("I21", kind, n2=1)]))
+    assert find_root_cause(verdict(elected, violations=[late])).sentence.endswith(
+        "after it had received late pre-votes."
+    )
+    both = find_root_cause(verdict(elected, violations=[late, counted("I21", kind, n2=1)]))
     assert both.sentence == "n1 and n2 became leaders without the votes of a majority."
 
 
 def test_a_kind_of_a_later_release_is_told_by_its_summary() -> None:
     facts = Facts(kind="new-kind", nodes=("n1",), summary="n1 did something new.")
-    assert tell(verdict(Anomaly("new", ("?",), facts=facts))).sentence == facts.summary
+    assert find_root_cause(verdict(Anomaly("new", ("?",), facts=facts))).sentence == facts.summary
 
 
 def test_what_the_disks_and_the_replicas_show_comes_before_what_clients_saw() -> None:
@@ -155,8 +166,8 @@ def test_what_the_disks_and_the_replicas_show_comes_before_what_clients_saw() ->
     )
     differ = Anomaly("diverged-replicas", ("n2 holds other data.",), events=({"node": "n1"}, {"node": "n2"}))
     clients = [answer("lost-write", "n1", at_s) for at_s in (1, 2, 3)]
-    (chapter,) = tell(verdict(*clients, differ, undurable)).chapters
-    assert chapter.sentence == "only 2 of 5 nodes had synced it."
-    assert chapter.shown_by == (undurable,)
-    assert chapter.follow == (*clients, differ)
-    assert tell(verdict(*clients, differ)).sentence == "n2 holds other data."
+    (problem,) = find_root_cause(verdict(*clients, differ, undurable)).problems
+    assert problem.sentence == "only 2 of 5 nodes had synced it."
+    assert problem.shown_by == (undurable,)
+    assert problem.follow == (*clients, differ)
+    assert find_root_cause(verdict(*clients, differ)).sentence == "n2 holds other data."

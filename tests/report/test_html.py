@@ -299,6 +299,6 @@ def test_a_run_that_nobody_judged_says_so_and_complains_of_nothing_else(
     folder = build(tmp_path, "valid")
     (folder / "verdict.json").unlink()
     page = render(folder)
-    assert "This run has not been judged yet." in page
+    assert "This run has not been checked yet." in page
     assert " below.</p>" not in page
     assert "could not be drawn" not in page

@@ -136,7 +136,7 @@ def test_a_run_of_the_store_is_judged_by_it_again_once_a_person_has_named_it(
     out = capsys.readouterr().out
     (command,) = re.findall(r"not judged by its workload bank:Bank, .*; use capsize (check .*)", out)
     assert invoke(["check", str(tmp_path), "--write"]) == 254
-    assert "was judged by bank:Bank; add --checker bank:Bank" in capsys.readouterr().err
+    assert "was checked by bank:Bank; add --checker bank:Bank" in capsys.readouterr().err
     assert not Path("imported").exists(), "no code is run because a file names it"
     assert invoke(command.split()) == 1
     assert "wrong-total  key 1: n1 showed (9, 10)" in capsys.readouterr().out

@@ -52,9 +52,9 @@ def issue_text(finding: HuntFinding, system: str, command: str) -> str:
 
 def describe_finding(finding: HuntFinding) -> str:
     """Return what went wrong in the finding's smallest run, in one sentence, or else what its anomaly means."""
-    for chapter in StoredRun.read(finding.run(finding.best)).story.chapters:
-        if chapter.sentence and chapter.sums_up and _has_name(chapter.lead, finding.name):
-            return visible(chapter.sentence, 300)
+    for problem in StoredRun.read(finding.run(finding.best)).root_cause.problems:
+        if problem.sentence and problem.sums_up and _has_name(problem.lead, finding.name):
+            return visible(problem.sentence, 300)
     return meaning_of_finding(finding.name)
 
 
@@ -66,7 +66,7 @@ def open_report_with(finding: HuntFinding) -> None:
         return
     metadata = {**run.facts, FINDING: finding.name}
     store.write_json(folder / store.RUN, metadata)
-    if StoredRun.read(folder).story != run.story:
+    if StoredRun.read(folder).root_cause != run.root_cause:
         from capsize.report.html.page import write_html
 
         with store.explained(folder, "write the report"):

@@ -205,7 +205,7 @@ def analyze_path(
         verdict, notes = _check_file(path, request, take, progress)
         if run is not None:
             whole = shlex.join(["capsize", "check", str(run)])
-            notes.append(f"only the history was judged; {whole} judges the whole run")
+            notes.append(f"only the history was checked; {whole} checks the whole run")
         return replace(first[0], verdict=verdict, notes=tuple(notes))
     except CapsizeError as error:
         line = " ".join(str(error).split())

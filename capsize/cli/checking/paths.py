@@ -293,7 +293,7 @@ def _refuse_incomplete_verdicts(histories: Sequence[Path], checker: str, time_li
     for path in histories:
         workload = str(read_json(path / RUN).get("config", {}).get("workload", "")) if path.is_dir() else ""
         if ":" in workload and workload != checker:
-            raise UsageError(f"--write: {path} was judged by {workload}; add --checker {workload}")
+            raise UsageError(f"--write: {path} was checked by {workload}; add --checker {workload}")
 
 
 def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bool) -> None:

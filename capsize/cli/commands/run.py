@@ -141,12 +141,12 @@ def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
 
 def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
     """Return the verdict and the paths of a run, for --json."""
-    from capsize.diagnosis.root_cause import tell
+    from capsize.diagnosis.root_cause import find_root_cause
 
     ignored = Ignored.of(finished.verdict, ignore)
     return finished.verdict.to_json() | {
         "command": "run",
-        "cause": tell(finished.verdict).sentence or None,
+        "cause": find_root_cause(finished.verdict).sentence or None,
         "seed": finished.config.seed,
         "folder": str(finished.folder),
         "report": None if finished.report is None else str(finished.report),

@@ -1,9 +1,9 @@
 """Order the anomalies of a verdict by cause, and say in one sentence what went wrong.
 
-    tell(verdict) -> Story        story.sentence, story.chapters
+    find_root_cause(verdict) -> RootCause        root_cause.sentence, root_cause.problems
 
-A chapter begins with the earliest violation that can explain others; they `follow` from it if they came later, it
-can cause them (`consequences`), and a node of the chapter took part. Anomalies that only clients saw, without an
+A problem begins with the earliest violation that can explain others; they `follow` from it if they came later, it
+can cause them (`consequences`), and a node of the problem took part. Anomalies that only clients saw, without an
 observed violation, are grouped by what their wrong answers have in common (`answers`). Each sentence states what the
 evidence shows, never what may lie behind it.
 """
@@ -29,7 +29,7 @@ MAX_NAMED = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Chapter:
+class Problem:
     """One thing that went wrong: the anomalies that show it, and those that follow, each in the order of time."""
 
     sentence: str
@@ -51,27 +51,30 @@ class Chapter:
         return self.sentence not in self.lead.because
 
 
-@dataclass(frozen=True, slots=True)
-class Story:
-    """The first chapter explains most; `sentence` is the first line under "invalid"."""
+Chapter = Problem  # the name that traces/apply.py imports
 
-    chapters: tuple[Chapter, ...]
+
+@dataclass(frozen=True, slots=True)
+class RootCause:
+    """The first problem explains most; `sentence` is the first line under "invalid"."""
+
+    problems: tuple[Problem, ...]
     sentence: str
     effect: Anomaly | None = None
-    """The anomaly that `sentence` is about, if that is not the first chapter's cause but its first consequence."""
+    """The anomaly that `sentence` is about, if that is not the first problem's cause but its first consequence."""
 
     @property
     def order(self) -> tuple[Anomaly, ...]:
         """All anomalies, causes before their consequences."""
-        return tuple(anomaly for chapter in self.chapters for anomaly in (*chapter.shown_by, *chapter.follow))
+        return tuple(anomaly for problem in self.problems for anomaly in (*problem.shown_by, *problem.follow))
 
 
-def tell(verdict: Verdict) -> Story:
-    """Return the story of a verdict; its sentence is "" if nothing is wrong."""
+def find_root_cause(verdict: Verdict) -> RootCause:
+    """Return the root cause of a verdict; its sentence is "" if nothing is wrong."""
     verdict = replace(verdict, anomalies=tuple(map(_readable, verdict.anomalies)))
     anomalies = verdict.anomalies
     left = set(range(len(anomalies)))
-    chapters: list[Chapter] = []
+    problems: list[Problem] = []
     groups = _by_violation(verdict)
     for (_, violation), indices in groups:
         if indices[0] not in left:  # it follows from an earlier violation
@@ -84,18 +87,18 @@ def tell(verdict: Verdict) -> Story:
         follow += [index for index in sorted(again) if index not in follow]
         left -= {*follow}
         effects = tuple(anomalies[index] for index in follow)
-        chapters.append(Chapter(_sentence(verdict, violation, causes[0], offenders), causes, effects))
-    chapters.sort(key=lambda chapter: not chapter.follow)  # stable: otherwise the earlier comes first
+        problems.append(Problem(_sentence(verdict, violation, causes[0], offenders), causes, effects))
+    problems.sort(key=lambda problem: not problem.follow)  # stable: otherwise the earlier comes first
     seen = [anomalies[index] for index in sorted(left)]
-    chapters += [Chapter(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
-    chapters = _crashes_in_time(chapters)
-    return Story(tuple(chapters), chapters[0].sentence if chapters else _without_anomalies(verdict))
+    problems += [Problem(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
+    problems = _crashes_in_time(problems)
+    return RootCause(tuple(problems), problems[0].sentence if problems else _without_anomalies(verdict))
 
 
-def _crashes_in_time(chapters: Sequence[Chapter]) -> list[Chapter]:
-    """Move each crash behind the chapters that began before it: servers often end because their data is wrong."""
-    ordered = list(chapters)
-    for crash in chapters:
+def _crashes_in_time(problems: Sequence[Problem]) -> list[Problem]:
+    """Move each crash behind the problems that began before it: servers often end because their data is wrong."""
+    ordered = list(problems)
+    for crash in problems:
         if crash.lead.name in ENDS and (crashed_s := _began_s(crash)) is not None:
             earlier = [
                 index
@@ -108,10 +111,10 @@ def _crashes_in_time(chapters: Sequence[Chapter]) -> list[Chapter]:
     return ordered
 
 
-def _began_s(chapter: Chapter) -> float | None:
-    """Return when the first anomaly of a chapter was complete; None if that is not known."""
+def _began_s(problem: Problem) -> float | None:
+    """Return when the first anomaly of a problem was complete; None if that is not known."""
     times: list[float] = []
-    for anomaly in chapter.shown_by:
+    for anomaly in problem.shown_by:
         ends = [op.return_ns / 1e9 for op in anomaly.operations if op.return_ns is not None]
         at_s = JsonObject(anomaly.details).number("at_s")
         times += [at_s] if at_s is not None else sorted(ends)[-1:]
@@ -123,20 +126,20 @@ def _readable(anomaly: Anomaly) -> Anomaly:
     return anomaly if because == anomaly.because else replace(anomaly, because=because)
 
 
-def opening_with(story: Story, finding: str) -> Story:
-    """Return the story with the first anomaly of a finding's name at its beginning; unchanged if it has none."""
-    for is_cause, (index, chapter) in product((True, False), enumerate(story.chapters)):
-        group = chapter.shown_by if is_cause else chapter.follow
+def opening_with(root_cause: RootCause, finding: str) -> RootCause:
+    """Return the root cause with the first anomaly of a finding's name at its beginning; unchanged if it has none."""
+    for is_cause, (index, problem) in product((True, False), enumerate(root_cause.problems)):
+        group = problem.shown_by if is_cause else problem.follow
         found = next((anomaly for anomaly in group if _is_finding(anomaly, finding)), None)
         if found is None:
             continue
         group = (found, *(anomaly for anomaly in group if anomaly is not found))
-        others = story.chapters[:index] + story.chapters[index + 1 :]
+        others = root_cause.problems[:index] + root_cause.problems[index + 1 :]
         if not is_cause:
-            return Story((replace(chapter, follow=group), *others), first_sentence(found), found)
-        text = chapter.sentence if chapter.sums_up else first_sentence(found)
-        return Story((replace(chapter, sentence=text, shown_by=group), *others), text)
-    return story
+            return RootCause((replace(problem, follow=group), *others), first_sentence(found), found)
+        text = problem.sentence if problem.sums_up else first_sentence(found)
+        return RootCause((replace(problem, sentence=text, shown_by=group), *others), text)
+    return root_cause
 
 
 def _is_finding(anomaly: Anomaly, finding: str) -> bool:
@@ -153,11 +156,11 @@ def first_sentence(anomaly: Anomaly) -> str:
 
 
 def in_order(verdict: Verdict) -> Verdict:
-    """Return `verdict` with its anomalies in the order of its story, and with the story's sentence as `cause`."""
+    """Return `verdict` with its causes before their consequences, and with the root cause's sentence as `cause`."""
     verdict = with_phrases(verdict)
-    story = tell(verdict)
-    anomalies = story.order if len(verdict.anomalies) > 1 else verdict.anomalies
-    return replace(verdict, anomalies=anomalies, cause=story.sentence or None)
+    root_cause = find_root_cause(verdict)
+    anomalies = root_cause.order if len(verdict.anomalies) > 1 else verdict.anomalies
+    return replace(verdict, anomalies=anomalies, cause=root_cause.sentence or None)
 
 
 def _by_violation(verdict: Verdict) -> list[tuple[tuple[str, Violation], list[int]]]:

@@ -42,7 +42,7 @@ from capsize.report.html.summary.first_screen import (
     shown_unavailability,
     small_timeline,
 )
-from capsize.report.html.summary.groups import ShownGroup, chapters, counted
+from capsize.report.html.summary.groups import ShownGroup, counted, groups_to_show
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page
@@ -79,7 +79,7 @@ AXES = {
     "coverage": "Operations succeeded and faults landed",
     "harness": "capsize itself worked",
 }
-NOT_JUDGED = "This run has not been judged yet."
+NOT_CHECKED = "This run has not been checked yet."
 
 
 def write_html(folder: Path) -> Path:
@@ -107,23 +107,25 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     schedule = read_stored(files, SCHEDULE, problems, kind=dict | list)
     notes = [*(f"{problem}." for problem in problems), *map(visible, run.facts.texts("notes"))]
     if not run.word:
-        notes.append("This run has not been judged (verdict.json is missing or unreadable): run `capsize check` on it.")
+        notes.append(
+            "This run has not been checked (verdict.json is missing or unreadable): run `capsize check` on it."
+        )
     history = _history(folder / HISTORY, notes) if history is None else history
     faults = fault_rows(history)
     traces = open_traces(folder, run.facts, history)
     nodes = node_timelines(traces, notes)
     diagnosis = verdict.diagnosis
     if diagnosis is None:  # a verdict of an earlier release
-        diagnosis = diagnose(verdict, run.story, traces, nodes, notes)
-    anomalies = shown_anomalies(run.story.order, history, traces)
-    shown_groups = chapters(run.story, anomalies, MAX_EXPLAINED)
-    opened = {place for chapter in shown_groups for place in chapter.open}
+        diagnosis = diagnose(verdict, run.root_cause, traces, nodes, notes)
+    anomalies = shown_anomalies(run.root_cause.order, history, traces)
+    shown_groups = groups_to_show(run.root_cause, anomalies, MAX_EXPLAINED)
+    opened = {place for group in shown_groups for place in group.open}
     differences = {
         place: tried(partial(difference_of, anomaly, diagnosis, history), notes, f"{anomaly.name}: no table made")
         for place, anomaly in enumerate(anomalies[:MAX_EXPLAINED])
     }
     rows = chosen(history, anomalies, notes)
-    drawings = draw(run.story.order, anomalies, opened, run.facts.text("model"), traces, notes)
+    drawings = draw(run.root_cause.order, anomalies, opened, run.facts.text("model"), traces, notes)
     use_file_terms(history, anomalies, drawings)
     orders = tried(lambda: key_orders(history, run), notes, "No order is drawn")
     unavailable = tried(
@@ -136,8 +138,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         shown_groups.append(ShownGroup("", [len(anomalies)], [], []))
         anomalies.append(unavailable)
         drawings.append(Drawings())
-    by_cause = [*run.story.order, Anomaly(DID_NOT_RECOVER, ())]
-    first = [(by_cause[place], anomalies[place]) for chapter in shown_groups[:1] for place in chapter.open]
+    by_cause = [*run.root_cause.order, Anomaly(DID_NOT_RECOVER, ())]
+    first = [(by_cause[place], anomalies[place]) for group in shown_groups[:1] for place in group.open]
     lanes = partial(small_timeline, first, nodes, faults, traces, history.last_ns // 1000)
     scene, network = tried(lanes, notes, "The small timeline is not drawn") or ([], "")
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
@@ -160,7 +162,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         axes=_axes(run),
         axis_meanings=AXES,
         anomalies=anomalies,
-        chapters=shown_groups,
+        groups=shown_groups,
         meanings=[meaning_of(anomaly.name, anomaly.details) for anomaly in anomalies],
         active_faults=[_active_faults(anomaly, faults) for anomaly in anomalies],
         faults=faults,
@@ -174,7 +176,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         outcomes={word: int((history.columns.outcome == code).sum()) for word, code in OUTCOME_CODES.items()},
         functions=sorted(map(visible, history.words)),
     )
-    in_full = [place for chapter in shown_groups[:1] for place in chapter.open]
+    in_full = [place for group in shown_groups[:1] for place in group.open]
     fewer = [drawn if place in in_full else replace(drawn, messages="") for place, drawn in enumerate(drawings)]
     text = ""
     smallest: dict[str, Any] = {"figures": {}, "schedule": []}  # verdict.json and schedule.json have them
@@ -233,7 +235,7 @@ def _summary(
     word, settings = run.word or "unknown", run.facts | run.facts.child("config")
     system, workload, seed = (name_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     tried = [fault for fault in faults if fault.state != "skipped"]
-    facts = [counted(anomalies, run.story) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
+    facts = [counted(anomalies, run.root_cause) if word == "invalid" else "", system, workload, seed and f"seed {seed}"]
     facts += [count(len(history), "operation"), length_text(history)]
     no_faults = [] if "history" in settings else ["no faults"]
     recorded = sum(fault.state == RECORDED for fault in tried)
@@ -246,14 +248,15 @@ def _summary(
         "headline": in_file_times(
             {
                 "valid": "No anomaly was found.",
-                "invalid": _capitalized(visible(run.story.sentence, 400)) or "The sections below say what is wrong.",
-                "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_JUDGED,
+                "invalid": _capitalized(visible(run.root_cause.sentence, 400))
+                or "The sections below say what is wrong.",
+                "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_CHECKED,
             }[word],
             history,
             anomalies,
         ),
         "facts": [fact for fact in facts if fact],
-        "known_bugs": matches(run.story.order),
+        "known_bugs": matches(run.root_cause.order),
         "unchecked": unchecked(run.verdict),
         "not_tested": visible(not_tested(run.verdict), 1000),
         "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),

@@ -114,10 +114,10 @@ class Catalogue:
         if run_mark[0] < 0:
             return None
         marks = (run_mark, self.store.mark(name, run_id, VERDICT), self.store.mark(name, run_id, REPORT)[0] >= 0)
-        judged = marks[1][0] >= 0
+        has_verdict = marks[1][0] >= 0
         with self._lock:
             known = self._known.get((name, run_id))
-        if known is not None and known[0] == marks and (judged or known[1].state != "running"):
+        if known is not None and known[0] == marks and (has_verdict or known[1].state != "running"):
             return known[1]
         try:
             row = self._read(name, run_id, has_report=marks[2])
@@ -135,7 +135,11 @@ class Catalogue:
         # A hunt's config lists all faults that its runs are drawn from
         faults = facts.array("kinds") if config.get("schedule") and "kinds" in facts else config.array("faults")
         names = Counter(visible(anomaly.name, 60) for anomaly in verdict.anomalies)
-        reasons = [*run.problems, run.story.sentence, *(why for axis in verdict.axes.values() for why in axis.because)]
+        reasons = [
+            *run.problems,
+            run.root_cause.sentence,
+            *(why for axis in verdict.axes.values() for why in axis.because),
+        ]
         options = config.child("options")
         return RunRow(
             name,

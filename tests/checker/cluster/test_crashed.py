@@ -10,7 +10,7 @@ import pytest
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.health import Health
-from capsize.diagnosis.root_cause import tell
+from capsize.diagnosis.root_cause import find_root_cause
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Verdict
@@ -133,4 +133,4 @@ def test_a_crash_does_not_come_before_an_earlier_anomaly(read_s: int, first: str
     verdict = judged(ended("n1", 5))
     read = Operation(1, "read", 1, None, read_s * S, read_s * S + 1, "ok", 1, node="n1")
     both = replace(verdict, anomalies=(*verdict.anomalies, Anomaly("stale-read", ("An old value.",), (read,))))
-    assert tell(both).order[0].name == first
+    assert find_root_cause(both).order[0].name == first

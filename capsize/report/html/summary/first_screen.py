@@ -39,8 +39,8 @@ def lines_under_the_headline(
 ) -> list[Line]:
     """Return the diagnosis, except the lines that stand in the section of an anomaly, and the reasons for doubt."""
     lines = [(line.label, line.text) for line in diagnosis if line.kind not in (*UNAVAILABILITY, PARTIAL_TRANSFERS)]
-    if run.story.chapters and run.word != "invalid":
-        lines = [("Seen", run.story.sentence)]
+    if run.root_cause.problems and run.word != "invalid":
+        lines = [("Seen", run.root_cause.sentence)]
         if run.word == "unknown":
             doubtful = (axis for axis, finding in run.verdict.axes.items() if finding.valid is not True)
             reasons = [reason for axis in doubtful for reason in reasons_of(run.verdict, axis)]

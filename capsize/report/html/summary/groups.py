@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import islice
 
-from capsize.diagnosis.root_cause import Story
+from capsize.diagnosis.root_cause import RootCause
 from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.text.formatting import count
 
@@ -18,7 +18,7 @@ Fold = list[tuple[str, list[int]]]
 class ShownGroup:
     """One thing that went wrong. Anomalies are given by their places.
 
-    `open` stand by themselves, in the first chapter in full; `again` show the same once more, and `folded` are the
+    `open` stand by themselves, in the first problem in full; `again` show the same once more, and `folded` are the
     other consequences.
     """
 
@@ -28,36 +28,36 @@ class ShownGroup:
     folded: Fold
 
 
-def chapters(story: Story, anomalies: Sequence[ShownAnomaly], most: int) -> list[ShownGroup]:
-    """Return the chapters for the first `most` anomalies, which are in the order of the story.
+def groups_to_show(root_cause: RootCause, anomalies: Sequence[ShownAnomaly], most: int) -> list[ShownGroup]:
+    """Return the groups for the first `most` anomalies, which are in the order of the root cause.
 
-    A chapter opens with its first anomaly, and the first of its consequences that a client saw. If the story is about
-    a consequence, that comes before both.
+    A problem opens with its first anomaly, and the first of its consequences that a client saw. If the headline
+    is about a consequence, that comes before both.
     """
     shown: list[ShownGroup] = []
     places = iter(range(most))
-    for number, chapter in enumerate(story.chapters):
-        again, follow = (list(islice(places, len(group))) for group in (chapter.shown_by, chapter.follow))
+    for number, problem in enumerate(root_cause.problems):
+        again, follow = (list(islice(places, len(group))) for group in (problem.shown_by, problem.follow))
         if not again:
             break
         seen = [place for place in follow if anomalies[place].bars][:1]
-        effect = follow[:1] if story.effect is not None and not number else []
+        effect = follow[:1] if root_cause.effect is not None and not number else []
         opened = list(dict.fromkeys([*effect, again.pop(0), *seen]))
         folded = [place for place in follow if place not in opened]
-        shown.append(ShownGroup(chapter.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
+        shown.append(ShownGroup(problem.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
     return shown
 
 
-def counted(anomalies: Sequence[ShownAnomaly], story: Story) -> str:
+def counted(anomalies: Sequence[ShownAnomaly], root_cause: RootCause) -> str:
     """Return "35 anomalies of 5 kinds; 30 follow from the first"."""
     if not anomalies:
         return ""
     kinds = len({anomaly.name for anomaly in anomalies})
     text = count(len(anomalies), "anomaly", "anomalies") + (f" of {kinds} kinds" if kinds > 1 else "")
-    following = len(story.chapters[0].follow) if story.chapters else 0
+    following = len(root_cause.problems[0].follow) if root_cause.problems else 0
     if not following:
         return text
-    cause = "the first" if story.effect is None else "one cause"
+    cause = "the first" if root_cause.effect is None else "one cause"
     return f"{text}; {following:,} {'follow' if following > 1 else 'follows'} from {cause}"
 
 
