@@ -158,7 +158,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "a table with calls and answers": (
         table("1,0,invoke,write,1", "2,0,ok,write,1", "3,0,invoke,write,2", "4,0,ok,write,2", "5,1,invoke,read,",
-              "6,1,ok,read,1", head="time,process,type,op,value"), "", 1, "note    #1 is line 4; #2 is line 6",
+              "6,1,ok,read,1", head="time,process,type,op,value"), "", 1, "#1 is line 4; #2 is line 6",
     ),
     "what a service that runs tests has printed": (
         "".join(f"2026-01-02T03:04:05.0000000Z {line}\n" for line in (

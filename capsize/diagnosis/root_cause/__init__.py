@@ -255,7 +255,7 @@ def _invariant_figures(verdict: Verdict) -> JsonObject:
 def _counted(verdict: Verdict, anomaly: Anomaly, kind: str | None) -> list[JsonObject]:
     """Return the checker's counts of all violations of this kind of the anomaly's invariant."""
     figures = _invariant_figures(verdict)
-    counts = legacy.violations_in(figures) if anomaly.facts is None else figures.children("violations")
+    counts = figures.children("violations") if "violations" in figures else legacy.violations_in(figures)
     invariant = anomaly.details.get("invariant")
     return [counted for counted in counts if (counted.get("invariant"), counted.get("kind")) == (invariant, kind)]
 

@@ -72,6 +72,7 @@ def with_what_is_common(verdict: Verdict, history: History, events: Iterable[Nod
     both = in_common(list(wrong.values()), known, history) if losses and stale else None
     unattributed = [anomaly.name for index, anomaly in enumerate(anomalies) if index not in wrong]
     for indices, names in ((losses, {*LOSSES}), (stale, {"stale-read"})):
+        common: InCommon | None
         if both and both.event:
             common, counted = both, {*LOSSES, "stale-read"}
         else:
