@@ -2,7 +2,7 @@
 
 linearizability/  the engines; `models/` has the sequential specifications, `online` checks a history as it grows
 sequential/       sequential consistency of registers
-transactions/     isolation levels; `bank` checks the total of all accounts
+transactions/     isolation levels
 workloads/        watches, logs, eventual consistency and revisions
 invariants/       Raft's invariants, on traces
 liveness/         a working majority must serve

@@ -1,7 +1,7 @@
 """A system under test on real nodes.
 
 cluster    starts the system on all nodes, finds its leader, heals and stops it
-node       one host of the cluster; `probes` describes its links, `transfer` copies files
+node       one host of the cluster; `link_quality` describes its links, `file_transfer` copies files
 system     the base class of adapters; `client` is the base class of their clients
 
 systems/   the adapters that come with capsize     loading/    finds, checks and wraps adapters

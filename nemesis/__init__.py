@@ -3,7 +3,7 @@
 fault     the base classes; `faults/` has the faults, `target` their targets, `trigger` the events that they wait for
 schedule  generates or reads the `step`s of a run; `brisk` generates the mix of that name
 executor  runs a schedule; for each step, `targeting` chooses the nodes, and `injection` injects, probes and heals
-active    the faults that are active now, with `state/`; `admin` calls the adapter's optional hooks
+active    the faults that are active now, with `state/`; `cluster_admin` calls the adapter's optional hooks
 
 To write your own fault (docs/extending.md): `from capsize.nemesis import Node, NodeFault`.
 """

@@ -59,7 +59,7 @@ def run(
     """Run one test and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 
     `on_finished` gets it earlier: before the cluster is gone, which may take long. `library_module` is the program
-    that simulates the system's Raft library beside a run with default faults (`library.py`).
+    that simulates the system's Raft library beside a run with default faults (`library_process.py`).
 
     Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
     Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.

@@ -15,7 +15,7 @@ Each group imports only from the groups below it.
     world      the event queue and the nodes; executes the effects that cores return
     recorder   turns what cores report into trace events
     network    loses, delays, duplicates and reorders messages; cuts links
-    traffic    detects floods of messages
+    message_flood  detects floods of messages
     node       the state of one node: its clock, its inbox, its failpoints
     disk       keeps what a node writes, and loses what it did not sync
     files      files on such a disk, for a core that brings its own storage

@@ -6,7 +6,7 @@
 - monotonic-read-committed, read-atomic, causal: every write that a reader knows of came before the write that it read
   (Biswas & Enea 2019). These levels need no order of versions.
 
-Real time needs no edges of its own: see `forbidden`.
+Real time needs no edges of its own: see `forbidden_cycles`.
 """
 
 from __future__ import annotations

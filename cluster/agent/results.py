@@ -24,7 +24,7 @@ class DiskProbe(NamedTuple):
 
 
 class PowerCut(NamedTuple):
-    """The confirmed steps of a power failure. With `--disk fuse`, also the lost data (`disk/crash.py`)."""
+    """The confirmed steps of a power failure. With `--disk fuse`, also the lost data (`disk/power_loss.py`)."""
 
     steps: tuple[str, ...]
     lost: dict[str, Any] | None = None

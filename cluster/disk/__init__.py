@@ -2,7 +2,7 @@
 
 mount          the process that serves the disk, and its faults; it runs on the node, with the standard library only
 file_requests  answers the kernel, `fuse` is the kernel's protocol
-volume         the files, and their unsynced changes       crash  what a power failure leaves of them
+volume         the files, and their unsynced changes       power_loss  what a power failure leaves of them
 unsynced       notes files that stay unsynced
 sync_calls     intercepts sync() and syncfs()
 
