@@ -279,9 +279,9 @@ def core(command: str, *, runs: int = 12) -> int:
     from capsize.campaign.testbeds.simulated import SimulatedCore, open_core
     from capsize.campaign.trial import Trial
     from capsize.gc_pause import uncollected
-    from capsize.simulator.drivers.batch import SideBySide
+    from capsize.simulator.batch import SideBySide
+    from capsize.simulator.checkers import check_simulation
     from capsize.simulator.generator import words_for
-    from capsize.simulator.judge import judge
 
     side = SideBySide(lambda: open_core(command))
     testbed = SimulatedCore(command, side.core.about, words_for(side.core.about), side.core.about.kinds, nodes=5)
@@ -293,12 +293,12 @@ def core(command: str, *, runs: int = 12) -> int:
     events = operations = invalid = 0
     judged_s = 0.0
     with uncollected():
-        list(map(judge, side.execute([testbed.start(trial(-1))])))  # compiles the checker
+        list(map(check_simulation, side.execute([testbed.start(trial(-1))])))  # compiles the checker
         began_s = time.process_time()
         for run in side.execute([testbed.start(trial(seed)) for seed in range(runs)]):
             events, operations = events + run.asked, operations + len(run.clients.history)
             before_s = time.process_time()
-            invalid += judge(run).valid is False
+            invalid += check_simulation(run).valid is False
             judged_s += time.process_time() - before_s
         python_s = time.process_time() - began_s
     side.core.close()

@@ -42,7 +42,7 @@ def import_checkers() -> None:
         import_module(f"capsize.{module}")
 
 
-def judge(
+def check_stored_run(
     folder: Path,
     *,
     workload: Workload | None = None,

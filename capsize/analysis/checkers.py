@@ -51,8 +51,8 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
     if evidence.workload is None:
         name = evidence.config.workload
         reason = (
-            f"not judged by its workload {name}, because capsize does not run code that only a file names; use capsize "
-            f"check {evidence.folder} --checker {name}"
+            f"not checked by its workload {name}, because capsize does not run code that only a file names; use "
+            f"capsize check {evidence.folder} --checker {name}"
         )
         verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
     return verdicts
@@ -66,7 +66,7 @@ def _check_completeness(evidence: Evidence) -> list[Verdict]:
     else:
         because = [str(problem) for problem in not_collected or ()]
     for node, names in evidence.missing_traces().items():
-        because.append(f"{node}: its trace ({', '.join(names)}) is missing: Raft's rules were judged without it")
+        because.append(f"{node}: its trace ({', '.join(names)}) is missing: Raft's rules were checked without it")
     return [Verdict("evidence", {Axis.HARNESS: Finding("unknown", tuple(because))})] if because else []
 
 

@@ -65,7 +65,7 @@ class ConsistencyModel:
         """Raise UsageError if the history has other operations than the workload. A model checks this itself."""
         if self.options[:1] == ("--level",) and self.model is None and history.asked and "txn" not in history.asked:
             raise UsageError(
-                f"{_path(history)}: --level judges transactions (txn), but the history has the operations "
+                f"{_path(history)}: --level checks transactions (txn), but the history has the operations "
                 f"{', '.join(sorted(history.asked))}; without --level, capsize checks whether it is linearizable, and "
                 f"with --level {SEQUENTIAL} whether it is sequentially consistent"
             )
@@ -118,7 +118,7 @@ def _sequential(word: str) -> ConsistencyModel:
     model = _load_model(word or KeyValue.name)
     if type(model) not in sequential.MODELS:
         names = ", ".join(each.name for each in sequential.MODELS)
-        raise UsageError(f"--level {SEQUENTIAL}: it judges registers, not a {model.name}; use --model {names}, or none")
+        raise UsageError(f"--level {SEQUENTIAL}: it checks registers, not a {model.name}; use --model {names}, or none")
     options = ("--level", SEQUENTIAL, *(("--model", word) if word else ()))
     return ConsistencyModel(
         SEQUENTIAL, [sequential.SequentialConsistency(model.init())], KeyValue(model.init()), options
@@ -203,7 +203,7 @@ def also_possible(history: History, criterion: ConsistencyModel, others: Sequenc
     """Return the note for a history that breaks `criterion`, while it is unknown whether it breaks the weaker ones."""
     commands = ", or ".join(_command(history, other) for other in others)
     names = " or ".join(other.name for other in others)
-    return f"judged as a {criterion.name} ({criterion.promise}); if it is a {names}, use {commands}"
+    return f"checked as a {criterion.name} ({criterion.promise}); if it is a {names}, use {commands}"
 
 
 def _command(history: History, criterion: ConsistencyModel) -> str:

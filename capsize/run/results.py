@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 from pathlib import Path
 
-from capsize.analysis.analyze import import_checkers, judge, write_verdict
+from capsize.analysis.analyze import check_stored_run, import_checkers, write_verdict
 from capsize.errors import in_words
 from capsize.history import store
 from capsize.history.verdict import Verdict
@@ -32,7 +32,7 @@ def check_run(folder: Path, workload: Workload, say: Callable[[str], object]) ->
             say("verdict   INVALID; looking for the smallest explanation")
 
     log.info("judging")
-    verdict = judge(folder, workload=workload, on_verdict=write_unexplained)
+    verdict = check_stored_run(folder, workload=workload, on_verdict=write_unexplained)
     write_verdict(folder, verdict)
     log.info("judged: %s", verdict.valid)
     return verdict

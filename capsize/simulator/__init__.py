@@ -3,7 +3,9 @@
 Each group imports only from the groups below it.
 
     generator  generates the settings and the schedule of a run from its seed
-    judge      checks a finished run
+    determinism  checks that a core gives the same answers to the same events
+    batch      executes many runs side by side in one core
+    checkers   check a finished run
     scripts/   runs that follow a script, with at most one fault
 
     run        connects the parts of one run, and leads it through its phases

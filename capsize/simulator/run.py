@@ -3,7 +3,7 @@
     run = Run(Settings(seed=7), about)
     events = run.events()               yields an event, and is sent the core's answer
     …
-    judge(run)
+    check_simulation(run)
 
 The phases: load under faults, healing, recovery, final reads, and the checks of `liveness`.
 """

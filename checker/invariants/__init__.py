@@ -166,7 +166,7 @@ class InvariantChecker:
             "not_judged": {
                 invariant.id: f"needs {invariant.needs}" for invariant in self.invariants if not invariant.checks
             },
-            "partly_judged": self._partly_judged(),
+            "partly_judged": self._partly_checked(),
             "broken": {invariant.id: invariant.broken for invariant in self.invariants if invariant.broken},
             "deeds": {},  # the violations as phrases, filled in by the diagnosis
             "violations": [
@@ -186,7 +186,7 @@ class InvariantChecker:
             finding = Finding("unknown", ("the traces hold no event that a Raft invariant can be checked on",))
         return Verdict("raft-invariants", {Axis.SAFETY: finding}, anomalies, figures)
 
-    def _partly_judged(self) -> dict[str, dict[str, str]]:
+    def _partly_checked(self) -> dict[str, dict[str, str]]:
         """Return invariant -> node -> why it could not, or not always, be checked there."""
         partly = {
             invariant.id: {

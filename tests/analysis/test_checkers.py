@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsize.analysis import checkers
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.analysis.evidence import Evidence
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
@@ -25,7 +25,7 @@ def run(tmp_path: Path) -> Path:
 
 
 def test_without_a_broken_checker_safety_is_valid(run: Path) -> None:
-    assert judge(run).axes[Axis.SAFETY].valid is True
+    assert check_stored_run(run).axes[Axis.SAFETY].valid is True
 
 
 @pytest.mark.parametrize("name", checkers.CHECKERS)
@@ -34,6 +34,6 @@ def test_a_checker_that_breaks_makes_safety_unknown(name: str, run: Path, monkey
         raise KeyError("nothing there")
 
     monkeypatch.setattr(checkers, "CHECKERS", {**checkers.CHECKERS, name: breaks})
-    safety = judge(run).axes[Axis.SAFETY]
+    safety = check_stored_run(run).axes[Axis.SAFETY]
     assert safety.valid == "unknown"
     assert any(name in reason and "KeyError" in reason for reason in safety.because)

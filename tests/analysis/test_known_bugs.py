@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.analysis.coverage_gaps import traits_of
 from capsize.analysis.known_bugs import with_known_bugs
 from capsize.cli.commands.run import as_text
@@ -159,7 +159,7 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
     for text in (as_text(finished), render(finished.folder)):
         assert "the known bug old-reads: an old leader reads" in text
         assert "not checked: that leases last, because no node granted one" in text
-    again = judge(finished.folder)
+    again = check_stored_run(finished.folder)
     assert [anomaly.known_bug for anomaly in again.anomalies] == [a.known_bug for a in finished.verdict.anomalies]
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.history.verdict import Axis, Verdict
 
 
@@ -19,7 +19,7 @@ def check(folder: Path, *statuses: dict[str, Any]) -> Verdict:
         lines.append({"time_ns": number * 10**9, "process": "nemesis", "type": "info", "f": "status", "value": value})
     (folder / "history.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
     (folder / "run.json").write_text(json.dumps({"config": {"seed": 7, "faults": []}, "nodes": ["n1", "n2"]}))
-    return judge(folder)
+    return check_stored_run(folder)
 
 
 @pytest.mark.parametrize(

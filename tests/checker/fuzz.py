@@ -15,7 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.dumped_logs import check_dumped_logs
@@ -212,7 +212,7 @@ def run(workload: str, dice: random.Random) -> list[str]:
         written = "".join(json.dumps(line) + "\n" for line in text)
         path.write_text(written[: -dice.randrange(2, 20)] if cut else written, encoding="utf-8")
         Path(folder, "run.json").write_text(json.dumps(about), encoding="utf-8")
-        verdicts = {"judge": judge(Path(folder), budget=BUDGET)}
+        verdicts = {"judge": check_stored_run(Path(folder), budget=BUDGET)}
         for place in (Path(folder), path):
             judged = analyze_path(place, budget=BUDGET)
             if judged.verdict is not None:

@@ -15,9 +15,9 @@ from capsize.campaign.trial import Trial
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
-from capsize.simulator.drivers.batch import SideBySide, Start
+from capsize.simulator.batch import SideBySide, Start
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Settings
 from capsize.trace.events import TraceEvent, one_by_one
@@ -40,7 +40,7 @@ def executed(start: Start) -> Simulated:
     """Execute a run, and check it."""
     (run,) = SideBySide(ReferenceRaft).execute([start])
     recorded = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]
-    return Simulated(run, judge(run), History.of(run.clients.history), recorded)
+    return Simulated(run, check_simulation(run), History.of(run.clients.history), recorded)
 
 
 def healed_at_once(trial: Trial) -> Trial:

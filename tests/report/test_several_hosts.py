@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from simulated import first_run, keep
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.report.html.page import render
 
 AHEAD = {"n1": 0, "n2": 10**15, "n3": 10**12, "n4": 3 * 10**9, "n5": 7 * 10**14}
@@ -60,7 +60,7 @@ def test_the_argument_speaks_of_the_same_moments(tmp_path: Path) -> None:
     end_s = (
         max(json.loads(line).get("time_ns", 0) for line in (tmp_path / "history.jsonl").read_text().splitlines()) / 1e9
     )
-    told = [time for anomaly in judge(tmp_path).anomalies for because in anomaly.because
+    told = [time for anomaly in check_stored_run(tmp_path).anomalies for because in anomaly.because
             for time in re.findall(r"(-?[\d.]+) s\b", because)]  # fmt: skip
     assert told
     assert all(-1 < float(time) < end_s + 1 for time in told)

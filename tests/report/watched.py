@@ -15,10 +15,10 @@ import simulated
 from simulated import healed_at_once
 
 from capsize.campaign.testbeds.simulated import simulated_testbed
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers import reference
-from capsize.simulator.drivers.batch import SideBySide
 from capsize.simulator.drivers.tracing import EventTracer
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.world import World
 from capsize.trace.events import one_by_one
@@ -169,4 +169,4 @@ def watched(bugs: list[str], seed: int, *, traces: bool = True, lasting: bool = 
     with patch.object(reference, "EventTracer", Tracer):
         (run,) = SideBySide(reference.ReferenceRaft if traces else WithoutTrace).execute([start])
     recorded = [one for fact in run.facts for one in one_by_one(fact)]
-    return Watched(run, judge(run), run.history(), recorded)
+    return Watched(run, check_simulation(run), run.history(), recorded)

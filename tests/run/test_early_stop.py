@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import CasRegister, Counter
 from capsize.cli import invoke
@@ -52,7 +52,7 @@ def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_pa
     assert f"stopped   at {stopped['at_s']:.3f} s, operation " in (finished.folder / "capsize.log").read_text()
     phases = [event["value"]["phase"] for event in history.faults if event["f"] == "phase"]
     assert phases == ["load", "stopped", "recover", "final", "done"]
-    assert judge(finished.folder).valid is False
+    assert check_stored_run(finished.folder).valid is False
 
 
 @pytest.mark.slow
@@ -84,7 +84,7 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
     from capsize.run import early_stop
 
     class Suspicious(early_stop.PrefixChecker):
-        def judge(self, rest):  # type: ignore[no-untyped-def]
+        def check_stored_run(self, rest):  # type: ignore[no-untyped-def]
             one = next((one for one in self._prefixes.values() if one.events), None)
             if one is not None and self.verdict is None:
                 wrong = {"process": 0, "type": "invoke", "f": "read", "key": None, "time_ns": 1}

@@ -15,7 +15,7 @@ import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 from retry import expect_verdict
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, Refused, StoreError, UsageError
 from capsize.history import load_history, store
@@ -74,7 +74,7 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
         while not world.destroyed and time.monotonic() < deadline:
             time.sleep(0.01)
         assert world.destroyed, "judging waits for the removal, and the removal for the judgement"
-        return judge(folder, **given)
+        return check_stored_run(folder, **given)
 
     monkeypatch.setattr("capsize.run.results.judge", judge_afterwards)
     assert execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict.valid is True
@@ -123,7 +123,7 @@ def test_a_run_whose_evidence_is_missing_is_not_valid(tmp_path: Path) -> None:
         ({"traces": {"n1": [], "n2": ["trace.jsonl"]}}, "n2: its trace (trace.jsonl) is missing"),
     ):
         path.write_text(json.dumps({**told, **change}))
-        again = judge(finished.folder)
+        again = check_stored_run(finished.folder)
         assert again.valid == "unknown"
         assert because in " ".join(again.axes[Axis.HARNESS].because)
 
@@ -148,7 +148,7 @@ def test_a_store_that_loses_writes_is_invalid_and_judging_again_says_the_same(tm
     finished = execute(tmp_path, world, faults=())
     assert finished.verdict.valid is False
     assert finished.verdict.anomalies
-    again = judge(finished.folder)
+    again = check_stored_run(finished.folder)
     assert again.valid is False
     assert [anomaly.key for anomaly in again.anomalies] == [anomaly.key for anomaly in finished.verdict.anomalies]
 
@@ -380,7 +380,7 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
     assert world.destroyed
     assert not [thread.name for thread in threading.enumerate() if thread.name == "status-poller"]
     (folder,) = (tmp_path / "store" / "register").glob("2*")
-    assert judge(folder).valid == "unknown"
+    assert check_stored_run(folder).valid == "unknown"
 
 
 def test_a_schedule_written_by_hand_is_followed(tmp_path: Path) -> None:

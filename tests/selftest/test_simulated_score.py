@@ -21,7 +21,7 @@ from capsize.raft.messages import AppendEntries, Forward
 from capsize.raft.mutants import MUTANTS
 from capsize.raft.server import LEADER
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, score_mutant
-from capsize.simulator import judge
+from capsize.simulator import checkers
 from capsize.simulator.scripts.parser import all_scripts
 
 NO_SCENARIOS: list[str] = []
@@ -157,7 +157,7 @@ def test_without_linearizability_lost_writes_are_not_found(monkeypatch: pytest.M
     assert score_mutant("reply.index_only", [], ["isolated_leader_returns"]).directed == {
         "isolated_leader_returns": ("lost-write",)
     }
-    monkeypatch.setattr(judge, "check_linearizable", satisfied)
+    monkeypatch.setattr(checkers, "check_linearizable", satisfied)
     assert not score_mutant("reply.index_only", [], ["isolated_leader_returns"]).found
 
 
@@ -167,7 +167,7 @@ def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pyt
 
     with planted(Raising) as bug:
         assert "crashed-keyerror" in score_mutant(bug, [1], NO_SCENARIOS).random
-        monkeypatch.setattr(judge, "_check_health", satisfied)
+        monkeypatch.setattr(checkers, "_check_health", satisfied)
         assert "crashed-keyerror" not in score_mutant(bug, [1], NO_SCENARIOS).random
 
 

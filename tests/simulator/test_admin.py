@@ -11,10 +11,10 @@ from primary_core import HELLO, Primary
 from capsize.errors import AdapterError
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.generator import draw
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -68,7 +68,7 @@ def test_with_fresh_numbers_a_new_node_takes_its_place_and_the_old_one_runs_unti
     assert states(run) == [("remove-member", "healed"), ("remove-member", "skipped")]
     assert any(op.node == "n2" and op.call_ns > 2e9 and op.outcome == "ok" for op in run.clients.history)
     assert [node.name for node in run.nodes.values() if not node.up] == ["n2"]
-    assert judge(run).valid is True
+    assert check_simulation(run).valid is True
 
 
 def test_a_node_whose_removal_is_not_confirmed_is_never_shut_down() -> None:
@@ -92,7 +92,7 @@ def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str 
     run = execute(Changing(outcome), [], voters=2)
     assert states(run) == [("add-member", state)]
     assert run.nemesis.landed == 0
-    verdict = judge(run)
+    verdict = check_simulation(run)
     assert verdict.valid == "unknown"
     (because,) = [reason for finding in verdict.axes.values() for reason in finding.because if "members" in reason]
     assert because.startswith("none of 36 members requests succeeded, 30 of them in the healed cluster: 36 ")
@@ -102,12 +102,12 @@ def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str 
 def test_a_kind_of_request_that_fails_only_under_faults_is_no_alarm() -> None:
     run = execute(Changing("fail", until_us=3_500_000), [REMOVE])
     assert states(run) == [("remove-member", "did not land")]
-    assert judge(run).valid is True
+    assert check_simulation(run).valid is True
 
 
 def test_a_core_that_reports_roles_without_terms_is_not_accused_of_two_leaders_in_one() -> None:
     kill = {"at_s": 0.5, "duration_s": 0.2, "fault": {"fault": "kill", "target": "n1"}}
-    assert judge(execute(Changing(term=None), [kill])).valid is True
+    assert check_simulation(execute(Changing(term=None), [kill])).valid is True
 
 
 class Anew(Primary):
@@ -135,4 +135,4 @@ class Anew(Primary):
     ],
 )
 def test_a_node_that_begins_anew_may_apply_everything_again(way: list[dict[str, Any]], valid: bool) -> None:
-    assert judge(execute(Anew(*way), [])).valid is valid
+    assert check_simulation(execute(Anew(*way), [])).valid is valid

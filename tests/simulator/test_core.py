@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from capsize.errors import AdapterError, UsageError
-from capsize.simulator.drivers.batch import SideBySide, Start
+from capsize.simulator.batch import SideBySide, Start
+from capsize.simulator.checkers import check_simulation
+from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import Driver, about_from
-from capsize.simulator.drivers.determinism import execute_twice
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -34,7 +34,7 @@ def starts(mistakes: list[str]) -> list[Start]:
 
 def test_a_program_that_dies_ends_only_the_run_that_killed_it() -> None:
     side = SideBySide(partial(Driver, PROGRAM))
-    runs = {run.seed: judge(run) for run in side.execute(starts(["", "exit", ""]))}
+    runs = {run.seed: check_simulation(run) for run in side.execute(starts(["", "exit", ""]))}
     side.core.close()
     assert [runs[seed].valid for seed in range(3)] == [True, False, True]
     assert "exit code 1. the disk is full of bees" in runs[1].anomalies[0].because[0]

@@ -16,8 +16,8 @@ from capsize.diagnosis.disagreement import Applied, Leadership, Loss, Reports, w
 from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
-from capsize.simulator.drivers.batch import SideBySide
-from capsize.simulator.judge import judge
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -49,7 +49,7 @@ REASONS = [
 @pytest.mark.slow
 def test_the_verdict_says_how_a_mistake_let_nodes_apply_different_entries(mistake: str, seed: int, reason: str) -> None:
     for run in runs(mistake, range(seed, seed + 20)):
-        verdict = judge(run)
+        verdict = check_simulation(run)
         lines = [anomaly.because[0] for anomaly in verdict.anomalies if anomaly.name == "applied-different-entries"]
         if any(reason in NAMES.sub("#", f"{line}$") for line in lines):
             assert set(lines) <= set(verdict.axes[Axis.SAFETY].because)
@@ -58,7 +58,7 @@ def test_the_verdict_says_how_a_mistake_let_nodes_apply_different_entries(mistak
 
 
 def test_a_core_without_a_mistake_needs_no_reason() -> None:
-    verdicts = [judge(run) for run in runs("", range(4, 7))]
+    verdicts = [check_simulation(run) for run in runs("", range(4, 7))]
     assert [(verdict.valid, verdict.anomalies) for verdict in verdicts] == 3 * [(True, ())]
 
 

@@ -9,9 +9,9 @@ from primary_core import HELLO, Primary
 
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, parse
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -51,7 +51,7 @@ def test_the_verdict_says_how_two_nodes_could_lead_one_term(asks: bool, steps: s
     settings = Settings(1, 3, 1.0, load=Load(1, 1.0), schedule=schedule)
     starts = [lambda handle: Run(settings, about_from(HELLO), handle=handle)]
     (run,) = SideBySide(lambda: Generous(asks=asks)).execute(starts)
-    verdict = judge(run)
+    verdict = check_simulation(run)
     (anomaly,) = (one for one in verdict.anomalies if one.name == "two-leaders-in-a-term")
     assert why in anomaly.because[0]
     assert anomaly.because[0] in verdict.axes[Axis.SAFETY].because

@@ -12,10 +12,10 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.simulator import liveness
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.core import PROTOCOL, about_from
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -36,7 +36,7 @@ def judged(mutant: str, core: dict[str, Any] = CORE, **changes: Any) -> Verdict:
     settings = replace(BASE, core={**core, "mutant": mutant}, **changes)
     side = SideBySide(ReferenceRaft, width=1)
     (run,) = side.execute([lambda handle: Run(settings, side.core.about, handle=handle)])
-    return judge(run)
+    return check_simulation(run)
 
 
 STALLS = [

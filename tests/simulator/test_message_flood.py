@@ -8,9 +8,9 @@ import pytest
 from primary_core import HELLO, Primary
 
 from capsize.history.verdict import Verdict
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
-from capsize.simulator.judge import judge
 from capsize.simulator.message_flood import CHECK_INTERVAL_US, USUAL_PER_S, Flood, Traffic
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
@@ -42,7 +42,7 @@ class Quarrel(Primary):
 def execute(core: Primary) -> tuple[Run, Verdict]:
     settings = Settings(1, 3, 2.0, load=Load(10, 200.0))
     (run,) = SideBySide(lambda: core).execute([lambda handle: Run(settings, about_from(HELLO), handle=handle)])
-    return run, judge(run)
+    return run, check_simulation(run)
 
 
 def test_nodes_that_refuse_each_other_without_end_did_not_recover() -> None:

@@ -14,9 +14,9 @@ from capsize.campaign.testbeds import simulated_store
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -73,7 +73,7 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
 ) -> None:
     run, schedule = stuck
     folder = tmp_path / "run"
-    simulated_store.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], folder, schedule=schedule)
+    simulated_store.keep(check_simulation(run), run.history(), run.facts, ["n1", "n2", "n3"], folder, schedule=schedule)
     write_html(folder)
     page = (folder / "report.html").read_text().partition('id="issue"')[0]
     text = " ".join(re.sub(r"<[^>]+>", "", page).split())
@@ -130,7 +130,7 @@ class Alone(Primary):
 def test_a_node_that_runs_until_the_end_is_not_reported_as_down_however_silent_it_is(tmp_path: Path) -> None:
     settings = Settings(1, 3, 0.5, load=Load(2, 10.0))
     (run,) = SideBySide(Alone).execute([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
-    simulated_store.keep(judge(run), run.history(), run.facts, ["n1", "n2", "n3"], tmp_path / "run")
+    simulated_store.keep(check_simulation(run), run.history(), run.facts, ["n1", "n2", "n3"], tmp_path / "run")
     write_html(tmp_path / "run")
     page = (tmp_path / "run" / "report.html").read_text()
     assert "At the end, n1 was leader in term 1; n2 was learner in term 0; n3 was unknown in term 0." in page

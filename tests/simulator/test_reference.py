@@ -13,11 +13,11 @@ import pytest
 from capsize.errors import UsageError
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.clients import Clients
-from capsize.simulator.drivers.batch import SideBySide
-from capsize.simulator.drivers.determinism import execute_twice
+from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -38,7 +38,7 @@ def execute(steps: list[dict[str, Any]], *mutants: str, **given: Any) -> tuple[R
     """Return the run and its verdict."""
     options = {**given.pop("options", {}), "mutant": ",".join(mutants)}
     (run,) = SideBySide(ReferenceRaft).execute([start(steps, options=options, **given)])
-    return run, judge(run)
+    return run, check_simulation(run)
 
 
 def most_arrivals(run: Run) -> int:

@@ -13,9 +13,9 @@ from capsize.checker.invariants import RaftInvariants
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.core import About, about_from
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 from capsize.trace.events import parse_trace
@@ -34,7 +34,7 @@ def execute(
     (run,) = SideBySide(lambda: core or Primary()).execute(
         [lambda handle: Run(given, about, handle=handle, record=True)]
     )
-    return run, judge(run)
+    return run, check_simulation(run)
 
 
 def test_a_correct_core_is_valid_through_every_fault() -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.cluster.agent.polling import attempts
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
@@ -46,7 +46,7 @@ def cluster(world: World, tmp_path: Path) -> Iterator[ClusterUnderTest]:
 def test_a_test_that_was_killed_says_what_is_missing_and_which_faults_there_were(cluster: ClusterUnderTest) -> None:
     cluster.client("n1").write("x", 1, within_s=5)
     cluster.nemesis.strike("kill", on="n2")
-    verdict = judge(cluster.folder)  # as `capsize check` would: nothing after this line was ever done
+    verdict = check_stored_run(cluster.folder)  # as `capsize check` would: nothing after this line was ever done
     assert verdict.valid == "unknown"
     assert verdict.figures["health"]["faults"]["kill"]["landed"] == 1
     assert "not collected, because capsize ended before" in " ".join(verdict.axes[Axis.HARNESS].because)

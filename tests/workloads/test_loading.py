@@ -134,7 +134,7 @@ def test_a_run_of_the_store_is_judged_by_it_again_once_a_person_has_named_it(
     (tmp_path / "run.json").write_text(json.dumps({"config": {"workload": "bank:Bank", "faults": [], "seed": 7}}))
     assert invoke(["check", str(tmp_path)]) == 2
     out = capsys.readouterr().out
-    (command,) = re.findall(r"not judged by its workload bank:Bank, .*; use capsize (check .*)", out)
+    (command,) = re.findall(r"not checked by its workload bank:Bank, .*; use capsize (check .*)", out)
     assert invoke(["check", str(tmp_path), "--write"]) == 254
     assert "was checked by bank:Bank; add --checker bank:Bank" in capsys.readouterr().err
     assert not Path("imported").exists(), "no code is run because a file names it"

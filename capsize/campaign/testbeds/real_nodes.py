@@ -34,7 +34,7 @@ from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.runner import run
 from capsize.seed import stream
-from capsize.simulator.judge import NEVER
+from capsize.simulator.checkers import NEVER
 
 CHOICES: Mapping[str, tuple[Any, ...]] = {
     "workload": (),

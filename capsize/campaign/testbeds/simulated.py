@@ -40,12 +40,12 @@ from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
-from capsize.simulator.drivers.batch import WIDTH, SideBySide, Start
+from capsize.simulator.batch import WIDTH, SideBySide, Start
+from capsize.simulator.checkers import check_simulation
+from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import About, Core, Driver
-from capsize.simulator.drivers.determinism import execute_twice
 from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings
 from capsize.simulator.generator import draw, settings_from, words_for
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run
 from capsize.simulator.scripts.parser import parse
 from capsize.simulator.scripts.player import Scripted
@@ -200,7 +200,9 @@ class SimulatedCore(Testbed):
         starts = [partial(begin, index, self.start(trial)) for index, trial in enumerate(trials)]
         for run in driver(self.core).execute(starts):
             index = indexes[id(run)]
-            results[index] = _result(trials[index], run, judge(run), (time.monotonic() - began) / len(trials))
+            results[index] = _result(
+                trials[index], run, check_simulation(run), (time.monotonic() - began) / len(trials)
+            )
             run.facts.clear()  # no garbage is collected here
         return [results[index] for index in range(len(trials))]
 
@@ -223,7 +225,7 @@ class SimulatedCore(Testbed):
 
         def attempt(candidate: Candidate) -> Failing | None:
             run = self.run_unchecked(with_all_settings(candidate), record=True)
-            verdict = judge(run)
+            verdict = check_simulation(run)
             return None if alike.isdisjoint(anomaly_names(verdict)) else Failing(run, *_evidence(verdict, alike))
 
         began, whole = time.monotonic(), Candidate.of(trial, simulated=True)
@@ -233,7 +235,7 @@ class SimulatedCore(Testbed):
         shrinker = SimulatedShrinker(attempt, whole, failing)
         shrinker.shrink()
         run = shrinker.failing.run
-        return _result(with_all_settings(shrinker.best), run, judge(run), time.monotonic() - began)
+        return _result(with_all_settings(shrinker.best), run, check_simulation(run), time.monotonic() - began)
 
     def check_determinism(self, trials: Sequence[Trial]) -> tuple[str, ...]:
         """Run these trials twice; return the kinds of messages that the core sent.
@@ -297,7 +299,7 @@ class SimulatedCore(Testbed):
         finally:
             side.core.close()
         keep(
-            judge(run),
+            check_simulation(run),
             run.history(),
             run.facts,
             [node.name for node in run.nodes.values()],

@@ -254,7 +254,7 @@ def _workload_of(run: Path) -> str:
 
 def _check_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -> Verdict:
     """Check a run by everything in its folder `run`; `path` is what the user named."""
-    from capsize.analysis.analyze import judge
+    from capsize.analysis.analyze import check_stored_run
 
     began = time.perf_counter()
     workload = _workload_of(run)
@@ -276,7 +276,7 @@ def _check_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
         )
 
     return request.run_check(
-        lambda budget, early: judge(run, checker=request.checker, budget=budget, on_verdict=early), take
+        lambda budget, early: check_stored_run(run, checker=request.checker, budget=budget, on_verdict=early), take
     )
 
 

@@ -51,9 +51,6 @@ class Problem:
         return self.sentence not in self.lead.because
 
 
-Chapter = Problem  # the name that traces/apply.py imports
-
-
 @dataclass(frozen=True, slots=True)
 class RootCause:
     """The first problem explains most; `sentence` is the first line under "invalid"."""

@@ -8,7 +8,7 @@ from functools import cache, cached_property
 from itertools import islice
 
 from capsize.diagnosis.kinds import line
-from capsize.diagnosis.root_cause import Chapter
+from capsize.diagnosis.root_cause import Problem
 from capsize.diagnosis.traces.circumstances import command_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
@@ -49,9 +49,9 @@ class Applied:
         return self.before != self.after if self.before and self.after else None
 
 
-def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -> Iterator[Diagnosis]:
+def what_was_applied(problem: Problem, effect: Anomaly | None, traces: Traces) -> Iterator[Diagnosis]:
     """Yield what tells the possible reasons for wrong data apart; nothing if the traces are too long to read."""
-    cause = chapter.lead
+    cause = problem.lead
     if cause.name not in OF_DATA or not cause.events:
         return
     applications = _Applications(traces)
@@ -60,7 +60,7 @@ def what_was_applied(chapter: Chapter, effect: Anomaly | None, traces: Traces) -
         yield line("nondeterministic-apply", _equal_inputs(events, applications))
         yield line("skipped-entries", _skipped(applications))
         yield line("snapshot-index", _shifted(events[-1], applications))
-    repeats = (one for one in (*chapter.shown_by, *chapter.follow) if one.name == "request-applied-twice")
+    repeats = (one for one in (*problem.shown_by, *problem.follow) if one.name == "request-applied-twice")
     for repeat in islice(repeats, 1):
         node = JsonObject(repeat.details).text("node")
         yield line("repeated-requests", _repeats(node, applications))

@@ -8,7 +8,7 @@ import pytest
 from retry import expect_verdict
 
 from capsize.analysis import raft_checks
-from capsize.analysis.analyze import judge
+from capsize.analysis.analyze import check_stored_run
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.run.runner import Finished, run
@@ -77,6 +77,6 @@ def last_append(events: list[TraceEvent]) -> Entry:
 def test_long_traces_are_checked_from_their_files_and_the_verdict_is_the_same(
     crashed: Finished, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    held = judge(crashed.folder)
+    held = check_stored_run(crashed.folder)
     monkeypatch.setattr(raft_checks, "MAX_HELD_BYTES", 0)
-    assert judge(crashed.folder).to_json() == held.to_json()
+    assert check_stored_run(crashed.folder).to_json() == held.to_json()

@@ -17,9 +17,9 @@ from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.scenarios import hand_over
 from capsize.nemesis.faults.scenarios.hand_over import HandOver, LateHandOver, LostHandOver
 from capsize.nemesis.schedule import parse
-from capsize.simulator.drivers.batch import SideBySide
+from capsize.simulator.batch import SideBySide
+from capsize.simulator.checkers import check_simulation
 from capsize.simulator.drivers.reference import ReferenceRaft
-from capsize.simulator.judge import judge
 from capsize.simulator.run import Run, Settings
 
 
@@ -148,7 +148,7 @@ def simulated(mutant: str, seed: int) -> Any:
     schedule = parse(json.dumps({"steps": steps}), where="test")
     given = Settings(seed, 5, 7.0, {"mutant": mutant}, schedule=schedule)
     (run,) = SideBySide(ReferenceRaft).execute([lambda handle: Run(given, ReferenceRaft().about, handle=handle)])
-    return run, judge(run)
+    return run, check_simulation(run)
 
 
 def test_a_simulated_hand_over_finds_votes_for_candidates_that_are_behind() -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from capsize.simulator.drivers.batch import Start
+from capsize.simulator.batch import Start
 from capsize.simulator.drivers.core import MAX_NODES, Answer, Core, CoreDied, Event
 from capsize.simulator.run import Run
 

@@ -36,7 +36,7 @@ REPORTED_EVENTS: set[EventKind] = {
 NEVER = "never-succeeded"
 
 
-def judge(run: Run) -> Verdict:
+def check_simulation(run: Run) -> Verdict:
     """Check linearizability, Raft's invariants, recovery and crashes."""
     invariants = _check_invariants(run)
     linearizability = check_linearizable(History.of(run.clients.history), MODELS["kv"](), budget=BUDGET)
