@@ -76,7 +76,7 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
         assert world.destroyed, "judging waits for the removal, and the removal for the judgement"
         return check_stored_run(folder, **given)
 
-    monkeypatch.setattr("capsize.run.results.judge", judge_afterwards)
+    monkeypatch.setattr("capsize.run.results.check_stored_run", judge_afterwards)
     assert execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict.valid is True
 
 
