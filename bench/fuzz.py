@@ -22,22 +22,22 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 BATCH = 500
 COLUMNS = ("valid", "invalid", "undecided", "unanswered", "DISAGREED")
 LIGHT_SHARE = 20
-"""So many histories of the judges that cost little are drawn for one of the others."""
+"""So many histories of the checkers that cost little are generated for one of the others."""
 KERNELS = ("linearizability.engines", "transactions.kernels", "transactions.past_kernels")
 """Modules with loops that can be compiled."""
 Row = tuple[str, str]
-"""A judge, and what came of a history."""
+"""A checker, and what came of a history."""
 
 
 def batch(seed: str, first: int, count: int, only: str, until: float) -> tuple[Counter[Row], list[str]]:
-    """Judge histories number `first` and following; return how often what came of them, and the disagreements."""
+    """Check histories number `first` and following; return how often what came of them, and the disagreements."""
     if time.time() > until:
         return Counter(), []
     compiled = first // BATCH % 2 == 0
     os.environ["CAPSIZE_COMPILE"] = "1" if compiled else "0"
     for module in KERNELS if compiled else ():
         for kernel in import_module(f"capsize.checker.{module}").KERNELS:
-            kernel.compile()  # otherwise histories as small as these are judged in plain Python
+            kernel.compile()  # otherwise histories as small as these are checked in plain Python
     fuzz = import_module("tests.checker.fuzz")
     seen, disagreements = Counter[Row](), list[str]()
     names = [name for name in fuzz.JUDGES if only in name for _ in range(1 if name in fuzz.COSTLY else LIGHT_SHARE)]
@@ -45,19 +45,19 @@ def batch(seed: str, first: int, count: int, only: str, until: float) -> tuple[C
         name = names[number % len(names)]
         try:
             seen.update((name, word) for word in fuzz.compare(name, f"{seed}/{number}"))
-        except Exception as error:  # a judge that breaks is as wrong as one that errs, and the others go on
+        except Exception as error:  # a checker that breaks is as wrong as one that errs, and the others go on
             seen[name, COLUMNS[-1]] += 1
             disagreements.append("\n".join([f"{type(error).__name__}: {error}", *error.__notes__]))
     return seen, disagreements
 
 
 def histories(seen: Counter[Row]) -> int:
-    """Return how many histories were judged; a history has one of these words, and perhaps others."""
+    """Return how many histories were checked; a history has one of these words, and perhaps others."""
     return sum(times for (_, word), times in seen.items() if word in COLUMNS and word != "unanswered")
 
 
 def table(seen: Counter[Row]) -> str:
-    """Return a line for each judge."""
+    """Return a line for each checker."""
     names = dict.fromkeys(name for name, _ in sorted(seen))
     rows = [("", *COLUMNS), *((name, *(f"{seen[name, column]:,}" for column in COLUMNS)) for name in names)]
     rows.append(("all", *(f"{sum(seen[name, column] for name in names):,}" for column in COLUMNS)))
@@ -69,7 +69,7 @@ def main() -> int:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--histories", type=int, default=20_000)
     arguments.add_argument("--seed", default="capsize")
-    arguments.add_argument("--only", default="", help="judges whose name contains this")
+    arguments.add_argument("--only", default="", help="checkers whose name contains this")
     arguments.add_argument("--minutes", type=float, default=1e6, help="begin no further batch after so long")
     arguments.add_argument("--workers", type=int, default=None)
     chosen = arguments.parse_args()

@@ -12,7 +12,7 @@
     python bench/measure.py report         the page of 100,000 operations: writing, opening, zooming
 
 Two sides are measured in turns, and their ratio is printed: one figure alone tells more of the machine's other work.
-Porcupine is built from its Go module; adya, which judges transactions, is used if it is installed (cargo install adya).
+Porcupine is built from its Go module; adya, which checks transactions, is used if it is installed (cargo install adya).
 Where a peer is missing, its columns stay empty.
 """
 
@@ -96,7 +96,7 @@ def head(*cells: str) -> None:
 
 # -- check ---------------------------------------------------------------------------------------------------------
 def porcupine(folder: Path) -> Path | None:
-    """Build and return the command that judges by Porcupine; None without Go."""
+    """Build and return the command that checks by Porcupine; None without Go."""
     if not shutil.which("go"):
         return None
     subprocess.run(["go", "build", "-o", folder / "porcupine", "."], cwd=HERE / "porcupine", check=True)
@@ -104,7 +104,7 @@ def porcupine(folder: Path) -> Path | None:
 
 
 def check(folder: Path, *, everything: bool) -> int:
-    """Judge histories of the suite by both; return 1 if one was judged wrongly."""
+    """Check histories of the suite by both; return 1 if one was checked wrongly."""
     from histories import cases
 
     peer, counts = porcupine(folder), dict.fromkeys(("right", "unknown", "WRONG"), 0)
@@ -158,7 +158,7 @@ def write_transactions(path: Path, count: int, *, clients: int = 10, appends: in
 
 
 def transactions(folder: Path) -> int:
-    """Judge transactions at three levels, and say how the time grows with their number; adya judges the strictest."""
+    """Check transactions at three levels, and say how the time grows with their number; adya checks the strictest."""
     levels = ("read-committed", "causal", "strict-serializable")
     peer = shutil.which("adya")
     head("transactions", *levels, "adya", "its time over ours")
@@ -230,7 +230,7 @@ def write_log(path: Path, count: int, *, texts: bool = False) -> None:
 
 
 def logs(folder: Path, *, count: int = 1_000_000) -> int:
-    """Read and judge a long log; the peer of --read is a loop that only calls the same function for each record."""
+    """Read and check a long log; the peer of --read is a loop that only calls the same function for each record."""
     (folder / "convert.py").write_text(CONVERT)
     (folder / "loop.py").write_text(PLAIN_LOOP)
     head(f"{count:,} operations", "capsize check", "with --read", "a plain loop", "--read over the loop")
@@ -252,7 +252,7 @@ def logs(folder: Path, *, count: int = 1_000_000) -> int:
 
 # -- simulator -----------------------------------------------------------------------------------------------------
 def simulated(seed: int) -> tuple[bool, float]:
-    """Simulate and judge one run of five nodes and 300 operations; return whether it was valid, and its CPU seconds."""
+    """Simulate and check one run of five nodes and 300 operations; return whether it was valid, and its CPU seconds."""
     from capsize.campaign.testbeds.simulated import simulated_testbed
 
     began, testbed = time.process_time(), simulated_testbed("raft", nodes=5, operations=300)
@@ -261,7 +261,7 @@ def simulated(seed: int) -> tuple[bool, float]:
 
 
 def simulator(_: Path, *, runs: int = 200) -> int:
-    """Print how many runs a minute all cores simulate and judge; return 1 if the clean core was accused."""
+    """Print how many runs a minute all cores simulate and check; return 1 if the clean core was reported as invalid."""
     jobs = os.cpu_count() or 1
     with ProcessPoolExecutor(jobs) as pool:
         list(pool.map(simulated, range(-jobs, 0)))  # imports
@@ -275,7 +275,7 @@ def simulator(_: Path, *, runs: int = 200) -> int:
 
 
 def core(command: str, *, runs: int = 12) -> int:
-    """Print how many runs a minute one core simulates and judges: 5 nodes, 100 requests a second, faults."""
+    """Print how many runs a minute one core simulates and checks: 5 nodes, 100 requests a second, faults."""
     from capsize.campaign.testbeds.simulated import SimulatedCore, open_core
     from capsize.campaign.trial import Trial
     from capsize.gc_pause import uncollected
@@ -291,7 +291,7 @@ def core(command: str, *, runs: int = 12) -> int:
         return Trial(seed, {**drawn.options, "time_limit_s": 9.0}, drawn.schedule)
 
     events = operations = invalid = 0
-    judged_s = 0.0
+    check_s = 0.0
     with uncollected():
         list(map(check_simulation, side.execute([testbed.start(trial(-1))])))  # compiles the checker
         began_s = time.process_time()
@@ -299,15 +299,15 @@ def core(command: str, *, runs: int = 12) -> int:
             events, operations = events + run.asked, operations + len(run.clients.history)
             before_s = time.process_time()
             invalid += check_simulation(run).valid is False
-            judged_s += time.process_time() - before_s
+            check_s += time.process_time() - before_s
         python_s = time.process_time() - began_s
     side.core.close()
     ended = resource.getrusage(resource.RUSAGE_CHILDREN)
     driver_s = (ended.ru_utime + ended.ru_stime) * runs / (runs + 1)
     print(f"{side.core.about.name}: {60 * runs / (python_s + driver_s):.0f} runs a minute and core, {invalid} invalid")
     print(f"a run: {events / runs:,.0f} events, {operations / runs:.0f} requests")
-    judge_ms, all_ms = 1000 * judged_s / runs, 1000 * python_s / runs
-    print(f"{all_ms:.0f} ms in capsize, {judge_ms:.0f} of them to judge; {1000 * driver_s / runs:.0f} ms in the core")
+    check_ms, all_ms = 1000 * check_s / runs, 1000 * python_s / runs
+    print(f"{all_ms:.0f} ms in capsize, {check_ms:.0f} of them to check; {1000 * driver_s / runs:.0f} ms in the core")
     return 1 if invalid else 0
 
 

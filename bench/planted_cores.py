@@ -38,7 +38,7 @@ from planted_servers import HERE, PlantedBug
 from rediscoveries import ROOT
 
 CAPSIZE = (sys.executable, "-m", "capsize")
-LOOK_S = 1.0
+POLL_S = 1.0
 Recipe = Mapping[str, Any]
 
 
@@ -91,7 +91,7 @@ def hunt(core: str, control: str, known: list[str], store: Path, *, seed: int, l
         while spent_s < limit_s:
             if process.poll() is not None:
                 raise ValueError(f"the hunt ended with exit code {process.returncode}")
-            time.sleep(LOOK_S)
+            time.sleep(POLL_S)
             spent_s = max(spent_s, _processor_s(process))
             for path in sorted(set(store.glob("*/findings/*/finding.json")) - seen):
                 seen.add(path)

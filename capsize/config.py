@@ -289,7 +289,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
 """The runs of a campaign without --faults; the seventh begins anew. Their names are accepted by --faults."""
 
 
-def check_place(backend: str, ssh: Ssh) -> None:
+def check_backend_options(backend: str, ssh: Ssh) -> None:
     """Raise UsageError for an unknown backend, for ssh without hosts, and for ssh options without ssh."""
     if backend not in BACKENDS:
         raise no_such("backend", backend, BACKENDS, flag="--backend")
@@ -351,14 +351,14 @@ class RunConfig:
         metavar="SECONDS",
         between=(1, 3_600),
     )
-    schedule: str = option("", "Follow this schedule.json instead of drawing one.", metavar="FILE")
+    schedule: str = option("", "Follow this schedule.json instead of generating one.", metavar="FILE")
     pattern: SchedulePattern = SchedulePattern()
     stop_at_anomaly: bool = option(False, "End load and faults at the first anomaly.")
     ssh: Ssh = Ssh()
 
     def __post_init__(self) -> None:
         check_fields(self)
-        check_place(self.backend, self.ssh)
+        check_backend_options(self.backend, self.ssh)
         if self.name and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", self.name):
             raise UsageError(f"--name: {self.name!r} is not a folder name; use letters, digits, '-', '_' and '.'")
 

@@ -20,7 +20,7 @@ from capsize.history.value_table import NONE, ValueTable
 from capsize.history.verdict import Verdict
 
 EVERY = 256
-"""Fewest new events of a key before it is checked again, unless `judge` is called."""
+"""Fewest new events of a key before it is checked again, unless `check_now` is called."""
 MAX_KEPT = 100_000
 """Events kept in memory, some 120 MB; beyond that, the least recently used keys are dropped."""
 
@@ -93,7 +93,7 @@ class PrefixChecker:
             self._check(prefix)
         return self.verdict
 
-    def judge(self, rest: Callable[[], bool] = lambda: False) -> Verdict | None:
+    def check_now(self, rest: Callable[[], bool] = lambda: False) -> Verdict | None:
         """Check every key that has new events; return the verdict if one is illegal.
 
         `rest` is called after each key and stops the checking by returning True.

@@ -20,11 +20,11 @@ from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan.planner import OpenPlace, check_backend, open_real, plan_run, supports_workload
+from capsize.run.plan.planner import ClusterFactory, check_backend, create_cluster, plan_run, supports_workload
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.runner import Finished, run
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 LIBRARY_MODULE = "capsize.campaign.library_runs"
 """The program that simulates the Raft library of a system beside a run with default faults."""
@@ -132,7 +132,7 @@ def execute(
     *,
     argv: Sequence[str],
     listener: ProgressListener,
-    open_place: OpenPlace = open_real,
+    open_place: ClusterFactory = create_cluster,
     workers: Workers | None = None,
 ) -> Iterator[RunOutcome]:
     """Execute all runs, and yield their outcomes in order. Ends after an interrupted run.
@@ -151,7 +151,7 @@ def execute(
             for number, config in enumerate(configs, 1):
                 if interruption.is_set():
                     return
-                listener.say(f"run {number}/{len(configs)}   {config.command()}")
+                listener.log(f"run {number}/{len(configs)}   {config.command()}")
                 yield config
 
         for config, future in in_order(workers, task, start_configs()):
@@ -162,10 +162,10 @@ def execute(
                     continue
                 outcome = RunOutcome(config, None, error)
             except CapsizeError as error:
-                listener.say(f"capsize: {error}")
+                listener.log(f"capsize: {error}")
                 outcome = RunOutcome(config, None, error)
             except Exception as error:  # a bug of capsize or of an adapter ends this run, not the next ones
-                log.exception("a run ended with an unexpected error")
+                logger.exception("a run ended with an unexpected error")
                 traceback.print_exc()
                 outcome = RunOutcome(config, None, CapsizeError(f"unexpected error: {in_words(error)}"))
             else:
@@ -185,7 +185,7 @@ class OneRun:
     argv: tuple[str, ...]
     campaign: str
     listener: ProgressListener | None
-    open_place: OpenPlace
+    open_place: ClusterFactory
 
     def execute(self, config: RunConfig) -> Finished:
         """Execute the run; raises CapsizeError if it cannot start."""
@@ -231,8 +231,8 @@ class CampaignFile:
         self._data["runs"].append(row)
         path = self.root / store.CAMPAIGNS / f"{self.name}.json"
         try:
-            with store.explained(path.parent, "make the folder"):
+            with store.store_errors(path.parent, "make the folder"):
                 path.parent.mkdir(parents=True, exist_ok=True)
             store.write_json(path, self._data)
         except CapsizeError as error:
-            log.warning("%s", error)
+            logger.warning("%s", error)

@@ -110,7 +110,7 @@ def in_order(
 
 
 @contextlib.contextmanager
-def open_workers(spec: str, say: Callable[[str], object] = lambda line: None) -> Generator[Workers, None, None]:
+def open_workers(spec: str, log: Callable[[str], object] = lambda line: None) -> Generator[Workers, None, None]:
     """Yield the workers of --workers: a number of local processes, or the address of a Dask scheduler."""
     if spec in ("", "1"):
         yield InProcess()
@@ -157,7 +157,7 @@ def open_workers(spec: str, say: Callable[[str], object] = lambda line: None) ->
         except (OSError, ValueError) as error:
             why = "no worker has connected to it" if "worker" in str(error) else "it cannot be reached"
             raise BackendError(f"--workers: {spec}: {why}; is `dask scheduler` running, and `dask worker`?") from error
-        workers = DaskWorkers(client, say)
+        workers = DaskWorkers(client, log)
         interrupts.forward.append(workers.end)
         stack.callback(interrupts.forward.remove, workers.end)
         yield workers
@@ -182,8 +182,8 @@ class WorkerResult:
 class DaskWorkers:
     """The workers of a Dask scheduler."""
 
-    def __init__(self, client: Any, say: Callable[[str], object]) -> None:
-        self._client, self._say = client, say
+    def __init__(self, client: Any, log: Callable[[str], object]) -> None:
+        self._client, self._log = client, log
         self._refused: dict[str, str] = {}
         """Workers that are no longer used, each with the reason."""
         self._name = uuid.uuid4().hex
@@ -225,7 +225,7 @@ class DaskWorkers:
             if isinstance(sent_back.error, BackendError | StoreError):
                 if sent_back.worker not in self._refused:
                     self._refused[sent_back.worker] = str(sent_back.error)
-                    self._say(f"warning   worker {sent_back.worker} is no longer used: {sent_back.error}")
+                    self._log(f"warning   worker {sent_back.worker} is no longer used: {sent_back.error}")
                 self._send(future, task, given)
                 return
             if sent_back.files:

@@ -42,7 +42,7 @@ def line(progress: RunProgress) -> str:
         parts.append(f"{total:,} operations ({by})")
     if progress.leader is not None:
         parts.append(f"leader {progress.leader}{_term(' term', progress.term)}")
-    elif progress.outcomes and progress.tells_leader:
+    elif progress.outcomes and progress.reports_leader:
         parts.append("no leader known")
     if progress.active:
         parts.append("fault " + ", ".join(progress.active))
@@ -64,7 +64,7 @@ class _Builds(logging.Handler):
         self._progress = progress
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._progress.say(f"{getattr(record, 'word', 'files'):<9} {record.getMessage()}")
+        self._progress.log(f"{getattr(record, 'word', 'files'):<9} {record.getMessage()}")
 
 
 class Progress:
@@ -110,7 +110,7 @@ class Progress:
         self._stop_drawing()
         self._answer(text)
 
-    def say(self, text: str) -> None:
+    def log(self, text: str) -> None:
         """Print a line. Lines about the backend, which all runs of a campaign share, are printed once."""
         text = terminal_line(text)
         if self._quiet and not text.startswith("warning"):
@@ -168,7 +168,7 @@ class Progress:
             return head
         cells = {word: f"{progress.outcomes.get(word, 0):,}" for word in ("ok", "fail", "info")}
         cells["per second"] = f"{self._rate(progress):.0f}"
-        if progress.tells_leader:
+        if progress.reports_leader:
             known = progress.leader is not None
             cells["leader"] = f"{progress.leader}{_term(', term', progress.term)}" if known else "unknown"
         cells["faults now"] = ", ".join(progress.active) or "none"

@@ -80,7 +80,7 @@ def examine(
     nodes: int = 3,
     timeout_s: float = 3.0,
     only: Collection[str] = (),
-    say: Callable[[CheckResult], object] = lambda result: None,
+    log: Callable[[CheckResult], object] = lambda result: None,
     logs: Path | None = None,
 ) -> Examination:
     """Run all checks, or `only` some, and return their results. The cluster is removed afterwards.
@@ -92,7 +92,7 @@ def examine(
     """
     with interruptible() as interruption:
         try:
-            return _examine(make_system, make_backend, nodes, timeout_s, only, say, logs, interruption)
+            return _examine(make_system, make_backend, nodes, timeout_s, only, log, logs, interruption)
         except Interrupted as interrupted:
             kept = f"; the nodes' logs are in {logs}" if logs and logs.exists() else ""
             raise EndedEarly(f"interrupted by {interrupted.by}; the cluster has been removed{kept}") from None
@@ -104,7 +104,7 @@ def _examine(
     nodes: int,
     timeout_s: float,
     only: Collection[str],
-    say: Callable[[CheckResult], object],
+    log: Callable[[CheckResult], object],
     logs: Path | None,
     interruption: Interruption,
 ) -> Examination:
@@ -112,7 +112,7 @@ def _examine(
 
     def report(result: CheckResult) -> None:
         examination.results.append(result)
-        say(result)
+        log(result)
 
     @contextmanager
     def new_hosts(label: str) -> Generator[Backend, None, None]:

@@ -60,7 +60,7 @@ class ExaminedCluster(Cluster):
         return {node.name: self.read(node, key) == wanted for node in asked}
 
     @property
-    def tells_leader(self) -> bool:
+    def reports_leader(self) -> bool:
         """Whether the adapter has status()."""
         return "status" in self.system.capabilities()
 

@@ -25,14 +25,14 @@ from capsize.errors import AdapterError
 STALL_S = 0.08
 """Every election takes longer than this; a normal write is faster."""
 ELECTION_S = 40.0
-LOOK_S = 0.1
+POLL_S = 0.1
 MISSED_WITHIN_S = 5.0
 """For so long, an isolated node may still redirect its clients to the leader that it knew."""
 
 
 def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Pause the leader that status() names, then another node, and compare how long writes stall."""
-    if not cluster.tells_leader:
+    if not cluster.reports_leader:
         yield skipped("leader", f"{why_missing(cluster.system, ['status'])}; faults that hit the leader are refused")
         return
     if len(cluster.nodes) < 3:
@@ -109,7 +109,7 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield skipped("links", "needs three nodes")
         return
     isolated, *others = cluster.nodes
-    if cluster.tells_leader:
+    if cluster.reports_leader:
         isolated, _ = _named(cluster)
         others = [node for node in cluster.nodes if node is not isolated]
     cluster.write(cluster.key(), cluster.number(), among=(isolated, *others))
@@ -190,7 +190,7 @@ def _election(cluster: ExaminedCluster) -> float:
     named.signal(signal.SIGSTOP)
     began = time.monotonic()
     try:
-        wait_until(lambda: cluster.leader(LOOK_S)[0] not in (None, named), ELECTION_S, LOOK_S)
+        wait_until(lambda: cluster.leader(POLL_S)[0] not in (None, named), ELECTION_S, POLL_S)
         return time.monotonic() - began
     finally:
         named.signal(signal.SIGCONT)

@@ -17,7 +17,7 @@ from capsize.nemesis.cluster_admin import ClusterAdmin
 
 DONE_S = 20.0
 MOVED_S = 3.0
-LOOK_S = 0.1
+POLL_S = 0.1
 
 
 def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -181,13 +181,13 @@ def replica(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 
 def _not_the_leader(cluster: ExaminedCluster) -> Node:
-    leader, _ = cluster.leader() if cluster.tells_leader else (None, None)
+    leader, _ = cluster.leader() if cluster.reports_leader else (None, None)
     return next(node for node in reversed(cluster.nodes) if node is not leader)
 
 
 def _eventually(holds: Callable[[], bool], within_s: float | None = None) -> bool:
     """Wait until `holds()` is true; return False after `within_s`, or `DONE_S`. An exception means "not yet"."""
-    for _ in attempts(within_s or DONE_S, LOOK_S):
+    for _ in attempts(within_s or DONE_S, POLL_S):
         with contextlib.suppress(Exception):  # the adapter may raise anything during a change
             if holds():
                 return True

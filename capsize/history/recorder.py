@@ -18,7 +18,7 @@ from capsize.errors import StoreError
 from capsize.history.clock import Clock
 from capsize.history.extras import dump_json
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
-from capsize.history.store import explained
+from capsize.history.store import store_errors
 
 
 class Recorder:
@@ -36,7 +36,7 @@ class Recorder:
         self._lock = threading.Lock()
         self._index = 0
         self._time_ns = -1
-        with explained(path, "write the history"):
+        with store_errors(path, "write the history"):
             self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o644)
         self._size = 0
         self._write(b'{"capsize":"history","version":1}\n')
@@ -91,7 +91,7 @@ class Recorder:
             if self._file < 0:
                 return
             try:
-                with explained(self.path, "write the history"):
+                with store_errors(self.path, "write the history"):
                     os.fsync(self._file)
             except StoreError as error:
                 self.failure = self.failure or error
@@ -123,7 +123,7 @@ class Recorder:
     def _fail(self, error: OSError) -> NoReturn:
         """Raise `error` as a StoreError, and keep that."""
         try:
-            with explained(self.path, "write the history"):
+            with store_errors(self.path, "write the history"):
                 raise error
         except StoreError as failure:
             self.failure = failure

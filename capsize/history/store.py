@@ -40,20 +40,20 @@ CAMPAIGNS = "campaigns"
 
 
 @contextmanager
-def explained(path: Path, doing: str) -> Generator[None, None, None]:
+def store_errors(path: Path, doing: str) -> Generator[None, None, None]:
     """Turn an OSError about `path` into a StoreError with the failed action and advice."""
     try:
         yield
     except OSError as error:
         advice = {
-            "PermissionError": "no permission; choose another place with --store",
-            "NotADirectoryError": "a file stands where a folder is needed; choose another place with --store",
+            "PermissionError": "no permission; choose another folder with --store",
+            "NotADirectoryError": "a file stands where a folder is needed; choose another folder with --store",
             "FileNotFoundError": "there is no such file or folder",
         }.get(type(error).__name__, error.strerror or str(error))
         if error.errno in (28, 122):  # ENOSPC, EDQUOT
             advice = "the disk is full; earlier data is kept; free some space or use --store"
         if error.errno == 30:
-            advice = "the file system is read-only; choose another place with --store"
+            advice = "the file system is read-only; choose another folder with --store"
         raise StoreError(f"{path}: cannot {doing}: {advice}") from error
 
 
@@ -61,7 +61,7 @@ def make_store(store: Path) -> None:
     """Create the store unless it exists. Runs can be large, so git ignores them; to commit them, delete .gitignore."""
     if store.exists():
         return
-    with explained(store, "make the folder"):
+    with store_errors(store, "make the folder"):
         try:
             store.mkdir(parents=True)
         except FileExistsError:  # another process makes it at the same moment
@@ -76,11 +76,11 @@ def new_folder(store: Path, name: str, seed: int, started: datetime) -> Path:
     timestamp = started.strftime("%Y%m%dT%H%M%SZ")
     parent = store / name
     make_store(store)
-    with explained(parent, "make the folder"):
+    with store_errors(parent, "make the folder"):
         parent.mkdir(parents=True, exist_ok=True)
     for again in range(1, 1000):
         folder = parent / (f"{timestamp}-s{seed}" if again == 1 else f"{timestamp}-s{seed}-{again}")
-        with explained(folder, "make the folder"):
+        with store_errors(folder, "make the folder"):
             try:
                 folder.mkdir()
             except FileExistsError:
@@ -95,7 +95,7 @@ def link_latest(folder: Path) -> None:
         (folder.parent / LATEST, folder.name),
         (folder.parent.parent / LATEST, f"{folder.parent.name}/{folder.name}"),
     ):
-        with explained(link, "write the link"):
+        with store_errors(link, "write the link"):
             if link.exists() and not link.is_symlink():
                 continue  # a user's folder called latest
             new = link.with_name(f".latest-{os.getpid()}")
@@ -117,7 +117,7 @@ def logged_to(folder: Path) -> Generator[None, None, None]:
             with suppress(OSError):
                 super().close()
 
-    with explained(folder / LOG, "write the log"):
+    with store_errors(folder / LOG, "write the log"):
         handler = Log(folder / LOG, encoding="utf-8")
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)s %(name)s %(message)s"))
     logger = logging.getLogger("capsize")
@@ -155,7 +155,7 @@ def read_given(path: Path, flag: str) -> str:
 def write_text(path: Path, text: str) -> None:
     """Write a file completely or not at all. Lone surrogates, invalid in UTF-8, become JSON escapes."""
     new = path.with_name(f".{path.name}.new")
-    with explained(path, "write"):
+    with store_errors(path, "write"):
         try:
             with new.open("w", encoding="utf-8", errors="backslashreplace") as file:
                 file.write(text)
@@ -190,7 +190,7 @@ def check_version(data: Mapping[str, Any], where: str, *, newest: int = VERSION)
 
 def read_json(path: Path) -> dict[str, Any]:
     """Return the JSON object in `path`. Raises StoreError for anything else, and for a file of a newer capsize."""
-    with explained(path, "read"):
+    with store_errors(path, "read"):
         text = path.read_text(encoding="utf-8")
     try:
         data = json.loads(text)

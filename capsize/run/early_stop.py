@@ -107,7 +107,7 @@ class EarlyStop:
                 while self.anomaly is None and not self._ending.wait(REST_S):
                     self._began_s = time.perf_counter()
                     *lines, left = (left + file.read()).split(b"\n")
-                    self._judge([json.loads(line) for line in lines])
+                    self._check([json.loads(line) for line in lines])
         except Exception as error:  # a bug here must not stop the run
             log.exception("the search for a first anomaly broke")
             self._broke = in_words(error)
@@ -117,11 +117,11 @@ class EarlyStop:
         self._began_s = time.perf_counter()
         return ending
 
-    def _judge(self, events: Sequence[Mapping[str, Any]]) -> None:
+    def _check(self, events: Sequence[Mapping[str, Any]]) -> None:
         for checker in self._checkers:
             for event in events:
                 checker.event(event)
-            checker.judge(self._rest)
+            checker.check_now(self._rest)
             if checker.verdict is not None and checker.event_at is not None:
                 last, because = checker.event_at, checker.verdict.axes[Axis.SAFETY].because
                 seen_ns = max(int(event.get("time_ns", 0)) for event in events) if events else int(last["time_ns"])

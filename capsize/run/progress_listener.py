@@ -19,14 +19,14 @@ class RunProgress:
     active: tuple[str, ...]
     waits_for: str = ""
     """What this phase waits for, if that takes long."""
-    tells_leader: bool = True
+    reports_leader: bool = True
     """Whether the adapter has status(), without which no leader is ever known."""
 
 
 class ProgressListener(Protocol):
     """Receives the progress of a run. The command line prints it to stderr."""
 
-    def say(self, text: str) -> None:
+    def log(self, text: str) -> None:
         """Receive a message, one line."""
         ...
 

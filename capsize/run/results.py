@@ -12,7 +12,7 @@ from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.workloads import Workload
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
 def preload() -> None:
@@ -23,22 +23,22 @@ def preload() -> None:
     template()
 
 
-def check_run(folder: Path, workload: Workload, say: Callable[[str], object]) -> Verdict:
+def check_run(folder: Path, workload: Workload, log: Callable[[str], object]) -> Verdict:
     """Check the run and write verdict.json: first without explanations, because explaining may fail."""
 
     def write_unexplained(verdict: Verdict) -> None:
         write_verdict(folder, verdict)
         if verdict.valid is False:
-            say("verdict   INVALID; looking for the smallest explanation")
+            log("verdict   INVALID; looking for the smallest explanation")
 
-    log.info("judging")
+    logger.info("checking")
     verdict = check_stored_run(folder, workload=workload, on_verdict=write_unexplained)
     write_verdict(folder, verdict)
-    log.info("judged: %s", verdict.valid)
+    logger.info("checked: %s", verdict.valid)
     return verdict
 
 
-def write_reports(folder: Path, say: Callable[[str], object]) -> Path | None:
+def write_reports(folder: Path, log: Callable[[str], object]) -> Path | None:
     """Write issue.md and the page, and return the page's path. A failure is only a warning: the verdict stands."""
     page = None
     try:
@@ -50,6 +50,6 @@ def write_reports(folder: Path, say: Callable[[str], object]) -> Path | None:
         finally:
             page = write_html(folder)
     except Exception as error:
-        log.exception("the report was not written")
-        say(f"warning   {store.REPORT} was not written: {in_words(error)}")
+        logger.exception("the report was not written")
+        log(f"warning   {store.REPORT} was not written: {in_words(error)}")
     return page

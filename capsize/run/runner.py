@@ -12,7 +12,7 @@ from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.run.plan.planner import OpenPlace, open_real, plan_run
+from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, write_reports
@@ -51,7 +51,7 @@ def run(
     *,
     argv: Sequence[str] = (),
     listener: ProgressListener | None = None,
-    open_place: OpenPlace | None = None,
+    open_place: ClusterFactory | None = None,
     campaign: str = "",
     on_finished: OnFinished | None = None,
     library_module: str | None = None,
@@ -69,7 +69,7 @@ def run(
             plan = plan_run(config)
             record = RunRecord(plan, root, argv=argv, campaign=campaign)
             session = ClusterSession(plan, record, listener=listener, interruption=interruption)
-            session.open(open_place or open_real)
+            session.open(open_place or create_cluster)
         except Interrupted as interrupted:
             raise EndedEarly(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
@@ -82,8 +82,8 @@ def run(
                 if config.has_default_faults:
                     _excuse_faults_without_turn(session)
             session.finish(remove=True)
-            verdict = check_run(record.folder, plan.workload, session.say)
-            report = write_reports(record.folder, session.say)
+            verdict = check_run(record.folder, plan.workload, session.log)
+            report = write_reports(record.folder, session.log)
             finished = Finished(plan.config, record.folder, verdict, report, interruption.by, session.plan.fault_names)
             if on_finished is not None:
                 on_finished(finished)
@@ -138,11 +138,11 @@ def _follow_schedule(session: ClusterSession) -> None:
             if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
                 session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
                 session.record.update(stopped=anomaly.to_json())
-                session.say(f"stopped   {anomaly}")
+                session.log(f"stopped   {anomaly}")
                 return
     finally:
         session.quiesce()
         if early_stop is not None:
             early_stop.stop()
             if warning := early_stop.warning():
-                session.say(f"warning   {warning}")
+                session.log(f"warning   {warning}")

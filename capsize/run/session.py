@@ -28,7 +28,7 @@ from capsize.run.clients.pool import ClientPool
 from capsize.run.interrupts import Interruption
 from capsize.run.library_process import LibrarySimulation
 from capsize.run.plan.missing_hooks import is_users_own
-from capsize.run.plan.planner import OpenPlace, RunPlan, open_real, plan_for_backend, plan_for_ready_cluster
+from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_for_backend, plan_for_ready_cluster
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.record import RunRecord
 from capsize.run.results import preload
@@ -36,7 +36,7 @@ from capsize.run.status_poller import StatusPoller
 from capsize.run.teardown import (
     collect_logs_for_error,
     compare_replicas,
-    look_for_starvation,
+    detect_starvation,
     record_refused_members,
     recover,
     remove_cluster,
@@ -44,7 +44,7 @@ from capsize.run.teardown import (
 )
 from capsize.run.write_probes import ServiceWatch
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 READY_S = 30.0
 SHOW_REMOVAL_AFTER_S = 1.0
@@ -90,19 +90,19 @@ class ClusterSession:
         return self.plan.config
 
     # -- start ------------------------------------------------------------------------------------------------------
-    def open(self, open_place: OpenPlace = open_real) -> None:
+    def open(self, open_place: ClusterFactory = create_cluster) -> None:
         """Start the cluster and begin to record. If that fails, remove everything and raise CapsizeError."""
         try:
             self._stack.enter_context(store.logged_to(self.record.folder))
             self.record.update()
-            place = open_place(self.plan, self.record.label)
-            self.cluster = place.cluster
+            created = open_place(self.plan, self.record.label)
+            self.cluster = created.cluster
             self._stack.callback(self._remove_cluster)
-            self._plan_for_backend(place.why)
+            self._plan_for_backend(created.why)
             self._start_cluster()
             self._start_recording()
         except BaseException as error:
-            log.error("%s", error)
+            logger.error("%s", error)
             self.close()
             self.record.abandon(error)
             raise
@@ -111,7 +111,7 @@ class ClusterSession:
         backend = self.cluster.backend
         if backend.relayed:
             why += "; clients connect through a relay"
-        self.say(f"backend   {why}")
+        self.log(f"backend   {why}")
         self._advance_plan(plan_for_backend(self.plan, backend))
         self.record.add_backend(self.plan, self.cluster, why)
         if self.plan.needs & {"network", "shape"} and (warning := open_ports(self.plan.system, backend.name)):
@@ -128,12 +128,12 @@ class ClusterSession:
         self.record.add_running_servers(self.plan, cluster)
         self._advance_plan(plan_for_ready_cluster(self.plan))
         self.record.write_schedule(self.plan.schedule)
-        self.say(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {ready_s:.1f} s")
+        self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {ready_s:.1f} s")
 
     def _advance_plan(self, plan: RunPlan) -> None:
         for reason in plan.left_out:
             if reason not in self.plan.left_out:
-                self.say(f"left out  {reason}")
+                self.log(f"left out  {reason}")
         self.plan = plan
 
     def _start_recording(self) -> None:
@@ -145,7 +145,7 @@ class ClusterSession:
         try:
             store.link_latest(self.record.folder)
         except StoreError as error:
-            self.say(f"warning   {error}")
+            self.log(f"warning   {error}")
         self.interruption.gentle = True  # from now on, there is something to check
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
         active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
@@ -219,17 +219,17 @@ class ClusterSession:
             elapsed_s = self.clock.now_ns() / 1e9
             self._listener.show(RunProgress(elapsed_s, self.config.time_limit_s, phase, {}, None, None, ()))
 
-    def say(self, text: str) -> None:
+    def log(self, text: str) -> None:
         """Log a message, and send it to the listener."""
-        log.info("%s", text)
+        logger.info("%s", text)
         self.messages.append(text)
         if self._listener is not None:
-            self._listener.say(text)
+            self._listener.log(text)
 
     def _warn(self, note: str) -> None:
         """Show a warning now, and again under the verdict."""
         self.record.add_note(note)
-        self.say(f"warning   {note}")
+        self.log(f"warning   {note}")
 
     # -- end --------------------------------------------------------------------------------------------------------
     def quiesce(self) -> None:
@@ -277,11 +277,11 @@ class ClusterSession:
                 raise self.recorder.failure
         library_ended = in_background("library", self._finish_library)
         for problem in self.record.collect(self.plan, self.cluster):
-            self.say(f"warning   {problem}")
+            self.log(f"warning   {problem}")
         if remove:
             self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
         library_ended.result()
-        self._show_only("judging")
+        self._show_only("checking")
 
     @contextlib.contextmanager
     def advise_on_errors(self) -> Generator[None, None, None]:
@@ -289,8 +289,8 @@ class ClusterSession:
         try:
             yield
         except CapsizeError as error:
-            advice = type(error)(f"{error}; capsize check {self.record.folder} judges what was recorded")
-            log.error("%s", advice)
+            advice = type(error)(f"{error}; capsize check {self.record.folder} checks what was recorded")
+            logger.error("%s", advice)
             raise advice from error
 
     def _report_interruption(self) -> None:
@@ -300,7 +300,7 @@ class ClusterSession:
         self._interruption_reported = True
         with contextlib.suppress(StoreError):  # the recorder keeps the error; healing must go on
             self.recorder.phase("interrupted", by=self.interruption.by)
-        self.say(f"{self.interruption.by}: ending early; healing, judging what was recorded, cleaning up")
+        self.log(f"{self.interruption.by}: ending early; healing, checking what was recorded, cleaning up")
 
     def _recover(self) -> None:
         recover(
@@ -309,8 +309,8 @@ class ClusterSession:
             self.poller,
             within_s=self.config.recovery_timeout_s,
             interrupted=self.interruption,
-            say=self.say,
-            look=lambda: self.show("recovery"),
+            log=self.log,
+            on_poll=lambda: self.show("recovery"),
         )
 
     def _read_finally(self, healed_ns: int) -> None:
@@ -328,13 +328,13 @@ class ClusterSession:
             keys,
             timeout_s=timeout_s,
             interrupted=self.interruption,
-            look=lambda left: self.show("final reads", left),
+            on_poll=lambda left: self.show("final reads", left),
             patient=not one_refusal,
         )
         if left:
-            self.say(f"warning   {left} final reads got no answer")
+            self.log(f"warning   {left} final reads got no answer")
             if not self.interruption.is_set():
-                look_for_starvation(self.cluster, self.recorder)
+                detect_starvation(self.cluster, self.recorder)
         recovery_s = self.config.recovery_timeout_s
         if self.recorder.outcomes["ok"] > answered or not keys:  # otherwise it is clear that nothing serves
             self.show("last write")
@@ -372,4 +372,4 @@ class ClusterSession:
                 self._show_only("removing the cluster")
             problems = self._removal.result()
         for problem in problems:
-            self.say(f"warning   {problem}")
+            self.log(f"warning   {problem}")

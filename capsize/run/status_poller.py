@@ -80,7 +80,7 @@ class StatusPoller:
             try:
                 self.hear(self._cluster.polls())
                 if rounds % CRASH_EVERY == 0:
-                    self.look_for_crashes()
+                    self.detect_crashes()
             except Exception as error:  # faults may keep the cluster from answering; polling continues
                 log.debug("the poll failed: %s", error)
 
@@ -106,7 +106,7 @@ class StatusPoller:
             self.current = name, term
             self._recorder.nemesis("leader", {"leader": name, "term": term})
 
-    def look_for_crashes(self) -> list[str]:
+    def detect_crashes(self) -> list[str]:
         """Record and return the nodes whose process ended by itself since the last look, not because of a fault."""
         gone = self._find_ended()
         if not gone:

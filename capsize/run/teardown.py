@@ -23,7 +23,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.run.status_poller import StatusPoller
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 POLL_S = 0.1
 REPLICAS_S = 10.0
@@ -46,27 +46,27 @@ def recover(
     *,
     within_s: float,
     interrupted: threading.Event,
-    say: Callable[[str], object],
-    look: Callable[[], object] = lambda: None,
+    log: Callable[[str], object],
+    on_poll: Callable[[], object] = lambda: None,
 ) -> None:
     """Restart processes that ended by themselves, and wait until the cluster has a leader.
 
-    If it has none after `within_s`, that is recorded. `look` is called a few times a second meanwhile.
+    If it has none after `within_s`, that is recorded. `on_poll` is called a few times a second meanwhile.
     """
-    poller.look_for_crashes()
+    poller.detect_crashes()
     for name, state in cluster.at_once(lambda node: node.process()).items():
         if isinstance(state, Exception) or state.alive or name in cluster.emptied:
             continue
-        say(f"warning   the process of {name} ended by itself (code {state.code}); restarting it")
+        log(f"warning   the process of {name} ended by itself (code {state.code}); restarting it")
         try:
             cluster.restart(cluster.node(name))
         except CapsizeError as error:
-            say(f"warning   {name} could not be restarted: {error}")
+            log(f"warning   {name} could not be restarted: {error}")
     if "status" not in cluster.system.capabilities():
         return
     deadline = time.monotonic() + within_s
     while time.monotonic() < deadline and not interrupted.is_set():
-        look()
+        on_poll()
         if cluster.leader()[0] is not None:
             return
         interrupted.wait(POLL_S)
@@ -74,7 +74,7 @@ def recover(
         recorder.phase("not-recovered", within_s=within_s)
 
 
-def look_for_starvation(cluster: Cluster, recorder: Recorder) -> None:
+def detect_starvation(cluster: Cluster, recorder: Recorder) -> None:
     """Record the first host that has hardly any free CPU: there, missing answers are not the system's fault."""
     looked: set[str] = set()
     for node in cluster.nodes:
@@ -153,7 +153,7 @@ def compare_replicas(
         value["behind"] = {
             name: {"at": replica.at, "still_s": round(replica.still_s(), 1)} for name, replica in behind.items()
         }
-        look_for_starvation(cluster, recorder)
+        detect_starvation(cluster, recorder)
     recorder.nemesis("replicas", value)
 
 
@@ -193,7 +193,7 @@ def remove_cluster(cluster: Cluster | Backend) -> list[str]:
     try:
         return list(cluster.destroy())
     except Exception as error:
-        log.exception("the clean-up failed")
+        logger.exception("the clean-up failed")
         return [f"clean-up: {in_words(error)}; run `capsize cleanup` to remove what is left"]
 
 
@@ -201,7 +201,7 @@ def collect_logs_for_error(cluster: Cluster, folder: Path) -> str:
     """Collect the nodes' logs; return the end of an error message that says where they are, or ""."""
     problems = cluster.collect(folder)
     if problems:
-        log.warning("%s", "; ".join(problems))
+        logger.warning("%s", "; ".join(problems))
     collected = any(path.is_file() and path.stat().st_size for path in folder.rglob("*"))
     return f"; the nodes' logs are in {folder}" if collected else ""
 
@@ -225,6 +225,6 @@ def dump_logs(cluster: Cluster, folder: Path) -> list[str]:
         if isinstance(error, CapsizeError | OSError | ValueError | LookupError):
             problems.append(f"{name}: its log could not be dumped: {error}")
         elif isinstance(error, Exception):  # the adapter may raise anything; a run can do without this evidence
-            log.warning("the log of %s could not be dumped", name, exc_info=error)
+            logger.warning("the log of %s could not be dumped", name, exc_info=error)
             problems.append(f"{name}: its log could not be dumped: {in_words(error)}")
     return problems

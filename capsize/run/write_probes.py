@@ -32,7 +32,7 @@ from capsize.run.teardown import Behind
 
 log = logging.getLogger(__name__)
 
-LOOK_S = 0.2
+POLL_S = 0.2
 RETRY_S = 0.2
 CATCH_UP_LOOK_S = 0.03
 PROBE_TIMEOUT_S = 2.0
@@ -131,7 +131,7 @@ class ServiceWatch:
         return silent if len(silent) == len(majority) else [node for node in silent if self.writes.owes(node)]
 
     def _watch(self) -> None:
-        while not self._ending.wait(LOOK_S):
+        while not self._ending.wait(POLL_S):
             majority, since_ns = self._connected()
             overdue_ns = self._ago_ns(self._limit_s / progress.ELECTIONS)
             if since_ns <= overdue_ns and (silent := self._silent(majority, overdue_ns)):
@@ -259,7 +259,7 @@ class ServiceWatch:
             if waited_s >= RECENT_S:
                 self._begin("vitals", partial(self._measure, list(statuses)))
                 self._begin(leader, partial(self._probe, leader))
-            if interrupted.wait(CATCH_UP_LOOK_S if waited_s < RECENT_S else LOOK_S):
+            if interrupted.wait(CATCH_UP_LOOK_S if waited_s < RECENT_S else POLL_S):
                 return True
             statuses = self._cluster.statuses()
         lagging = {name: {"at": node.at, "still_s": round(node.still_s(), 1)} for name, node in behind.items()}

@@ -24,9 +24,9 @@ from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError
-from capsize.history.store import explained
+from capsize.history.store import store_errors
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan.planner import OpenPlace, open_real
+from capsize.run.plan.planner import ClusterFactory, create_cluster
 from capsize.run.runner import Finished, run
 
 CLEAN = "(clean)"
@@ -160,7 +160,7 @@ def score_on_nodes(
     seed: int = 1,
     profiles: Sequence[Profile] = PROFILES,
     stamp: Mapping[str, str] | None = None,
-    open_place: OpenPlace = open_real,
+    open_place: ClusterFactory = create_cluster,
     workers: Workers | None = None,
     tell: Callable[[Attempt], None] = lambda attempt: None,
 ) -> list[RealScore]:
@@ -187,7 +187,7 @@ def score_on_nodes(
                 attempt = replace(attempt, folder=attempt.folder and str(store / attempt.folder))
                 scores[name] = RealScore(name, (*scores[name].attempts, attempt))
                 if record is not None:
-                    with explained(record, "add to the record"), record.open("a", encoding="utf-8") as file:
+                    with store_errors(record, "add to the record"), record.open("a", encoding="utf-8") as file:
                         file.write(json.dumps(attempt.to_json()) + "\n")
                 tell(attempt)
         if interruption.is_set():
@@ -203,7 +203,7 @@ class AttemptTask:
     profile: Profile
     seed: int
     backend: str
-    open_place: OpenPlace
+    open_place: ClusterFactory
     stamp: Mapping[str, str]
 
     def execute(self, name: str) -> Attempt:
@@ -252,7 +252,7 @@ def read_record(path: Path | None) -> list[Attempt]:
     """Return the attempts of a record, or none if the file is missing; raises StoreError for an invalid line."""
     if path is None or not path.exists():
         return []
-    with explained(path, "read the record"):
+    with store_errors(path, "read the record"):
         lines = path.read_text(encoding="utf-8").splitlines()
     attempts: list[Attempt] = []
     for number, line in enumerate(lines, 1):

@@ -20,7 +20,7 @@ from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
 from capsize.run.clients.load import Load
-from capsize.run.plan.planner import OpenPlace, open_real, plan_run
+from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, write_reports
 from capsize.run.session import ClusterSession
@@ -139,7 +139,7 @@ class ClusterUnderTest:
             raise load.failure
 
     # -- life cycle ----------------------------------------------------------------------------------------------
-    def open(self, open_place: OpenPlace = open_real) -> None:
+    def open(self, open_place: ClusterFactory = create_cluster) -> None:
         """Start the cluster and the recording. If that fails, remove everything and raise CapsizeError."""
         self.session.open(open_place)
         self.nemesis = ManualNemesis(self.session)
@@ -150,8 +150,8 @@ class ClusterUnderTest:
         self.nemesis.close()
         self.session.recorder.phase("by-hand")  # the test chose when clients sent requests
         self.session.finish()
-        verdict = check_run(self.folder, self.session.plan.workload, self.session.say)
-        self.report = write_reports(self.folder, self.session.say)
+        verdict = check_run(self.folder, self.session.plan.workload, self.session.log)
+        self.report = write_reports(self.folder, self.session.log)
         return verdict
 
     def close(self) -> None:

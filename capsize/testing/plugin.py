@@ -129,7 +129,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
         if cluster is None:
             raise
         if isinstance(error, KeyboardInterrupt | pytest.exit.Exception):
-            _list_run(item, cluster, "not judged")  # `capsize check` can check its history later
+            _list_run(item, cluster, "not checked")  # `capsize check` can check its history later
             raise
         _, text = _finish(item, cluster)
         item.add_report_section("call", "capsize verdict", text)
@@ -158,7 +158,7 @@ def _finish(item: pytest.Item, cluster: ClusterUnderTest) -> tuple[Verdict | Non
         verdict = cluster.finish()
     except CapsizeError as error:
         text = f"{_error_line(error)}\n  {stored}"
-        _list_run(item, cluster, "not judged")
+        _list_run(item, cluster, "not checked")
         return None, text
     session = cluster.session
     text = render(

@@ -42,7 +42,7 @@ from capsize.cluster.backends.docker_engine import (
     RUN_LABEL,
     Attached,
     connect,
-    explained,
+    docker_errors,
     explanation,
     node_image,
 )
@@ -88,7 +88,7 @@ class DockerBackend(Backend):
 
     @cached_property
     def platform(self) -> Platform:
-        with explained("docker: cannot ask for the engine's processor"):
+        with docker_errors("docker: cannot ask for the engine's processor"):
             return Platform("linux", self._client.version()["Arch"], BASE_GLIBC)
 
     @property
@@ -118,7 +118,7 @@ class DockerBackend(Backend):
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         self._manifest = RunManifest.open(self.label)
         try:
-            with explained(f"docker: cannot create {count} nodes"):
+            with docker_errors(f"docker: cannot create {count} nodes"):
                 image = self.image or node_image(self._client, self.base)
                 self._make_network()
                 self._create_nodes(self.node_names or names_of(count, first), image)

@@ -105,7 +105,7 @@ def explanation(error: docker.errors.APIError) -> str:
 
 
 @contextlib.contextmanager
-def explained(problem: str) -> Generator[None, None, None]:
+def docker_errors(problem: str) -> Generator[None, None, None]:
     """Turn errors of the Docker client into a BackendError with one sentence."""
     try:
         yield

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.agent.links.relay_stream import Outcome
-from capsize.cluster.backends.docker_engine import explained
+from capsize.cluster.backends.docker_engine import docker_errors
 from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.node import FIRST_PORT, Command, Completed, Node
 from capsize.cluster.protocols.routes import is_configuring_nodes
@@ -128,7 +128,7 @@ class DockerNode(Node):
     def _update(self, cpus: float | None, memory_bytes: int | None, problem: str) -> None:
         quota = int(cpus * PERIOD_US) if cpus else -1
         memory = memory_bytes or NO_LIMIT_BYTES  # Docker cannot remove a memory limit
-        with explained(problem):
+        with docker_errors(problem):
             self.engine.update_container(
                 self.container, cpu_period=PERIOD_US, cpu_quota=quota, mem_limit=memory, memswap_limit=memory
             )

@@ -26,7 +26,14 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.report.github_summary import markdown
 from capsize.report.html.page import render
 from capsize.report.text import not_tested
-from capsize.run.plan.planner import Place, RunPlan, check_backend, plan_for_backend, plan_for_ready_cluster, plan_run
+from capsize.run.plan.planner import (
+    CreatedCluster,
+    RunPlan,
+    check_backend,
+    plan_for_backend,
+    plan_for_ready_cluster,
+    plan_run,
+)
 from capsize.run.plan.rare_states import find_unreached
 from capsize.run.runner import Finished, run
 
@@ -34,10 +41,10 @@ SYSTEM = "fake_cluster:FakeSystem"
 
 
 def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -> Finished:
-    def place(plan: RunPlan, label: str) -> Place:
+    def place(plan: RunPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(world, plan.system, able)
         check_backend(plan, cluster.backend)
-        return Place(cluster, "fake: this is a test")
+        return CreatedCluster(cluster, "fake: this is a test")
 
     config = RunConfig(seed=7, system=SYSTEM, time_limit_s=2.0, faults=faults, timeout_s=0.5)
     return run(config, tmp_path / "store", open_place=place)

@@ -29,7 +29,7 @@ from capsize.nemesis.faults import FAULTS
 from capsize.report.html.page import render
 from capsize.report.issue import write_issue
 from capsize.report.text import problems
-from capsize.run.plan.planner import Place, RunPlan
+from capsize.run.plan.planner import CreatedCluster, RunPlan
 from capsize.run.runner import run as execute
 
 S = 10**9
@@ -151,8 +151,8 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
     world = World()
     world.bugs.add("lossy")
 
-    def place(plan: RunPlan, label: str) -> Place:
-        return Place(cluster_of(world, plan.system), "fake: this is a test")
+    def place(plan: RunPlan, label: str) -> CreatedCluster:
+        return CreatedCluster(cluster_of(world, plan.system), "fake: this is a test")
 
     config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)
     finished = execute(config, tmp_path, open_place=place)

@@ -143,7 +143,7 @@ def test_a_signal_does_not_wait_for_a_report_and_the_next_session_writes_it(core
     hangs = f"        import os\n        if os.path.exists({str(hang)!r}):\n            {signals}\n"
     core.write(READ, f"{hangs}{READ}            raise KeyError(f)\n")
     testbed = simulated_testbed(core.command, faults=["kill"])
-    hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={}, say=lambda line: "found" in line and hang.touch())
+    hunt = Hunt(tmp_path / "hunt", testbed, seed=1, asked={}, log=lambda line: "found" in line and hang.touch())
     assert hunt.run(Limits(600)) == "SIGTERM"
     (finding,) = hunt.findings
     assert not (finding.run(finding.best) / "report.html").exists()

@@ -204,7 +204,7 @@ def run(workload: str, dice: random.Random) -> list[str]:
     prefixes = PrefixChecker(WORKLOADS[workload](1, 4).judges()[0], budget=BUDGET, every=1)
     for line in lines[:-1] if cut else lines:
         prefixes.event(line)
-    prefixes.judge()
+    prefixes.check_now()
     about = {"config": {"workload": workload, "seed": 1}, "model": MODEL_OF[workload]}
     with TemporaryDirectory(prefix="capsize-fuzz-") as folder:
         path = Path(folder, "history.jsonl")

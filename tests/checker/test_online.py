@@ -46,10 +46,10 @@ def test_the_first_answer_that_nothing_explains_is_named_among_many_keys() -> No
         events += [asked(1, "read", key, at=at + 6), told(1, "read", key, read, at=at + 9)]
     for event in events:
         assert checker.event(event) is None
-    assert checker.judge() is not None
+    assert checker.check_now() is not None
     assert checker.event_at == told(1, "read", 0, 3, at=20 * 30 + 9)
     assert checker.row_at == 61
-    assert checker.judge() is checker.verdict is checker.event(events[0])
+    assert checker.check_now() is checker.verdict is checker.event(events[0])
 
 
 def test_an_open_write_may_have_taken_effect() -> None:
@@ -88,7 +88,7 @@ def test_no_prefix_of_a_right_history_is_called_wrong(kind: str) -> None:
         for event in events_of(history):
             checker.event(event)
         valid = possible(kind, history)
-        assert (checker.judge() is None) is valid, list(history)
+        assert (checker.check_now() is None) is valid, list(history)
         right, wrong = right + valid, wrong + (not valid)
     assert min(right, wrong) > 20
 
@@ -113,5 +113,5 @@ def test_what_is_remembered_has_a_bound_and_a_key_that_comes_back_is_given_up(mo
     assert checker.undecided == 1
     for event in (asked(0, "read", 39, at=9_002), told(0, "read", 39, 7, at=9_003)):
         checker.event(event)
-    assert checker.judge() is not None
+    assert checker.check_now() is not None
     assert checker.event_at == told(0, "read", 39, 7, at=9_003)

@@ -458,4 +458,4 @@ def test_the_error_of_an_ok_operation_is_noted(text: str, tmp_path: Path, capsys
     code, output = check(path, "", capsys)
     assert (code, "--word late=<ok|fail|info>" in output) == (0, True), output
     code, output = check(path, "--word late=ok", capsys)
-    assert (code, "not judged" in output) == (0, False), output
+    assert (code, "not checked" in output) == (0, False), output

@@ -112,7 +112,7 @@ def test_an_invalid_engine_address_is_one_line(
 def test_an_unwritable_store_is_reported(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     assert invoke(["run", "--backend", "local", "--store", str(tmp_path / "file" / "store")]) == 255
-    assert "choose another place with --store" in capsys.readouterr().err
+    assert "choose another folder with --store" in capsys.readouterr().err
 
 
 def test_help_names_every_command_without_loading_what_commands_need() -> None:
@@ -203,7 +203,7 @@ def test_progress_is_plain_lines_without_a_terminal(capsys: pytest.CaptureFixtur
     with Progress() as progress:
         for second in range(12):
             progress.show(RunProgress(second, 20, "load", {"ok": 10 * second, "info": 1}, "n2", 4, ("kill-leader n3",)))
-        progress.say("warning   something")
+        progress.log("warning   something")
     out, err = capsys.readouterr()
     assert out == ""
     lines = err.splitlines()
@@ -235,7 +235,7 @@ def test_the_runs_of_a_campaign_tell_their_place_once(capsys: pytest.CaptureFixt
     with Progress() as progress:
         for number in range(2):
             for text in ("backend   local", "left out  pause-disk", f"run {number}", "warning   something"):
-                progress.say(text)
+                progress.log(text)
     told = capsys.readouterr().err.splitlines()
     assert told[:4] == ["backend   local", "left out  pause-disk", "run 0", "warning   something"]
     assert told[4:] == ["run 1", "warning   something"]
@@ -244,15 +244,15 @@ def test_the_runs_of_a_campaign_tell_their_place_once(capsys: pytest.CaptureFixt
 def test_quiet_leaves_only_warnings(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress(quiet=True) as progress:
         progress.show(RunProgress(9, 20, "load", {}, None, None, ()))
-        progress.say("cluster   5 nodes")
-        progress.say("warning   something")
+        progress.log("cluster   5 nodes")
+        progress.log("warning   something")
     assert capsys.readouterr().err == "warning   something\n"
 
 
 def test_the_progress_line_reports_a_missing_leader() -> None:
     assert "no leader" in line(RunProgress(3, 20, "load", {"ok": 1}, None, None, ()))
     assert line(RunProgress(3, 20, "load", {"ok": 1}, "n2", None, ())).endswith("leader n2")
-    without_status = RunProgress(3, 20, "load", {"ok": 1}, None, None, (), tells_leader=False)
+    without_status = RunProgress(3, 20, "load", {"ok": 1}, None, None, (), reports_leader=False)
     assert line(without_status).endswith("1 operations (ok 1 fail 0 info 0)")
 
 

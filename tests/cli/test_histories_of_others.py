@@ -266,7 +266,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "everything is lost, and the client omits empty answers": (
         '{"process":0,"type":"invoke","f":"write","value":1}\n{"process":0,"type":"ok","f":"write","ms":2}\n'
         '{"process":0,"type":"invoke","f":"read"}\n{"process":0,"type":"ok","f":"read","ms":1}\n',
-        "", 1, "note    not judged: the field 'ms'",
+        "", 1, "note    not checked: the field 'ms'",
     ),
     "a lost write, and a field that explains nothing": (
         lines("0 invoke write 1 & :host a", "0 ok write 1 & :host a, :ms 1", "0 invoke write 2 & :host b",

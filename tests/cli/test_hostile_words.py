@@ -17,7 +17,7 @@ from capsize.cluster.backends.nodes_file import Host
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, UsageError
 from capsize.nemesis.schedule import parse
-from capsize.run.plan.planner import Place, RunPlan
+from capsize.run.plan.planner import CreatedCluster, RunPlan
 
 ESCAPES = "\x1b]0;your title\x07\x1b[2J gone"
 
@@ -55,7 +55,7 @@ def test_an_error_never_carries_escape_codes_or_megabytes_to_the_terminal(capsys
 
 def test_what_a_run_says_while_it_goes_on_is_visible_too(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress() as progress:
-        progress.say(f"warning   {ESCAPES}")
+        progress.log(f"warning   {ESCAPES}")
     assert "\\u001b]0;your title\\u0007" in capsys.readouterr().err
 
 
@@ -98,9 +98,9 @@ def test_stdout_is_the_answer_alone_whatever_is_printed_while_a_run_goes_on() ->
 
 def test_a_run_that_breaks_ends_neither_the_campaign_nor_its_record(tmp_path: Path) -> None:
     asked: list[int] = []
-    listener = SimpleNamespace(say=str, show=str)
+    listener = SimpleNamespace(log=str, show=str)
 
-    def no_place(made: RunPlan, label: str) -> Place:
+    def no_place(made: RunPlan, label: str) -> CreatedCluster:
         asked.append(made.config.seed)
         raise KeyError("engine") if made.config.seed == 2 else CapsizeError("no place")
 

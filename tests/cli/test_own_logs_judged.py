@@ -60,11 +60,11 @@ UNSWAPPED = rows(put(1, **OK), cas(5, 6), cas(1, 2, swapped=True), get(2, **OK))
 READ_EDN = "invoke write [3 1]", "ok write [3 1]", "invoke read [3 nil]", "ok read [3 1]", "invoke read [3 nil]"
 LISTS = {"a": [put(1, start=1, end=2)], "b": [get(1, start=3, end=4)], "faults": [{"at": 2, "kill": "n1"}]}
 LOGS: dict[str, tuple[str, str, int, str]] = {
-    "a put answers with null": (REPLACED, "--field result=out.v", 255, "answers of writes are not judged"),
+    "a put answers with null": (REPLACED, "--field result=out.v", 255, "answers of writes are not checked"),
     "that is the replaced value": (REPLACED, "--field result=out.v --field previous=out.before", 1, "INVALID"),
     "that does not matter": (REPLACED, "--field result=out.v --field ignore=out.before", 0, "VALID"),
     "a put answers with an older value": (rows(put(1), put(2), put(3, result=1), get(3)), "", 255, "previous=<NAME>"),
-    "a put answers with an index": (rows(put(1, result=70), get(1)), "", 0, "not judged: the answers of 1 put"),
+    "a put answers with an index": (rows(put(1, result=70), get(1)), "", 0, "not checked: the answers of 1 put"),
     "a delete answers with a count": (rows(put(1), get(1), {"op": "del", "result": 0}), "", 0, "answers of 1 delete"),
     "an event of a put has an answer": (events(("write", 1, {"result": 9}), WRITTEN[1]), "", 0, "answers of 1 write"),
     "a cas answers with what it found": (
@@ -73,7 +73,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
         0,
         "cas ok false",
     ),
-    "a version": (rows(put(1, version=0), get(1, version=1)), "", 0, "not judged: the field 'version'"),
+    "a version": (rows(put(1, version=0), get(1, version=1)), "", 0, "not checked: the field 'version'"),
     "a version in a request": (rows({"input": put(1, version=0)}, {"input": get(1)}), "", 0, "'input.version'"),
     "a key beside the value": (
         rows(*({"op": f, "args": {"n": name, "v": v}} for f, name, v in (("put", 1, 5), ("put", 2, 6), ("get", 1, 5)))),

@@ -35,7 +35,7 @@ def capsize(
     )  # fmt: skip
 
 
-def _say(text: str) -> None:
+def _log(text: str) -> None:
     sys.stdout.write(text)
     sys.stdout.flush()
 
@@ -107,8 +107,8 @@ def test_progress_goes_on_when_stderr_is_gone(monkeypatch: pytest.MonkeyPatch, c
     with FULL.open("w") as full:
         monkeypatch.setattr("sys.stderr", full)
         with guarded(), Progress() as progress:
-            progress.say("warning   twice")
-            progress.say("warning   twice")
+            progress.log("warning   twice")
+            progress.log("warning   twice")
             progress.answer("VALID")
     assert capsys.readouterr().out == "VALID\n"
 
@@ -119,8 +119,8 @@ def test_the_answer_is_lost_once(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr("sys.stdout", full)
         with guarded():
             with pytest.raises(AnswerLost):
-                _say("the answer")
-            _say("a last word")
+                _log("the answer")
+            _log("a last word")
 
 
 @pytest.mark.slow

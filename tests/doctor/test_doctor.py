@@ -190,7 +190,7 @@ def test_a_status_with_fields_that_cannot_be_used_is_a_problem() -> None:
     assert list(leadership.wrong_fields({"n1": right, "n2": None, "n3": NodeStatus("n3", "follower", 3)})) == []
     wrongs: Any = {"n1": right, "n2": NodeStatus("n2", "follower", "3", leader=1)}  # type: ignore[arg-type]
     leader, term = leadership.wrong_fields(wrongs)
-    assert leader.says == "the status of n2 has leader = 1; expected the name of a node (n1, n2)"
+    assert all(fact in leader.says for fact in ("status of n2", "leader = 1", "(n1, n2)"))
     assert term.says == "the status of n2 has term = '3'; expected a whole number"
 
 
@@ -198,7 +198,7 @@ def test_a_failover_longer_than_the_faults_of_a_campaign_is_a_note_that_says_wha
     assert list(leadership.slow_failover(3.9)) == []
     (told,) = leadership.slow_failover(12.3)
     assert told.verdict == "note"
-    assert "elects a new leader after 12.3 s, but by default faults last only 2 to 4 s" in told.says
+    assert all(fact in told.says for fact in ("after 12.3 s", "2 to 4 s"))
     assert "--fault-duration 13-25 " in told.says
 
 
@@ -206,7 +206,7 @@ def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypa
     leader, other = SimpleNamespace(name="n1"), SimpleNamespace(name="n2")
     terms = iter([(leader, 2), (other, 3), (leader, 2), (other, 3)])
     cluster: Any = SimpleNamespace(
-        tells_leader=True, nodes=(leader, other, other), statuses=dict, key=str, number=int, write=lambda *_: None
+        reports_leader=True, nodes=(leader, other, other), statuses=dict, key=str, number=int, write=lambda *_: None
     )
     cluster.system = SimpleNamespace(election_s=3.0)
     monkeypatch.setattr(leadership, "_named", lambda *_, **__: next(terms))

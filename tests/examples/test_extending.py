@@ -14,7 +14,7 @@ from fake_cluster import World, cluster_of
 from retry import expect_exit, expect_verdict
 
 from capsize.config import RunConfig
-from capsize.run.plan.planner import Place
+from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "extending.md").read_text()
@@ -60,7 +60,9 @@ def test_the_workload_of_the_page_is_green_on_a_sound_map_and_finds_transfers_th
     config = RunConfig(
         seed=7, system="fake_cluster:FakeSystem", workload="bank:Bank", faults=(), time_limit_s=2.0, timeout_s=0.5
     )
-    finished = run(config, Path("store"), open_place=lambda made, _: Place(cluster_of(world, made.system), "a fake"))
+    finished = run(
+        config, Path("store"), open_place=lambda made, _: CreatedCluster(cluster_of(world, made.system), "a fake")
+    )
     expect_verdict(finished.verdict.valid, not bugs, finished.verdict)
     assert {anomaly.name for anomaly in finished.verdict.anomalies} == ({"wrong-books"} if bugs else set())
     assert finished.report is not None

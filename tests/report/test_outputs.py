@@ -27,7 +27,7 @@ from capsize.report.ci_result import Result
 from capsize.report.github_summary import markdown
 from capsize.report.junit import junit_xml
 from capsize.run import runner
-from capsize.run.plan.planner import Place, RunPlan, plan_for_backend
+from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_for_backend
 from capsize.run.plan.requirements import OWN_CLIENTS_ONLY
 from capsize.workloads import WORKLOADS
 
@@ -50,12 +50,12 @@ def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     monkeypatch.syspath_prepend(str(ROOT / "tests" / "fakes"))
     from fake_cluster import World, cluster_of  # type: ignore[import-not-found]
 
-    def place(made: RunPlan, label: str) -> Place:
+    def place(made: RunPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(World(), made.system, ("processes", "network", "disks"))
         plan_for_backend(made, cluster.backend)
-        return Place(cluster, "fake: this is a test")
+        return CreatedCluster(cluster, "fake: this is a test")
 
-    monkeypatch.setattr(runner, "open_real", place)
+    monkeypatch.setattr(runner, "create_cluster", place)
     monkeypatch.setattr(campaign, "where", lambda configs: "fake")
     monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_place", place)
     monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
@@ -182,10 +182,10 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
 ) -> None:
     works = campaign.execute.__kwdefaults__["open_place"]
 
-    def place(made: RunPlan, label: str) -> Place:
+    def place(made: RunPlan, label: str) -> CreatedCluster:
         if made.config.seed == 6:
             raise CapsizeError(f"no place today: {HOSTILE}")
-        found: Place = works(made, label)
+        found: CreatedCluster = works(made, label)
         return found
 
     monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_place", place)

@@ -17,11 +17,11 @@ PROGRAM = """
 from capsize.cli.progress import Progress
 from capsize.run.progress_listener import RunProgress
 with Progress() as progress:
-    progress.say("backend   [bold]here[/bold]")
+    progress.log("backend   [bold]here[/bold]")
     for second in range(13):
         outcomes = {"ok": second * 100, "fail": second, "info": 1}
         progress.show(RunProgress(second, 12, "load", outcomes, "n2", 4, ("partition",) if second > 6 else ()))
-    progress.show(RunProgress(12.5, 12, "judging", {}, None, None, ()))
+    progress.show(RunProgress(12.5, 12, "checking", {}, None, None, ()))
 print("VALID")
 """
 
@@ -66,13 +66,13 @@ def test_where_lines_cannot_be_renewed_plain_ones_are_printed(environment: dict[
     assert "\x1b" not in seen
     lines = seen.splitlines()
     assert lines[0] == "backend   [bold]here[/bold]"
-    assert [line.split(" · ")[0].strip() for line in lines[1:]] == ["load", "load", "judging"]
+    assert [line.split(" · ")[0].strip() for line in lines[1:]] == ["load", "load", "checking"]
     assert "fault partition" in lines[2]
 
 
 def test_quiet_leaves_warnings_alone(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress(quiet=True) as progress:
-        progress.say("backend   here")
-        progress.say("warning   no disk")
+        progress.log("backend   here")
+        progress.log("warning   no disk")
         progress.show(RunProgress(30, 12, "load", {"ok": 1}, None, None, ()))
     assert capsys.readouterr().err == "warning   no disk\n"

@@ -21,7 +21,7 @@ from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.report.text import render
-from capsize.run.plan.planner import Place, RunPlan, check_backend
+from capsize.run.plan.planner import CreatedCluster, RunPlan, check_backend
 from capsize.run.runner import run
 
 FAKES = str(Path(__file__).resolve().parents[1] / "fakes")
@@ -69,10 +69,10 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
     monkeypatch.syspath_prepend(FAKES)
     from fake_cluster import World, cluster_of  # type: ignore[import-not-found]
 
-    def place(made: RunPlan, label: str) -> Place:
+    def place(made: RunPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(World(), made.system, ("processes", "network", "disks"))
         check_backend(made, cluster.backend)
-        return Place(cluster, "fake: this is a test")
+        return CreatedCluster(cluster, "fake: this is a test")
 
     class Counted:
         def __init__(self, module: str, folder: Path) -> None:

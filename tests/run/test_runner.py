@@ -23,7 +23,14 @@ from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
 from capsize.run.clients import load
 from capsize.run.plan import planner
-from capsize.run.plan.planner import Place, RunPlan, check_backend, plan_for_backend, plan_for_ready_cluster, plan_run
+from capsize.run.plan.planner import (
+    CreatedCluster,
+    RunPlan,
+    check_backend,
+    plan_for_backend,
+    plan_for_ready_cluster,
+    plan_run,
+)
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, OnFinished, run
 
@@ -37,10 +44,10 @@ def execute(
     tmp_path: Path, world: World, *, able: tuple[str, ...] = ("processes", "network", "disks"),
     listener: ProgressListener | None = None, on_finished: OnFinished | None = None, **settings: Any,
 ) -> Finished:  # fmt: skip
-    def place(made: RunPlan, label: str) -> Place:
+    def place(made: RunPlan, label: str) -> CreatedCluster:
         cluster = cluster_of(world, made.system, able)
         check_backend(made, cluster.backend)
-        return Place(cluster, "fake: this is a test")
+        return CreatedCluster(cluster, "fake: this is a test")
 
     given: dict[str, Any] = {"seed": 7, "system": ADAPTER, "time_limit_s": 2.0, "faults": FAULTS, "timeout_s": 0.5}
     config = RunConfig(**given | settings)
@@ -88,7 +95,7 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
         return []
 
     class Watching:
-        def say(self, text: str) -> None:
+        def log(self, text: str) -> None:
             return
 
         def show(self, progress: RunProgress) -> None:
@@ -157,7 +164,7 @@ class Hears:
     """A listener who remembers what was said."""
 
     def __init__(self, heard: list[str]) -> None:
-        self.say = heard.append
+        self.log = heard.append
 
     def show(self, snapshot: RunProgress) -> None:
         return
@@ -169,7 +176,7 @@ class InterruptsAt:
     def __init__(self, phase: str) -> None:
         self.phase = phase
 
-    def say(self, text: str) -> None:
+    def log(self, text: str) -> None:
         return
 
     def show(self, snapshot: RunProgress) -> None:
@@ -295,7 +302,7 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
     heard: list[str] = []
     finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
-    assert heard.count("left out  pause-disk needs disks, which fake cannot do here: no disks in a fake") == 1
+    assert sum(line.startswith("left out  pause-disk") and "no disks in a fake" in line for line in heard) == 1
     told = json.loads((finished.folder / "run.json").read_text())
     assert told["config"]["faults"] == ["hand-over", "partition", "kill-again", "kill-catching-up"]
     assert sorted(told["kinds"]) == sorted(told["config"]["faults"])
@@ -375,7 +382,7 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
         write(self, line)
 
     monkeypatch.setattr(Recorder, "_write", full)
-    with pytest.raises(StoreError, match=r"disk is full; capsize check .* judges what was recorded"):
+    with pytest.raises(StoreError, match=r"disk is full; capsize check .* checks what was recorded"):
         execute(tmp_path, world, time_limit_s=3_600.0, faults=("halves",))  # only the failure can end it
     assert world.destroyed
     assert not [thread.name for thread in threading.enumerate() if thread.name == "status-poller"]

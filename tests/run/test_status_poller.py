@@ -15,7 +15,7 @@ from capsize.cluster.system import NodeStatus
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.run.status_poller import StatusPoller
-from capsize.run.teardown import look_for_starvation
+from capsize.run.teardown import detect_starvation
 
 
 class Lines:
@@ -92,9 +92,9 @@ def test_a_node_that_dies_where_a_failpoint_is_armed_did_not_end_by_itself() -> 
     poller = StatusPoller(cluster, active, cast(Recorder, Lines()), origin_ns=0)
     active.expect(1, "n2")
     world.alive["n2"] = False
-    assert poller.look_for_crashes() == []
+    assert poller.detect_crashes() == []
     active.unexpect(1, "n2")
-    assert poller.look_for_crashes() == ["n2"]
+    assert poller.detect_crashes() == ["n2"]
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_a_host_without_time_for_its_processes_is_recorded(cpus: tuple[float, ..
     agents = [SimpleNamespace(limits=SimpleNamespace(burn=lambda for_s, got=got: got)) for got in cpus]
     nodes = [SimpleNamespace(name=f"n{n}", boot=f"host {n}", agent=agent) for n, agent in enumerate(agents, 1)]
     recorder = Lines()
-    look_for_starvation(cast(Cluster, SimpleNamespace(nodes=nodes)), cast(Recorder, recorder))
+    detect_starvation(cast(Cluster, SimpleNamespace(nodes=nodes)), cast(Recorder, recorder))
     assert recorder.lines == told
 
 

@@ -234,7 +234,7 @@ def execute(one: Try, folder: Path) -> None:
         with contextlib.suppress(FileNotFoundError):
             (store / "ballast").unlink()
     _judge_again(one, store, environment)
-    _look_for_what_is_left(one, process.pid, folder, environment)
+    _detect_leftovers(one, process.pid, folder, environment)
     if small:
         subprocess.run(["umount", "-l", str(store)], check=False)
 
@@ -265,7 +265,7 @@ def _judge_again(one: Try, store: Path, environment: dict[str, str]) -> None:
             one.problems.append(f"its history is judged with exit code {judged.returncode}: {last}")
 
 
-def _look_for_what_is_left(one: Try, pid: int, folder: Path, environment: dict[str, str]) -> None:
+def _detect_leftovers(one: Try, pid: int, folder: Path, environment: dict[str, str]) -> None:
     swept = subprocess.run(
         [sys.executable, "-m", "capsize", "cleanup"],
         env=environment,

@@ -17,7 +17,7 @@ from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
-from capsize.run.plan.planner import Place, RunPlan
+from capsize.run.plan.planner import CreatedCluster, RunPlan
 from capsize.testing import ClusterUnderTest
 
 pytestmark = pytest.mark.realtime
@@ -35,8 +35,8 @@ def cluster(world: World, tmp_path: Path) -> Iterator[ClusterUnderTest]:
     )
     under_test = ClusterUnderTest(config, tmp_path, repeat="pytest test_it.py")
 
-    def place(made: RunPlan, label: str) -> Place:
-        return Place(cluster_of(world, made.system), "fake: this is a test")
+    def place(made: RunPlan, label: str) -> CreatedCluster:
+        return CreatedCluster(cluster_of(world, made.system), "fake: this is a test")
 
     under_test.open(place)
     yield under_test
@@ -64,7 +64,7 @@ def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> Non
     cluster.session.clients._requests[0] = broken()
     with pytest.raises(CapsizeError, match=r"the workload register broke: KeyError"), cluster.load() as load:
         assert any(load.failure is not None for _ in attempts(240))
-    with pytest.raises(CapsizeError, match=r"the workload register broke.*capsize check .* judges what was recorded"):
+    with pytest.raises(CapsizeError, match=r"the workload register broke.*capsize check .* checks what was recorded"):
         cluster.finish()
 
 

@@ -328,7 +328,7 @@ def test_that_takes_long(capsize):
         process.kill()
     assert process.returncode == 2, told
     assert "KeyboardInterrupt" in told
-    assert "not judged test_long.py::test_that_takes_long" in told
+    assert "not checked test_long.py::test_that_takes_long" in told
     assert running(label) == []
     kept = repository.path / "store" / "test_that_takes_long" / "latest"
     assert '"f":"pause-process"' in (kept / "history.jsonl").read_text()

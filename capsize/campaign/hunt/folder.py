@@ -40,7 +40,7 @@ class HuntFolder:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._run_bytes: dict[Path, int] = {}
-        with store.explained(path, "make the folder"):
+        with store.store_errors(path, "make the folder"):
             (path / FINDINGS).mkdir(parents=True, exist_ok=True)
 
     def read_state(self, new: HuntState) -> HuntState | None:
@@ -77,7 +77,7 @@ class HuntFolder:
     def append_result(self, result: TrialResult) -> None:
         """Add a result of the current generation, and sync it."""
         path = self.path / GENERATION
-        with store.explained(path, "write a result"), path.open("a", encoding="utf-8") as file:
+        with store.store_errors(path, "write a result"), path.open("a", encoding="utf-8") as file:
             file.write(json.dumps(result.to_json()) + "\n")
             file.flush()
             os.fsync(file.fileno())
@@ -93,7 +93,7 @@ class HuntFolder:
     def make_finding_folder(self, name: str) -> Path:
         """Make the folder of a finding, and return it."""
         folder = self.path / FINDINGS / name
-        with store.explained(folder, "make the folder"):
+        with store.store_errors(folder, "make the folder"):
             folder.mkdir(parents=True, exist_ok=True)
         return folder
 
@@ -121,7 +121,7 @@ class HuntFolder:
         path = self.path / name
         if not path.exists():
             return []
-        with store.explained(path, "read"):
+        with store.store_errors(path, "read"):
             return path.read_text(encoding="utf-8").splitlines()
 
 
@@ -131,7 +131,7 @@ def claim_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float
     Hunts that start at the same moment claim one after the other, so that they get different folders.
     """
     store.make_store(root)
-    with store.explained(root, "open the folder"), _locked(root):
+    with store.store_errors(root, "open the folder"), _locked(root):
         folder = choose_folder(root, name, asked, seconds, runs)
         folder.mkdir(exist_ok=True)
         stored = (

@@ -69,7 +69,7 @@ def open_report_with(finding: HuntFinding) -> None:
     if StoredRun.read(folder).root_cause != run.root_cause:
         from capsize.report.html.page import write_html
 
-        with store.explained(folder, "write the report"):
+        with store.store_errors(folder, "write the report"):
             _diagnose_again(folder, run.verdict, metadata)
             if (folder / store.ISSUE).is_file():
                 write_issue(folder)

@@ -34,7 +34,7 @@ from capsize.errors import CapsizeError, StoreError, UsageError, in_words
 from capsize.run.interrupts import EndedEarly, Interruption, interruptible
 from capsize.text.formatting import count
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 MAX_FAILURES = 5
 """The hunt ends when this many trials in a row cannot run."""
@@ -57,7 +57,7 @@ class Limits:
 class Hunt:
     """One hunt in its folder of the store. `run` starts or continues it.
 
-    `say` gets lines of progress, `show` the status line.
+    `log` gets lines of progress, `show` the status line.
     """
 
     def __init__(
@@ -69,7 +69,7 @@ class Hunt:
         asked: Mapping[str, Any],
         ignore: Iterable[str] = (),
         argv: Sequence[str] = (),
-        say: Callable[[str], object] = lambda line: None,
+        log: Callable[[str], object] = lambda line: None,
         show: Callable[[str], object] = lambda line: None,
     ) -> None:
         self.folder = HuntFolder(folder)
@@ -82,9 +82,9 @@ class Hunt:
         self.state = stored or new
         self.search = Search(self.state.seed, testbed)
         self.search.restore(self.folder.read_learned())
-        self.triage = Triage(self.folder, testbed, self.state, ignore=ignore, say=say)
+        self.triage = Triage(self.folder, testbed, self.state, ignore=ignore, log=log)
         self._scheduler = Scheduler(testbed, self.triage)
-        self._say = say
+        self._log = log
         self._show = show
         self._finished = {result.trial_name: result for result in self.folder.read_results(self.search.learned)}
         """Processed results of the current generation, by the names of their trials."""
@@ -156,7 +156,7 @@ class Hunt:
                     self._scheduler.generation = Generation(trials, self._finished)
             if not announced_end and (notice := self._end_notice(end_reason, limits)):
                 announced_end = True
-                self._say(f"ending    {notice}")
+                self._log(f"ending    {notice}")
             if self._pause_s and not end_reason:
                 interruption.wait(min(self._pause_s, limits.seconds - self.state.seconds))
                 self._pause_s = 0
@@ -231,7 +231,7 @@ class Hunt:
             self._handle_failure(error)
             return None
         except Exception as error:  # a bug of capsize or of an adapter ends this trial, not the hunt
-            log.exception("a trial ended with an unexpected error")
+            logger.exception("a trial ended with an unexpected error")
             self._handle_failure(CapsizeError(f"unexpected error: {in_words(error)}"))
             return None
         self._failures_in_a_row = 0
@@ -243,12 +243,12 @@ class Hunt:
             raise error
         self._failures_in_a_row += 1
         self.state.failed += 1
-        self._say(f"capsize: {what}: {error}")
+        self._log(f"capsize: {what}: {error}")
         if self._failures_in_a_row >= MAX_FAILURES:
             raise type(error)(f"{self._failures_in_a_row} trials in a row could not run; the last error: {error}")
         if self.runs:
             self._pause_s = PAUSES_S[self._failures_in_a_row - 1]
-            self._say(f"pause     {self._pause_s} s, then the hunt goes on")
+            self._log(f"pause     {self._pause_s} s, then the hunt goes on")
 
     def _process_results(self, interruption: Interruption) -> None:
         """Process the results of the generation in order.

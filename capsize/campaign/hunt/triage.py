@@ -41,14 +41,14 @@ class Triage:
         state: HuntState,
         *,
         ignore: Iterable[str],
-        say: Callable[[str], object],
+        log: Callable[[str], object],
     ) -> None:
         self.findings = folder.read_findings()
         self._folder = folder
         self._testbed = testbed
         self._state = state
         self._ignore = tuple(ignore)
-        self._say = say
+        self._log = log
         self._unsaved: dict[Path, HuntFinding] = {}
         """Findings whose counts changed since they were written, by folder."""
 
@@ -97,7 +97,7 @@ class Triage:
             else:
                 self._store_run_and_write_up(finding)
             if finding.gone:
-                self._say(f"gone      {finding.name} is {finding.gone}")
+                self._log(f"gone      {finding.name} is {finding.gone}")
 
     def next_repetition(self, busy: Collection[Path], *, ending: bool) -> Repetition | None:
         """Return the next repetition of a finding whose folder is not in `busy`; None if no finding needs one.
@@ -110,7 +110,7 @@ class Triage:
             testbed = self._testbed_of(finding)
             task = testbed.shrink_task(finding.first.alarms[0])
             if task is not None:
-                self._say(f"confirm   {finding.name}: repeating it with fewer faults, messages and requests")
+                self._log(f"confirm   {finding.name}: repeating it with fewer faults, messages and requests")
                 return Repetition(task, finding.first.trial, finding, shrinks_completely=True)
             trial = finding.next_trial()  # this may also load earlier tries into `confirmed`
             if trial is None:
@@ -128,7 +128,7 @@ class Triage:
         finding.record_try(result)
         steps = len(finding.best.trial.schedule.steps)
         if steps < len(before.trial.schedule.steps):
-            self._say(f"smaller   {finding.name}: {count(steps, 'fault')}")
+            self._log(f"smaller   {finding.name}: {count(steps, 'fault')}")
         needless = before if finding.best is result else result
         if needless.evidence and needless is not finding.first:
             self._folder.remove_run(needless.evidence)
@@ -139,7 +139,7 @@ class Triage:
         self._state.tries += 1
         finding.record_smallest(result)
         if result is not None:
-            self._say(f"smaller   {finding.name}: {result.trial.size}")
+            self._log(f"smaller   {finding.name}: {result.trial.size}")
         elif self._fingerprint(finding.first.trial).get("driver") != finding.found_with.get("driver"):
             finding.gone = GONE
         self._store_run_and_write_up(finding)
@@ -155,7 +155,7 @@ class Triage:
         folder = self._folder.make_finding_folder(name if result.batch is None else f"library-{name}")
         finding = HuntFinding(folder, result, found_with=self._fingerprint(result.trial))
         self.findings.append(finding)
-        self._say(f"found     {finding.name}, in run {run_number:,}: {folder}")
+        self._log(f"found     {finding.name}, in run {run_number:,}: {folder}")
         self._store_run_and_write_up(finding)
         return finding
 

@@ -30,7 +30,7 @@ def pin_times(schedule: Schedule, history: Path) -> Schedule:
 
 def _injected_faults(history: Path) -> dict[str, RecordedFault]:
     """Return the faults of a run that began and were not skipped, by the positions of their steps."""
-    with store.explained(history, "read the history"), history.open("rb") as lines:
+    with store.store_errors(history, "read the history"), history.open("rb") as lines:
         faults = Timeline(json.loads(line) for line in lines if b'"nemesis"' in line).faults
     return {id: fault for id, fault in faults.items() if "intend" in fault.last and not fault.skipped}
 

@@ -139,14 +139,14 @@ class Shrinker:
         k: int = 1,
         n: int = 3,
         memory: TryLog | None = None,
-        say: Callable[[str], object] = lambda line: None,
+        log: Callable[[str], object] = lambda line: None,
     ) -> None:
         if not 1 <= k <= n:
             raise UsageError(f"--accept: {k}/{n} is impossible; expected k/n with 1 <= k <= n")
         self._attempt = attempt
         self._k, self._n = k, n
         self._memory = memory or TryLog()
-        self._say = say
+        self._log = log
         self.tried = 0
         """New tries, without saved ones."""
 
@@ -157,7 +157,7 @@ class Shrinker:
             self.tried += 1
             came_back = self._attempt(candidate)
             self._memory.add(candidate, came_back)
-            self._say(f"try {self.tried}   {candidate}: {'the anomaly came back' if came_back else 'no anomaly'}")
+            self._log(f"try {self.tried}   {candidate}: {'the anomaly came back' if came_back else 'no anomaly'}")
         return Tally(sum(tries), len(tries))
 
     def _decided(self, tries: Sequence[bool]) -> bool:
@@ -192,7 +192,7 @@ class Shrinker:
     def drop_faults(self, candidate: Candidate) -> Candidate:
         """Return a failing candidate without the faults that it does not need."""
         smaller = candidate.only(fewest(candidate.schedule.steps, lambda steps: self.fails(candidate.only(steps))))
-        self._say(f"down to   {smaller}")
+        self._log(f"down to   {smaller}")
         return smaller
 
     def drop_settings(self, candidate: Candidate) -> Candidate:

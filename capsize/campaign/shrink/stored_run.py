@@ -92,11 +92,11 @@ def shrink_run(
     }
     memory = TryLog(folder / "shrink.json", about=about)
     if memory.outdated:
-        listener.say(f"begin     ignoring {memory.path}: its tries used other code or options")
+        listener.log(f"begin     ignoring {memory.path}: its tries used other code or options")
     elif memory.count:
-        listener.say(f"go on     {count(memory.count, 'earlier try', 'earlier tries')} in {memory.path}")
+        listener.log(f"go on     {count(memory.count, 'earlier try', 'earlier tries')} in {memory.path}")
     original = Candidate(schedule, config.time_limit_s)
-    shrinker = Shrinker(attempt, k=accept[0], n=accept[1], memory=memory, say=listener.say)
+    shrinker = Shrinker(attempt, k=accept[0], n=accept[1], memory=memory, log=listener.log)
     smallest, tally = shrinker.smallest(original, seen_at_s=seen_at_s(folder))
     path = folder / "schedule-shrunk.json"
     store.write_text(path, smallest.schedule.to_text())

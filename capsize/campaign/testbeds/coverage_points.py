@@ -31,7 +31,7 @@ def _points(history: Path) -> Iterator[CoveragePoint]:
     timeline = Timeline()
     waiting: list[tuple[int, str]] = []
     errors: set[str] = set()
-    with store.explained(history, "read the history"), history.open("rb") as lines:
+    with store.store_errors(history, "read the history"), history.open("rb") as lines:
         events: list[Mapping[str, Any]] = [json.loads(line) for line in lines if line.endswith(b"}\n")]
     for event in events[1:]:
         if event["process"] != "nemesis":

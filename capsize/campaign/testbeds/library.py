@@ -87,7 +87,7 @@ class WithLibrary(Testbed):
         self.testbed_for(trial).keep(trial, folder, repeat)
 
 
-def with_library(nodes: RealNodes, given: Mapping[str, Any], say: Callable[[str], object]) -> RealNodes | WithLibrary:
+def with_library(nodes: RealNodes, given: Mapping[str, Any], log: Callable[[str], object]) -> RealNodes | WithLibrary:
     """Return the testbed of a hunt on real nodes, with their library if it can be simulated here.
 
     `given` has the fields that the user set: the number of nodes holds for the library, too, and so do the faults that
@@ -99,13 +99,13 @@ def with_library(nodes: RealNodes, given: Mapping[str, Any], say: Callable[[str]
     try:
         library = simulated_library(base.system, base.options, nodes=base.nodes if "nodes" in given else None)
     except CapsizeError as error:
-        say(f"library   not simulated: {error}")
+        log(f"library   not simulated: {error}")
         return nodes
     if "faults" in given:
         words = tuple(word for word in library.words if word in base.faults)
         if not words:
-            say("library   not simulated: the simulator has none of the faults in --faults")
+            log("library   not simulated: the simulator has none of the faults in --faults")
             return nodes
         library = replace(library, words=words)
-    say(f"library   {library.about}, simulated in a share of the time")
+    log(f"library   {library.about}, simulated in a share of the time")
     return WithLibrary(nodes, library)

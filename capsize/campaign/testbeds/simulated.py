@@ -285,7 +285,7 @@ class SimulatedCore(Testbed):
         with TemporaryDirectory() as temporary:
             folder = Path(temporary) / f"seed-{trial.seed}"
             self.keep(trial, folder, repeat)
-            with store.explained(path, "write the report"):
+            with store.store_errors(path, "write the report"):
                 shutil.copyfile(folder / store.REPORT, path)
             return Verdict.from_json(store.read_json(folder / store.VERDICT))
 

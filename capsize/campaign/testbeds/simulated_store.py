@@ -44,7 +44,7 @@ def keep(
 ) -> dict[str, Any]:
     """Write the folder; return its verdict, with the diagnosis, as JSON."""
     named = most_severe_first(explained(checked, history, MODELS["kv"](), traces=[recorded], origin=0))
-    with store.explained(folder, "write the run"):
+    with store.store_errors(folder, "write the run"):
         folder.mkdir(parents=True, exist_ok=True)
         write_jsonl(history, folder / store.HISTORY)
         for node in nodes:

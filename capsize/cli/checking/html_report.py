@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.analysis.analyze import write_verdict
-from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, explained
+from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, store_errors
 from capsize.report.html import page as html
 from capsize.report.issue import write_issue
 
@@ -45,7 +45,7 @@ def write_page(result: PathResult, path: Path) -> None:
         return json.dumps(made[name], default=str).encode() if name in made else (folder / name).read_bytes()
 
     page = html.render(folder, files, result.history)
-    with explained(path, "write the report"):
+    with store_errors(path, "write the report"):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(page, encoding="utf-8", errors="backslashreplace")
 
@@ -54,8 +54,8 @@ def write_run(result: PathResult) -> Path:
     """Write verdict.json, issue.md and report.html of a run into its folder; return the report's path."""
     assert result.verdict is not None
     assert result.run is not None
-    with explained(result.run, "write the verdict"):
+    with store_errors(result.run, "write the verdict"):
         write_verdict(result.run, result.verdict)
         write_issue(result.run)
-    with explained(result.run / REPORT, "write the report"):
+    with store_errors(result.run / REPORT, "write the report"):
         return html.write_html(result.run)

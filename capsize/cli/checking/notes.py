@@ -63,7 +63,7 @@ def _unchecked_results(history: History, *, of_events: bool) -> str:
     """Return the note on answers that no built-in model compares, such as the number of keys that were deleted."""
     if history.asked.isdisjoint(SILENT):
         return ""
-    from capsize.history.formats.mapping.omissions import unjudged_answers
+    from capsize.history.formats.mapping.omissions import unchecked_answers
 
     columns = history.columns
     confirms = (
@@ -71,7 +71,7 @@ def _unchecked_results(history: History, *, of_events: bool) -> str:
     )
     answered = history.take(history.has_f(SILENT) & ~confirms)
     counts = Counter(history.words[code] for code in answered.columns.f.tolist())
-    return unjudged_answers(counts, answered[0].result, of_events=of_events) if counts else ""
+    return unchecked_answers(counts, answered[0].result, of_events=of_events) if counts else ""
 
 
 def _has_coarse_times(history: History) -> bool:

@@ -231,7 +231,7 @@ class FileProgress:
             return
         size = self.path.stat().st_size if self.path.is_file() else 0
         if size >= BIG_BYTES:
-            self._say(f"reading {self.path} ({size >> 20} MB){self.position}")
+            self._log(f"reading {self.path} ({size >> 20} MB){self.position}")
         self._thread.start()
 
     def __exit__(self, *_: object) -> None:
@@ -243,9 +243,9 @@ class FileProgress:
 
     def _run(self) -> None:
         while not self._over.wait(PROGRESS_EVERY_S):
-            self._say(f"{self.path}: {self.state}, {time.monotonic() - self._began:.0f} s{self.position}")
+            self._log(f"{self.path}: {self.state}, {time.monotonic() - self._began:.0f} s{self.position}")
 
-    def _say(self, text: str) -> None:
+    def _log(self, text: str) -> None:
         print(f"          {text}", file=sys.stderr, flush=True)
 
 

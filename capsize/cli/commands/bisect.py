@@ -70,7 +70,7 @@ def bisect(
 
     with (
         Progress(quiet=quiet) as progress,
-        open_workers(workers, progress.say) as pool,
+        open_workers(workers, progress.log) as pool,
         interruptible() as interruption,
     ):
         interruption.gentle = True
@@ -85,7 +85,7 @@ def bisect(
             testbed = RealNodes(replace(config, options={**config.options, option: version}), {}, store)
             for _, future in in_order(pool, testbed, trials(max_tries)):
                 came_back = finding.name in future.result().names
-                progress.say(f"{version:<9} {finding.name} {'came back' if came_back else 'did not come back'}")
+                progress.log(f"{version:<9} {finding.name} {'came back' if came_back else 'did not come back'}")
                 yield came_back
 
         tries = tries_for(tally.came_back / tally.tries)

@@ -90,8 +90,8 @@ def campaign(
     )
     argv = sys.argv if settings["seed"] is not None else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as pool:
-        progress.say(f"backend   {where(configs)}")
+    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log) as pool:
+        progress.log(f"backend   {where(configs)}")
         outcomes: list[RunOutcome] = []
         results: list[Result] = []
         began = time.monotonic()
@@ -105,7 +105,7 @@ def campaign(
                     ci_output.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore)
                 )
                 began = time.monotonic()
-                progress.say(_row(outcome, several=several))
+                progress.log(_row(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
     code = most_severe_code([outcome.exit_code for outcome in outcomes], len(configs))
     notes: list[Note | str] = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]

@@ -12,7 +12,7 @@ import click
 from capsize.cli import options
 from capsize.cluster.backends.cleanup import cleanup as sweep
 from capsize.cluster.loading.container_images import remove_images
-from capsize.config import Ssh, check_place
+from capsize.config import Ssh, check_backend_options
 from capsize.text.formatting import terminal_line
 
 COULD_NOT = 255
@@ -33,7 +33,7 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
     With --nodes-file, also cleans up those hosts.
     """
     ssh = options.config_from(Ssh, hosts)
-    check_place("auto", ssh)
+    check_backend_options("auto", ssh)
     options.hosts_in(ssh)  # fails on an unreadable file before anything is removed
     cleaned = [sweep(label or None, force=force)]
     if not label:

@@ -16,7 +16,7 @@ from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options
 from capsize.cluster.loading.find import make
-from capsize.config import RunConfig, Ssh, check_place, parse_options, words_of
+from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.examination import NAMES, examine
 from capsize.errors import UsageError, no_such
 from capsize.run.plan.missing_hooks import is_users_own
@@ -67,7 +67,7 @@ def doctor(
     given = options.system_and_options(system, program, more["options"])
     system, chosen = given["system"], parse_options(given["options"])
     ssh = options.config_from(Ssh, more)
-    check_place(backend, ssh)
+    check_backend_options(backend, ssh)
     with Progress(quiet=quiet or as_json) as progress:
         first = make(system, chosen)
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
@@ -87,7 +87,7 @@ def doctor(
             nodes=count,
             timeout_s=timeout_s,
             only=only,
-            say=lambda result: progress.say(f"{MARKS[result.verdict]} {result.check:<12} {result.says}"),
+            log=lambda result: progress.log(f"{MARKS[result.verdict]} {result.check:<12} {result.says}"),
             logs=store / "doctor" / datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"),
         )
     bad = [result for result in examination.results if result.verdict == "bad"]

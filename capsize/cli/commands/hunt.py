@@ -124,22 +124,22 @@ def hunt(
     config = options.run_config(**settings | ({"backend": "auto"} if simulated else {}))
     asked = {name: value for name, value in given.items() if name != "name"} | ({"core": core} if core else {})
     name = config.name or f"hunt-{_short_name(config.system, core, simulated=simulated)}"
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.say) as pool:
+    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log) as pool:
         if simulated:
             from capsize.campaign.batches import Groups
 
             testbed, why = _simulator(core, config, given)
             pool = Groups(pool)
         else:
-            testbed, why = _real(replace(config, name=name), given, store, progress.say)
-        progress.say(f"backend   {why}")
+            testbed, why = _real(replace(config, name=name), given, store, progress.log)
+        progress.log(f"backend   {why}")
         folder = claim_folder(store, name, asked, seconds, runs)
         if isinstance(testbed, RealNodes):
             testbed = replace(testbed, base=replace(testbed.base, name=folder.name))
             if "://" in workers:
-                progress.say("library   not simulated: the machines of --workers do not have its driver")
+                progress.log("library   not simulated: the machines of --workers do not have its driver")
             else:
-                testbed = with_library(testbed, given, progress.say)
+                testbed = with_library(testbed, given, progress.log)
         session = Hunt(
             folder,
             testbed,
@@ -147,10 +147,10 @@ def hunt(
             asked=asked,
             ignore=ignore,
             argv=sys.argv,
-            say=progress.say,
+            log=progress.log,
             show=progress.status,
         )
-        progress.say(f"{'continue ' if session.resumed else 'hunt     '} {folder}, {session.status()}")
+        progress.log(f"{'continue ' if session.resumed else 'hunt     '} {folder}, {session.status()}")
         if session.resumed:
             _clean_up_crashed_runs(folder)
         began = time.monotonic()
@@ -180,14 +180,14 @@ def _short_name(system: str, core: str | None, *, simulated: bool) -> str:
 
 
 def _real(
-    config: RunConfig, given: Mapping[str, Any], store: Path, say: Callable[[str], object]
+    config: RunConfig, given: Mapping[str, Any], store: Path, log: Callable[[str], object]
 ) -> tuple[Testbed, str]:
     system = make(config.system, config.options)
     backend, _ = backend_for_run(replace(config, backend=backend_for(system, config.backend)), "hunt")
     prepare_system(system, backend)  # which faults are possible may depend on the built server
     testbed, why = real_nodes(config, given, store)
     for reason in testbed.left_out:
-        say(f"left out  {reason}")
+        log(f"left out  {reason}")
     return testbed, why
 
 

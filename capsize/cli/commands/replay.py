@@ -67,7 +67,7 @@ def replay(
         if shrink:
             verdict_path = folder / files.VERDICT
             if verdict_path.is_file() and files.read_json(verdict_path).get("valid") is True:
-                progress.say(f"note      the run in {folder} was valid; --shrink needs one that was invalid")
+                progress.log(f"note      the run in {folder} was valid; --shrink needs one that was invalid")
             began = time.monotonic()
             smaller = shrink_run(folder, config, schedule, store, accept=(k, n), argv=sys.argv, listener=progress)
             took_s = time.monotonic() - began

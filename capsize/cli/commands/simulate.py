@@ -25,7 +25,7 @@ from capsize.cluster.loading.find import load
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
-from capsize.history.store import explained, read_json
+from capsize.history.store import read_json, store_errors
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
@@ -151,7 +151,7 @@ def simulate(
         if twice:
             testbed.check_determinism(trials)
         if save_schedule is not None:
-            with explained(save_schedule, "write the schedule"):
+            with store_errors(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
         results = Results(testbed.about, ignore)
         _execute_trials(results, testbed, trials, jobs, progress, trial)
@@ -210,7 +210,7 @@ def _execute_trials(
             for result in in_groups(testbed, trials, jobs):
                 if results.add(result) and len(trials) > 1:
                     where = f"script {result.script}" if result.script else f"seed {result.trial.seed}"
-                    progress.say(f"found     {anomaly_name(result.alarms[0])}, {where}")
+                    progress.log(f"found     {anomaly_name(result.alarms[0])}, {where}")
                 sums = f"{results.figures['operations']:,} operations · {len(results.invalid)} invalid"
                 progress.status(f"{len(results.trials):,} of {planned} · {sums}")
                 results.gone = None if finding is None else _gone(finding, result, testbed)

@@ -18,7 +18,7 @@ from capsize.history.formats.mapping.records import kind_of
 from capsize.history.formats.mapping.survey import Survey, survey
 from capsize.history.formats.mapping.vocabulary import OUTCOMES, Part, plain
 from capsize.history.formats.table.outcomes import operation_name
-from capsize.history.store import explained
+from capsize.history.store import store_errors
 
 RECORDS = {
     "table": 'a row, as a dict of texts; an empty cell is ""',
@@ -57,7 +57,7 @@ def init_reader(log: Path, folder: Path) -> int:
     if target.exists():
         print(f"kept   {target}, which already exists")
     else:
-        with explained(target, "write the function"):
+        with store_errors(target, "write the function"):
             folder.mkdir(parents=True, exist_ok=True)
             target.write_text("\n".join([*_source(seen, command), ""]), encoding="utf-8", errors="backslashreplace")
         print(f"wrote  {target}")

@@ -26,7 +26,7 @@ log = logging.getLogger(__name__)
 RETRY_S = 0.1
 REFUSED_ENOUGH = 30
 """Refusals in a row, `RETRY_S` apart, after which a node is taken not to serve reads: no election takes longer."""
-LOOK_S = 0.2
+POLL_S = 0.2
 FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
 
@@ -91,7 +91,7 @@ class Load:
 
     def _replace_stuck(self) -> None:
         """Abandon clients that do not return, and start new threads for them."""
-        while not self._ending.wait(LOOK_S):
+        while not self._ending.wait(POLL_S):
             for thread, worker in enumerate(self._workers):
                 if worker.abandon_if_stuck():
                     log.info("client %d on %s did not come back: abandoned", thread, worker.node)
@@ -123,12 +123,12 @@ class Load:
         *,
         timeout_s: float,
         interrupted: threading.Event,
-        look: Callable[[str], object] = lambda missing: None,
+        on_poll: Callable[[str], object] = lambda missing: None,
         patient: bool = True,
     ) -> int:
         """Read every key on every node until it answers, for at most `timeout_s`; return the number of missing answers.
 
-        `look` is called a few times a second with what is still missing, such as "12 answers from n2".
+        `on_poll` is called a few times a second with what is still missing, such as "12 answers from n2".
 
         A node that keeps refusing a read which another node answers is skipped: perhaps only the leader serves reads.
         Without `patient`, one such refusal is enough for all its keys. The threads of one node share its keys.
@@ -170,12 +170,12 @@ class Load:
         while any(thread.is_alive() for thread in reading.values()):
             if self._clock.now_ns() >= deadline_ns + int(self._join_s * 1e9):
                 break
-            next(thread for thread in reading.values() if thread.is_alive()).join(LOOK_S)
+            next(thread for thread in reading.values() if thread.is_alive()).join(POLL_S)
             for worker in reading:
                 if worker.abandon_if_stuck():
                     reading[worker] = launched(worker, shares[worker])
             if silent := list(dict.fromkeys(worker.node for worker, left in shares.items() if left)):
-                look(f"{sum(map(len, shares.values())):,} answers from {', '.join(silent)}")
+                on_poll(f"{sum(map(len, shares.values())):,} answers from {', '.join(silent)}")
         without_worker = [node for node in self.nodes if all(worker.node != node for worker in self._workers)]
         return sum(map(len, shares.values())) + len(requests) * len(without_worker)
 

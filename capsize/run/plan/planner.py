@@ -146,18 +146,18 @@ def _choose_possible(
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class CreatedCluster:
     """Where a run happens: its cluster, not yet started, and why this backend was chosen."""
 
     cluster: Cluster
     why: str
 
 
-OpenPlace = Callable[[RunPlan, str], Place]
-"""Makes the hosts of a run: (plan, label) -> place. Bounded in time; leaves nothing behind if it fails."""
+ClusterFactory = Callable[[RunPlan, str], CreatedCluster]
+"""Makes the hosts of a run: (plan, label) -> cluster. Bounded in time; leaves nothing behind if it fails."""
 
 
-def open_real(plan: RunPlan, label: str) -> Place:
+def create_cluster(plan: RunPlan, label: str) -> CreatedCluster:
     """Make the hosts of a run on a real backend. Raises Refused if the plan is impossible there."""
     backend, why = backend_for_run(plan.config, label)
     backend.require_room(plan.config.nodes)
@@ -174,7 +174,7 @@ def open_real(plan: RunPlan, label: str) -> Place:
         if backend.platform != prepared_for:
             prepare_system(plan.system, backend)
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
-    return Place(Cluster(plan.system, backend, nodes), why)
+    return CreatedCluster(Cluster(plan.system, backend, nodes), why)
 
 
 def prepare_system(system: System, backend: Backend) -> None:

@@ -164,7 +164,7 @@ func (s *server) snapshot() {
 	}
 }
 
-// State reports facts for the judges. The commit index begins at 0 after a restart, also with a snapshot.
+// State reports facts for the checkers. The commit index begins at 0 after a restart, also with a snapshot.
 func (s *server) State() string {
 	role := [...]string{"follower", "candidate", "leader", "follower"}[s.raft.State()]
 	return s.state.report(role, s.raft.CurrentTerm(), max(s.raft.CommitIndex(), s.state.Index))

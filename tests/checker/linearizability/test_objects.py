@@ -91,7 +91,7 @@ def test_a_run_its_folder_its_file_and_the_early_stop_say_the_same(word: str, tm
         anomalies = [[(one.name, one.because) for one in verdict.anomalies] for verdict in (by_run, by_file)]
         assert anomalies[0] == anomalies[1]
         assert (not anomalies[0]) is right, list(history)
-        assert (checker.judge() is None) is right, list(history)
+        assert (checker.check_now() is None) is right, list(history)
     assert min(seen[True], seen[False]) > 5
 
 

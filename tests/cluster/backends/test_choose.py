@@ -17,7 +17,7 @@ from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.local import LocalBackend
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
-from capsize.run.plan.planner import open_real, plan_run
+from capsize.run.plan.planner import create_cluster, plan_run
 
 NOWHERE = "unix:///nowhere/docker.sock"
 VERSION = {"Version": "28.3.0", "ApiVersion": "1.51", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}
@@ -149,11 +149,11 @@ def test_an_unknown_value_of_the_relays_variable_is_refused(engine: Engine, monk
 def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine: Engine) -> None:
     """No registry can be reached, and the node image is not there."""
     asked = RunConfig(seed=1, nodes=1, system="raft", faults=(), disk="plain")
-    place = open_real(plan_run(asked), "test-instead")
+    place = create_cluster(plan_run(asked), "test-instead")
     try:
         assert place.cluster.backend.name == "local"
         assert "pull access denied" in place.why
     finally:
         place.cluster.destroy()
     with pytest.raises(BackendError, match="pull access denied"):
-        open_real(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")
+        create_cluster(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")

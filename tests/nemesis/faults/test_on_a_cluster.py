@@ -416,7 +416,7 @@ def test_a_container_that_is_removed_by_hand_during_a_partition_is_told_and_the_
         subprocess.run(["docker", "rm", "-f", *found], check=True, capture_output=True)
         time.sleep(2.0)
         nemesis.stop()
-        poller.look_for_crashes()
+        poller.detect_crashes()
         recorder.phase("done")
         recorder.close()
         one, two, _ = cluster.nodes

@@ -63,7 +63,7 @@ public class Client {
         int status = reply.statusCode();
         if (f.equals("read") && status == 404) return ok("null");
         if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body().strip() : "null");
-        boolean certain = status < 500 && status != 408 && status != 429 && status != 499; // some servers answer these although they carry out the write
+        boolean certain = status < 500 && status != 408 && status != 429 && status != 499; // some servers answer these although they apply the write
         return error(certain ? "fail" : "info", status + " " + reply.body());
     }
 

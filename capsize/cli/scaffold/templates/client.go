@@ -90,7 +90,7 @@ func answer(op operation) reply {
 	case response.StatusCode < 300:
 		return reply{Type: "ok"}
 	case response.StatusCode < 500 && response.StatusCode != 408 && response.StatusCode != 429 && response.StatusCode != 499:
-		// some servers answer these although they carry out the write
+		// some servers answer these although they apply the write
 		return reply{Type: "fail", Error: response.Status + " " + string(text)}
 	}
 	return reply{Type: "info", Error: response.Status + " " + string(text)}

@@ -43,7 +43,7 @@ impl Server {
             ("read", 404) => ok("null"),
             ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(text.trim()),
             (_, 200..=299) => ok("null"),
-            (_, 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they carry out the write
+            (_, 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they apply the write
             (_, 300..=499) => error("fail", &format!("{status} {text}")),
             _ => error("info", &format!("{status} {text}")),
         })

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
-from capsize.history.formats.mapping.options import Chosen, Place
+from capsize.history.formats.mapping.options import Chosen, FieldPath
 from capsize.history.formats.mapping.vocabulary import FIELDS, PARTS, UNITS, Part, plain
 
 _NUMBERED = re.compile("(?:id|no|number|name)$")
@@ -40,7 +40,7 @@ def part_of(name: str) -> Part | None:
     return next((part for part, pattern in _TIMES.items() if pattern.match(word)), None)
 
 
-def unit_of(name: str, place: Place | None = None) -> int:
+def unit_of(name: str, place: FieldPath | None = None) -> int:
     """Return the nanoseconds of the unit that a column of times names, or that `--field` adds; 0 if unknown.
 
     >>> unit_of("start_ms"), unit_of("Begin (s)"), unit_of("endus"), unit_of("asks")

@@ -59,10 +59,10 @@ class Omissions:
         if self.reasons:
             notes.append(self._reasons_note())
         if self.answers:
-            notes.append(unjudged_answers(self.answers, self.sample, of_events=self.of_events))
+            notes.append(unchecked_answers(self.answers, self.sample, of_events=self.of_events))
         for text, _ in self.overruled.most_common(1):
             notes.append(
-                f"not judged: the errors of {self.overruled.total():,} ok operations, such as {text[:60]!r}; say what "
+                f"not checked: the errors of {self.overruled.total():,} ok operations, such as {text[:60]!r}; say what "
                 f"it means with {open_word(text[:200], 'ok', 'fail', 'info')}"
             )
         if self.skipped:
@@ -85,14 +85,14 @@ class Omissions:
         if "cas" in operations:
             meanings.append("false")
         option = open_word(common[0][:200], *meanings, "fail", "info")
-        return f"not judged: {_counted(operations)} that ended with {listed}{more}; if that is an answer, add {option}"
+        return f"not checked: {_counted(operations)} that ended with {listed}{more}; if that is an answer, add {option}"
 
 
-def unjudged_answers(operations: Counter[str], sample: Any, *, of_events: bool) -> str:
+def unchecked_answers(operations: Counter[str], sample: Any, *, of_events: bool) -> str:
     """Return the note on answers that no model compares."""
     previous = "" if of_events else f"--field previous={blank('NAME')}, "
     return (
-        f"not judged: the answers of {_counted(operations)}, such as {shown(sample)}; say what they mean with "
+        f"not checked: the answers of {_counted(operations)}, such as {shown(sample)}; say what they mean with "
         f"{previous}--word or --read"
     )
 

@@ -33,7 +33,7 @@ _SEGMENT = re.compile(r"""[^:;,=()\[\]{}"']+""")
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class FieldPath:
     """Where a part stands: a field, and the steps into its objects and arrays.
 
     Of a text, `pattern` keeps what its `*` stands for, as in `Some(*)`; `base64` decodes it. Of times, it is the unit.
@@ -160,7 +160,7 @@ class Chosen:
     unmatched   the options that have not matched anything yet; readers remove them
     """
 
-    places: Mapping[Part, Sequence[Place]] = field(default_factory=dict[Part, Sequence[Place]])
+    places: Mapping[Part, Sequence[FieldPath]] = field(default_factory=dict[Part, Sequence[FieldPath]])
     ignored: frozenset[str] = frozenset()
     lists: tuple[str, ...] = ()
     operations: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -258,9 +258,9 @@ def parse_chosen(fields: Sequence[str], words: Sequence[str] = ()) -> Chosen:
     """Return what `--field` and `--word` say. Raises UsageError.
 
     >>> parse_chosen(["result=out.value:Some(*)"]).places
-    {'result': [Place(path='out.value', pattern='Some(*)')]}
+    {'result': [FieldPath(path='out.value', pattern='Some(*)')]}
     """
-    places: dict[Part, list[Place]] = {}
+    places: dict[Part, list[FieldPath]] = {}
     listed: dict[str, list[str]] = {"ignore": [], "records": []}
     unmatched: list[str] = []
     parts = {name: name for name in (*FIELDS, "records")} | ALIASES
@@ -279,7 +279,7 @@ def parse_chosen(fields: Sequence[str], words: Sequence[str] = ()) -> Chosen:
         if pattern and pattern != "base64" and pattern not in UNITS and pattern.count("*") != 1:
             place, pattern = path, ""
         unmatched.append(option(name, path))
-        places.setdefault(part, []).insert(0, Place(place, pattern, unmatched[-1]))  # type: ignore[arg-type]
+        places.setdefault(part, []).insert(0, FieldPath(place, pattern, unmatched[-1]))  # type: ignore[arg-type]
     operations: dict[str, str] = {}
     answers: dict[str, str] = {}
     for text in words:

@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.errors import HistoryError
 from capsize.history.columns import History
-from capsize.history.formats.mapping.options import Place, blank, open_word
+from capsize.history.formats.mapping.options import FieldPath, blank, open_word
 
 WRITES = frozenset({"write", "put", "enqueue", "cas", "w"})
 READS = frozenset({"read", "get", "dequeue", "r"})
@@ -106,7 +106,7 @@ def _are_wrapped(written: Set[str], answers: Sequence[Any]) -> bool:
         return False
     around = {answers[0].replace(text, "*", 1) for text in written if text and text in answers[0]}
     ways = (
-        Place("", pattern)
+        FieldPath("", pattern)
         for pattern in ("base64", *around)
         if pattern == "base64" or not pattern.replace("*", "").isalnum()
     )

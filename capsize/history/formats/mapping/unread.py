@@ -54,7 +54,7 @@ def unread_note(fields: Sequence[str]) -> str:
         return ""
     listed = ", ".join(map(repr, names[:SHOWN]))
     return (
-        f"not judged: the field{'s' if len(names) > 1 else ''} {listed}; read one with {open_part(names[0])} or --read"
+        f"not checked: the field{'s' if len(names) > 1 else ''} {listed}; read one with {open_part(names[0])} or --read"
     )
 
 

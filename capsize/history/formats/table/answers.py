@@ -123,7 +123,7 @@ class Answers:
                     raise table.error(
                         row,
                         f"{self.f[row]} answered {shown(of_writes[row])} in {name!r}, and answers of writes are not "
-                        f"judged; if it is the value that was replaced, add --field previous={_NAME}; if it does not "
+                        f"checked; if it is the value that was replaced, add --field previous={_NAME}; if it does not "
                         "matter, --field ignore=previous",
                     )
             denied = not ends.chosen.ignores("previous") and _has_denials(list(own.values()))

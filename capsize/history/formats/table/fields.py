@@ -13,7 +13,7 @@ import numpy as np
 from capsize.history.formats.mapping.field_names import RESPONSE, part_of
 from capsize.history.formats.mapping.options import (
     Chosen,
-    Place,
+    FieldPath,
     blank,
     fields_beside,
     open_part,
@@ -150,7 +150,7 @@ def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
     return parts
 
 
-def _cells_at(table: LogTable, place: Place, chosen: Chosen) -> Cells:
+def _cells_at(table: LogTable, place: FieldPath, chosen: Chosen) -> Cells:
     """Return the cells that a `--field` names."""
     name, steps = place.within(table.columns) or ("", [])
     column = table.columns[name]

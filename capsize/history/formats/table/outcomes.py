@@ -153,8 +153,8 @@ class Outcomes:
             self._read_found(self.parts["found"])
         self.outcome[~ended & (self.outcome == OK)] = INFO
         self.result[self.empty] = None
-        unjudged = (self.reads | self.swaps) & (self.outcome != OK) & ~self._explained & ended
-        for reason, rows in groups(self._reason, unjudged & filled(self._reason)):
+        unchecked = (self.reads | self.swaps) & (self.outcome != OK) & ~self._explained & ended
+        for reason, rows in groups(self._reason, unchecked & filled(self._reason)):
             if plain(reason) in DENIALS:  # it may mean "nothing there", which the verdict must not depend on
                 self.error[rows[self.reads[rows]]] = reason
             for code, times in Counter(self.f.codes[rows].tolist()).items():
@@ -233,7 +233,7 @@ class Outcomes:
             elif not word:
                 self.outcome[rows] = INFO
                 self.omitted.other.append(
-                    f"not judged: the answers of {len(rows):,} operations whose {name or 'outcome'!r} is empty; if "
+                    f"not checked: the answers of {len(rows):,} operations whose {name or 'outcome'!r} is empty; if "
                     f"their outcome is known, add {open_word(item, 'ok', 'fail')}"
                 )
             else:
@@ -319,8 +319,8 @@ class Outcomes:
             self.outcome[rows] = INFO
         item = column[first(rows)]
         self.omitted.other.append(
-            f"not judged: {name!r} is {spellings(item)[0]} for {int(rows.sum()):,} writes; if they did not happen, add "
-            f"{open_part(name, 'outcome', 'ignore')} and {open_word(item, 'fail', 'info')}"
+            f"not checked: {name!r} is {spellings(item)[0]} for {int(rows.sum()):,} writes; if they did not happen, "
+            f"add {open_part(name, 'outcome', 'ignore')} and {open_word(item, 'fail', 'info')}"
         )
 
 

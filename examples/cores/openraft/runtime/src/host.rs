@@ -1,4 +1,4 @@
-//! What a node's tasks ask of the simulator: its disk, calls to other nodes, and facts for the judges.
+//! What a node's tasks ask of the simulator: its disk, calls to other nodes, and facts for the checkers.
 
 use crate::protocol::Out;
 use crate::runtime::Runtime;

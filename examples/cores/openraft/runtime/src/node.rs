@@ -112,7 +112,7 @@ impl<A: Application> Node<A> {
         node
     }
 
-    /// Returns the facts for the judges. Panics if the library has stopped itself.
+    /// Returns the facts for the checkers. Panics if the library has stopped itself.
     fn state(application: &A) -> Value {
         let metrics = application.raft().metrics();
         let metrics = metrics.borrow_watched();

@@ -37,7 +37,7 @@ impl Boot {
 #[derive(Default)]
 pub struct Out {
     pub wake: u64,     // when the node wants its next tick, in µs
-    pub state: String, // facts for the judges: {"role": "leader", "term": 3, "commit": 17, "applied": 17}
+    pub state: String, // facts for the checkers: {"role": "leader", "term": 3, "commit": 17, "applied": 17}
     script: String,
 }
 

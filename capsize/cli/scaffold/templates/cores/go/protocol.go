@@ -35,7 +35,7 @@ type Boot struct {
 // Out collects what a node does. The simulator does it in this order, and may crash the node between any two steps.
 type Out struct {
 	Wake  int64  // when the node wants its next tick, in µs
-	State string // facts for the judges: {"role": "leader", "term": 3, "commit": 17, "applied": 17}
+	State string // facts for the checkers: {"role": "leader", "term": 3, "commit": 17, "applied": 17}
 	do    []string
 	core  Core
 }

@@ -17,7 +17,7 @@ public final class Protocol {
     /** What a node does. The simulator does it in this order, and may crash the node between any two steps. */
     public static final class Out {
         public long wake; // when the node wants its next tick, in µs
-        public Map<String, Object> state = Map.of(); // facts for the judges: role, term, commit, applied
+        public Map<String, Object> state = Map.of(); // facts for the checkers: role, term, commit, applied
         private List<Object> script = new ArrayList<>();
         /** Writes a batch; null deletes a key. It is atomic, but durable only after the next sync. */
         public void write(Map<String, String> batch) { add("write", new TreeMap<>(batch)); }
