@@ -30,13 +30,22 @@ class Log(dict[int, Entry]):
         return self.pop(index, None)
 
 
+def majority_of(voters: int) -> int:
+    """Return how many of so many voters are a majority.
+
+    >>> majority_of(3), majority_of(4)
+    (2, 3)
+    """
+    return voters // 2 + 1
+
+
 def majority_value(values: Sequence[int]) -> int:
     """Return the highest value that a majority of the voters has reached; each voter gives one value.
 
     >>> majority_value([9, 2, 7]), majority_value([9, 2, 7, 1])
     (7, 2)
     """
-    return sorted(values, reverse=True)[len(values) // 2]
+    return sorted(values, reverse=True)[majority_of(len(values)) - 1]
 
 
 @dataclass(slots=True)
@@ -97,6 +106,10 @@ class Replica:
         if base is not None and index < base[0]:
             return None
         return self.term_at(index)
+
+    def acknowledged_by(self, index: int) -> set[str]:
+        """Return this leader and the nodes that have acknowledged `index` to it in this term, voters or not."""
+        return {self.node, *(node for node, reached in (self.acknowledged or {}).items() if reached >= index)}
 
     def acknowledged_by_majority(self) -> int:
         """Return the highest index that a majority of the configuration, with the leader itself, has acknowledged."""
@@ -298,6 +311,17 @@ def _reaches_further(state: NodeState, before: NodeState) -> bool:
 def _unwritten(state: NodeState) -> bool:
     """Return whether the log was replaced by a snapshot that is not yet on disk."""
     return state.base is not None and state.dur is not None and state.dur[0] < state.base[0]
+
+
+def changed_state(event: TraceEvent, before: str | None, after: str | None) -> bool | None:
+    """Return whether an entry of an `apply` event changed the state machine; None if the trace does not show it.
+
+    The event may say so itself; otherwise the state hashes before and after the entry decide.
+    """
+    effect = event.x.get("effect")
+    if effect is not None:
+        return bool(effect)
+    return before != after if before and after else None
 
 
 def same(one: Entry, other: Entry) -> bool:

@@ -10,7 +10,7 @@ from capsize.checker.invariants.reason import Hash
 from capsize.history.verdict import Facts
 from capsize.text.joining import joined
 from capsize.trace.events import Entry, TraceEvent
-from capsize.trace.replica import Remembered, Replica, TracedCluster, same
+from capsize.trace.replica import Remembered, Replica, TracedCluster, changed_state, same
 
 DISORDER = {
     "snapshot": "snapshot-beyond-applied",
@@ -168,10 +168,15 @@ class Known(NamedTuple):
     event: Remembered
     since: str | None
     entry: Entry | None
+    agreed_before: bool
+    """Whether the node had the first known hash at the index before."""
 
 
 class ReplicaDeterminism(Invariant):
-    """I17: after the same index every node's state machine has the same hash, also after a restart or a snapshot."""
+    """I17: after the same index every node's state machine has the same hash, also after a restart or a snapshot.
+
+    The detail `changed_in_two_ways` says that the same entry changed the same state both times, with different results.
+    """
 
     id = "I17"
     name = "state-machines-differ"
@@ -191,9 +196,9 @@ class ReplicaDeterminism(Invariant):
         if event.h is None:
             return
         node, since = event.node, self.since.get(event.node)
-        known = self.hashes.get(index)
+        known, agreed_before = self.hashes.get(index), self.agreed.get(node) == index - 1
         if known is None:
-            known = self.hashes[index] = Known(event.h, self.cluster.remember(event), since, entry)
+            known = self.hashes[index] = Known(event.h, self.cluster.remember(event), since, entry, agreed_before)
         self.checks += 1
         other = known.event.node
         if known.hash == event.h:
@@ -203,12 +208,13 @@ class ReplicaDeterminism(Invariant):
             return
         alike = entry is not None and known.entry is not None and same(entry, known.entry)
         before = self.hashes[index - 1].hash if index - 1 in self.hashes else None
+        same_input = alike and agreed_before and known.agreed_before
         at_fault: TraceEvent | Remembered | None = None
         if event.ev != "apply" and event.state.base is not None and event.state.base[0] == index:
             at_fault, kind = event, "snapshot-state-differs"
         elif alike and other == node:
             kind = "replay-state-differs"
-        elif alike and self.agreed.get(node) == index - 1 <= self.agreed.get(other, 0):
+        elif alike and agreed_before and index - 1 <= self.agreed.get(other, 0):
             kind = "nondeterministic-apply"
             if before in (event.h, known.hash):
                 at_fault, kind = event if before == event.h else known.event, "command-ignored"
@@ -231,6 +237,7 @@ class ReplicaDeterminism(Invariant):
             kind=kind,
             at_index=index,
             mutual=at_fault is None,
+            changed_in_two_ways=same_input and before not in (None, event.h, known.hash),
         )
 
     def on_apply(self, event: TraceEvent, replica: Replica) -> None:
@@ -295,10 +302,7 @@ class Session(Invariant):
                 if index > entry.index:  # a trace that begins late showed the second index first
                     self.first[request] = entry.index, self.cluster.remember(event)
                 continue
-            effect = event.x.get("effect")
-            if effect is None:
-                effect = before is not None and event.h is not None and before != event.h
-            if effect:
+            if changed_state(event, before, event.h):
                 self._report_once((entry.index, entry.cid, entry.seq), index, when, event)
 
     def _report_once(self, repeat: tuple[int, str, int], first: int, when: Remembered, event: TraceEvent) -> None:

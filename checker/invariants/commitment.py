@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from capsize.checker.invariants.invariant import Invariant
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica, TracedCluster, same
+from capsize.trace.replica import Replica, TracedCluster, majority_of, same
 
 
 class LeaderCompleteness(Invariant):
@@ -186,12 +186,13 @@ class QuorumCommit(Invariant):
             return
         acknowledged = replica.acknowledged if self.knows_acknowledgements(replica) else None
         self.checks += 1
+        confirmed = replica.acknowledged_by(index)
         holders: list[str] = []
         why_not: dict[str, str] = {}
         durable_terms: dict[str, int] = {}  # of nodes without a durable copy; 0: their disks have no entry there
         silent = 0
         for node in state.cfg:
-            if node != event.node and acknowledged is not None and acknowledged.get(node, 0) < index:
+            if acknowledged is not None and node not in confirmed:
                 why_not[node] = f"had acknowledged up to index {acknowledged.get(node, 0)} in this term"
                 silent += 1
                 continue
@@ -208,7 +209,7 @@ class QuorumCommit(Invariant):
                 why_not[node] = f"held its log durably up to index {end}"
             else:
                 why_not[node] = f"held an entry of term {durable} there"
-        need = len(state.cfg) // 2 + 1
+        need = majority_of(len(state.cfg))
         if len(holders) < need:
             if len(state.cfg) - silent < need:
                 kind = "commit-without-acks"

@@ -6,6 +6,7 @@ from capsize.checker.invariants.invariant import Invariant
 from capsize.checker.invariants.reason import Read
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica, TracedCluster
+from capsize.trace.rounds import Rounds
 
 MS = 1_000_000
 DRIFT = 0.1
@@ -38,9 +39,8 @@ class LeaseKept(Invariant):
         """By node, the last candidate that asked for its vote in a leadership transfer, and the term."""
         self.called: dict[str, set[int]] = self.of_nodes({})
         """By node, the terms in which a leader asked it to campaign."""
-        self.began: dict[str, dict[int, TraceEvent]] = self.of_nodes({})
-        """By leader, the event that began each round of its term."""
-        self.answered: dict[str, dict[str, int]] = self.of_nodes({})
+        self.rounds: dict[str, Rounds] = self.of_nodes({})
+        """By leader, the rounds of its term."""
         self.since: dict[str, TraceEvent] = self.of_nodes({})
         """By leader, the beginning of the newest round that a majority answered."""
 
@@ -68,13 +68,12 @@ class LeaseKept(Invariant):
         elif kind in ("AE", "IS"):
             if term >= event.state.term:
                 self.heard[node] = event
-        elif term == event.state.term and node in self.answered:
-            answered, number = self.answered[node], message.get("round", 0)
-            answered[message["from"]] = max(answered.get(message["from"], 0), number)
+        elif term == event.state.term and node in self.rounds:
+            self.rounds[node].note_answer(message.get("round", 0), message["from"])
             self._extend(event)
 
     def on_become_leader(self, event: TraceEvent, replica: Replica) -> None:
-        self.began[event.node], self.answered[event.node] = {}, {}
+        self.rounds[event.node] = Rounds()
         self.since.pop(event.node, None)
 
     def on_config(self, event: TraceEvent, replica: Replica) -> None:
@@ -85,8 +84,8 @@ class LeaseKept(Invariant):
     def on_send(self, event: TraceEvent, replica: Replica) -> None:
         if event.msg["type"] == "RV":
             self._campaigns(event, replica)
-        elif event.node in self.lease_ns and event.node in self.began:
-            self.began[event.node].setdefault(event.msg.get("round", 0), event)
+        elif event.node in self.lease_ns and event.node in self.rounds:
+            self.rounds[event.node].note_sent(event.msg.get("round", 0), event)
 
     def _campaigns(self, event: TraceEvent, replica: Replica) -> None:
         message = event.msg
@@ -123,17 +122,14 @@ class LeaseKept(Invariant):
 
     def _extend(self, event: TraceEvent) -> None:
         """Extend the lease to the newest round that a majority of the configuration has answered."""
-        cfg, answered, began = event.state.cfg or (), self.answered[event.node], self.began[event.node]
-        rounds = sorted(
-            (max(began, default=0) if node == event.node else answered.get(node, -1) for node in cfg), reverse=True
-        )
-        begin = began.get(rounds[len(cfg) // 2]) if cfg else None
+        rounds = self.rounds[event.node]
+        begin = rounds.began.get(rounds.confirmed(event))
         if begin is not None and (event.node not in self.since or begin.own_ns > self.since[event.node].own_ns):
             self.since[event.node] = begin
 
     def on_read_index(self, event: TraceEvent, replica: Replica) -> None:
         lease_ns, cfg = self.lease_ns.get(event.node), event.state.cfg
-        if not event.x.get("lease") or lease_ns is None or event.node not in self.answered:
+        if not event.x.get("lease") or lease_ns is None or event.node not in self.rounds:
             return
         if not cfg or cfg == (event.node,):  # unknown members, or no others
             return

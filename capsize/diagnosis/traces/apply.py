@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import islice
 
+from capsize.diagnosis import legacy
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.root_cause import Problem
 from capsize.diagnosis.traces.circumstances import command_of
@@ -15,6 +16,7 @@ from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import count, name_text, visible
 from capsize.text.joining import joined
 from capsize.trace.events import ROLES, STARTS, Entry, TraceEvent
+from capsize.trace.replica import changed_state
 from capsize.trace.requests import session_of
 from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
@@ -37,16 +39,14 @@ class Applied:
     role: str
     before: str
     after: str
+    changed: bool | None
+    """Whether it changed the data; None if that is unknown."""
     reloads: int
     """How often a start or a snapshot has replaced the node's data so far."""
 
     @property
     def request(self) -> Request | None:
         return self.entry.session
-
-    @property
-    def changed(self) -> bool | None:
-        return self.before != self.after if self.before and self.after else None
 
 
 def what_was_applied(problem: Problem, effect: Anomaly | None, traces: Traces) -> Iterator[Diagnosis]:
@@ -57,7 +57,7 @@ def what_was_applied(problem: Problem, effect: Anomaly | None, traces: Traces) -
     applications = _Applications(traces)
     if cause.name == "state-machines-differ":
         events = [read_event(event, traces.time_ns(event) or 0) for event in cause.events]
-        yield line("nondeterministic-apply", _equal_inputs(events, applications))
+        yield line("nondeterministic-apply", _equal_inputs(cause, events[-1]))
         yield line("skipped-entries", _skipped(applications))
         yield line("snapshot-index", _shifted(events[-1], applications))
     repeats = (one for one in (*problem.shown_by, *problem.follow) if one.name == "request-applied-twice")
@@ -88,7 +88,8 @@ class _Applications:
                 hashes = [*[""] * len(event.e), *event.hashes]
                 for entry, after in zip(event.entries(), hashes[-len(event.e) :], strict=False):
                     index, role = entry.index, ROLES.get(event.state.role or "", "")
-                    applied.append(Applied(event.at_ns, event.inc, index, entry, role, digest, after, reloads))
+                    changed = changed_state(event, digest, after)
+                    applied.append(Applied(event.at_ns, event.inc, index, entry, role, digest, after, changed, reloads))
                     digest = after
         return applied
 
@@ -139,22 +140,12 @@ def _repeats(node: str, applications: _Applications) -> str:
     return f"{text}; the run has no repeat with fewer, so this may be chance."
 
 
-def _equal_inputs(events: Sequence[TraceEvent], applications: _Applications) -> str:
-    """Return that one entry changed equal data in different ways, if it did."""
-    sides = [
-        applied
-        for event in events
-        for applied in applications.of(event.node)
-        if event.ev == "apply"
-        and applied.boot == event.inc
-        and applied.after == (event.h or "")
-        and [applied.entry] == event.entries()[-1:]
-    ]
-    if len(sides) != 2 or not all(side.changed for side in sides):
+def _equal_inputs(anomaly: Anomaly, applied: TraceEvent) -> str:
+    """Return that one entry changed equal data in different ways, if I17 found so. Old verdicts have only the kind."""
+    by_kind = legacy.facts_of(anomaly).kind == "nondeterministic-apply"
+    if not anomaly.details.get("changed_in_two_ways", by_kind) or not (entries := applied.entries()):
         return ""
-    if (sides[0].before, sides[0].entry) != (sides[1].before, sides[1].entry):
-        return ""
-    return f"Both times, the data was the same before entry {sides[0].index}. The entry changed it in two ways."
+    return f"Both times, the data was the same before entry {entries[-1].index}. The entry changed it in two ways."
 
 
 def _skipped(applications: _Applications) -> str:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import Replica
+from capsize.trace.replica import Replica, majority_of
 from capsize.trace.seeking_reader import Traces
 
 MIN_PATTERN = 5
@@ -33,7 +33,7 @@ class Commit(NamedTuple):
 
     @property
     def is_early(self) -> bool:
-        return 2 * self.confirmed <= len(self.voters)
+        return self.confirmed < majority_of(len(self.voters))
 
 
 def commits_of(traces: Traces) -> list[Commit]:
@@ -50,7 +50,7 @@ def _commits(events: Sequence[TraceEvent]) -> Iterator[Commit]:
             leader.update(event)
         elif event.ev == "commit" and event.state.cfg:
             index = event.state.commit or 0
-            holders = {event.node, *(node for node, reached in acknowledged.items() if reached >= index)}
+            holders = leader.acknowledged_by(index)
             exactly = frozenset(node for node, reached in acknowledged.items() if reached == index)
             yield Commit(event.node, event.state.term, frozenset(event.state.cfg), frozenset(holders), exactly)
 
@@ -64,7 +64,7 @@ def how_leaders_counted(commits: Sequence[Commit]) -> str:
     least = joined([f"{number} of {count(voters, 'voter')}" for voters, number in sorted(fewest.items())])
     text = f"{len(early):,} of {count(len(commits), 'commit')} lacked a majority."
     text += f" Among all commits, the fewest confirmations were {least}."
-    if all(2 * len(commit.holders) > len(commit.voters) for commit in early):
+    if all(len(commit.holders) >= majority_of(len(commit.voters)) for commit in early):
         others = sorted({node for commit in early for node in commit.holders - commit.voters})
         return visible(f"{text} Each had a majority if nodes count that had no vote then: {joined(others)}.", 400)
     for (leader, term), group in groupby(commits, key=lambda commit: (commit.leader, commit.term)):

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from capsize.trace.events import TraceEvent
-from capsize.trace.replica import majority_value
+from capsize.trace.rounds import NO_ROUND, Rounds
 from capsize.trace.seeking_reader import Traces
 
 MS = 1_000_000
@@ -38,18 +38,16 @@ def lease_use(traces: Traces) -> str:
 
 def _reads(events: Sequence[TraceEvent]) -> Iterator[Read]:
     """Yield the reads of one leadership."""
-    began: dict[int, int] = {}
-    answered: dict[str, int] = {}
-    confirmed, confirmed_ns = -1, 0
+    rounds = Rounds()
+    confirmed, confirmed_ns = NO_ROUND, 0
     for event in events:
         message, voters, number = event.message, event.state.cfg or (), event.message.whole("round")
         if event.ev == "send" and number is not None:
-            began.setdefault(number, event.at_ns)
-        elif event.ev == "recv" and number is not None and message.get("term") == event.state.term and voters:
-            answered[message.text("from")] = max(number, answered.get(message.text("from"), -1))
-            answered[event.node] = max(began, default=-1)
-            newest = majority_value([answered.get(voter, -1) for voter in voters])
-            if newest > confirmed:
+            rounds.note_sent(number, event)
+        elif event.ev == "recv" and number is not None and message.get("term") == event.state.term:
+            rounds.note_answer(number, message.text("from"))
+            if (newest := rounds.confirmed(event)) > confirmed:
                 confirmed, confirmed_ns = newest, event.at_ns
-        elif event.ev == "read_index" and confirmed in began and len(voters) > 1:
-            yield Read(bool(event.extra.get("lease")), event.at_ns - began[confirmed], event.at_ns - confirmed_ns)
+        elif event.ev == "read_index" and confirmed in rounds.began and len(voters) > 1:
+            began_ns = rounds.began[confirmed].at_ns
+            yield Read(bool(event.extra.get("lease")), event.at_ns - began_ns, event.at_ns - confirmed_ns)

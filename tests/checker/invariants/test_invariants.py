@@ -444,3 +444,18 @@ def test_where_different_data_comes_from_is_named() -> None:
     }  # fmt: skip
     for kind, told in cases.items():
         assert judge(told, "I17").anomalies[0].facts.kind == kind
+
+
+@pytest.mark.parametrize(
+    ("second", "expected"),
+    [
+        ("n2 apply 1.1:a h=aa\nn2 apply 2.1:b h=cc", True),
+        ("n1 recover\nn1 apply 1.1:a h=aa\nn1 apply 2.1:b h=cc", True),
+        ("n2 apply 1.1:a h=aa\nn2 apply 2.1:b h=aa", False),  # ignored
+        ("n2 apply 1.1:a h=aa\nn2 apply 2.1:c h=cc", False),  # another entry
+        ("n2 apply 1.1:a h=dd\nn2 apply 2.1:b h=cc", False),  # other data before
+    ],
+)
+def test_whether_one_entry_changed_equal_data_in_two_ways_is_recorded(second: str, expected: bool) -> None:
+    anomaly = judge(f"n1 apply 1.1:a h=aa\nn1 apply 2.1:b h=bb\n{second}", "I17").anomalies[-1]
+    assert (anomaly.facts.index, anomaly.details["changed_in_two_ways"]) == (2, expected)
