@@ -123,6 +123,8 @@ class System(ABC):
     """
     durable: bool = False
     """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/disks.md)."""
+    restores_online: bool = False
+    """Whether `restore` needs a running cluster. capsize then starts an empty one, and calls it for its leader only."""
     election_log: str = ""
     """The name of the node's log, if etcd's Raft library writes its lines there: then its elections are checked.
 
@@ -265,6 +267,10 @@ class System(ABC):
         """Return the names of the voting members, as `node` knows them."""
         raise NotImplementedError
 
+    def learners(self, node: Node) -> tuple[str, ...]:
+        """Return the names of the members without a vote, as `node` knows them."""
+        raise NotImplementedError
+
     def add_member(self, through: Node, node: Node) -> None:
         """Ask the running node `through` to add `node` as a voter; must end in time.
 
@@ -281,6 +287,27 @@ class System(ABC):
 
     def snapshot(self, node: Node) -> None:
         """Ask `node` to take a snapshot and truncate its log now."""
+        raise NotImplementedError
+
+    def force_alone(self, node: Node) -> None:
+        """Make the next start of the stopped `node`, and only that one, a cluster of one member with its data.
+
+        The other nodes are lost for good. capsize removes those that `node` still lists, and adds them again, empty.
+        """
+        raise NotImplementedError
+
+    def backup(self, node: Node) -> bytes:
+        """Take a backup through the running `node`, and return it; raise anything if that fails.
+
+        It must hold every write that was acknowledged before the call. capsize asks the leader, if it knows one.
+        """
+        raise NotImplementedError
+
+    def restore(self, node: Node, backup: bytes) -> None:
+        """Make `node` a member of a new cluster of all nodes, with the state that `backup` holds.
+
+        Called for every node, while all are stopped and have no data; but see `restores_online`.
+        """
         raise NotImplementedError
 
     def shape_messages(self, shapes: Mapping[str, LinkQuality] | None = None) -> Mapping[str, Sequence[int]]:
@@ -348,6 +375,10 @@ OPTIONAL = (
     "library",
     "release",
     "set_up_cluster",
+    "learners",
+    "force_alone",
+    "backup",
+    "restore",
 )
 """The optional hooks, in the order they are listed."""
 
