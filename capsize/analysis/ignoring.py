@@ -18,6 +18,8 @@ DID_NOT_RECOVER = "did-not-recover"
 
 def finding_name(anomaly: Anomaly) -> str:
     """Return the name that groups equal anomalies: crashes are equal if the servers' last messages are."""
+    if anomaly.name == "violation" and "rule" in anomaly.details:
+        return f"violation-{anomaly.details['rule']}"
     signature = anomaly.details.get("signature")
     if signature:
         return f"{anomaly.name}-{'-'.join(re.findall(r'[A-Za-z]{3,}', str(signature))[:5]).lower()}".rstrip("-")

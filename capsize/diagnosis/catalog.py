@@ -97,6 +97,8 @@ ROWS = (
     Row("reported-corruption", DIVERGED, "A server logged that its own data does not fit its log.", stage=Stage.DATA),
     Row("crashed", "crash", stage=Stage.DATA,
         meaning="A server exited with an error of its own, while it ran or at its start."),
+    Row("violation", "broken rule", "A simulated node reported that it broke one of its own rules.",
+        stage=Stage.PROMISES),
     Row("member-refused", "stuck membership",
         meaning="The system had a leader, but did not take back a member that had been removed."),
     Row("never-succeeded", "unavailable",
@@ -206,7 +208,8 @@ def meaning_of_finding(name: str) -> str:
     >>> meaning_of_finding("crashed-panic-index-out-of-range")
     'A server exited with an error of its own, while it ran or at its start.'
     """
-    kind = next((kind for kind in ("crashed", "never-succeeded") if name.startswith(f"{kind}-")), anomaly_name(name))
+    kinds = ("crashed", "never-succeeded", "violation")
+    kind = next((kind for kind in kinds if name.startswith(f"{kind}-")), anomaly_name(name))
     return meaning_of(kind, {}).sentence
 
 

@@ -20,6 +20,7 @@ from capsize.diagnosis.elections import why_both_led
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict, merge
 from capsize.simulator.run import Run
+from capsize.simulator.violations import Violation
 from capsize.simulator.world import Crash
 from capsize.trace.causality import SOME_APPLIED, EventKind
 from capsize.trace.events import one_by_one
@@ -41,6 +42,9 @@ def check_simulation(run: Run) -> Verdict:
     invariants = _check_invariants(run)
     linearizability = check_linearizable(History.of(run.clients.history), MODELS["kv"](), budget=BUDGET)
     parts = [invariants, linearizability] if invariants.figures["judged"] else [linearizability]
+    if run.world.violation is not None:
+        anomaly = _violation_anomaly(run.world.violation, run)
+        parts.insert(0, Verdict("core", {Axis.SAFETY: _finding([anomaly])}, (anomaly,)))
     return merge("simulation", [*parts, _check_health(run)])
 
 
@@ -54,7 +58,7 @@ def _check_invariants(run: Run) -> Verdict:
     checker = InvariantChecker(kinds={node.name: REPORTED_EVENTS for node in run.nodes.values()})
     counts: Counter[tuple[str, int]] = Counter()
     for event in run.facts:
-        if event.ev not in ("send", "recv"):  # renumber the rest: a gap would mean that events were lost
+        if event.ev not in ("send", "recv", "violation"):  # renumber the rest: a gap would mean that events were lost
             counts[event.node, event.inc] += 1
             checker.feed(replace(event, lc=counts[event.node, event.inc]))
     return _add_causes(checker.verdict(), run)
@@ -127,6 +131,14 @@ def _crash_anomaly(crash: Crash) -> Anomaly:
     details = {"node": crash.node, "signature": signature(crash.output)}
     facts = Facts(kind="crashed", nodes=(crash.node,), time_ns=crash.at_us * 1000)
     return Anomaly("crashed", (reason,), details=details, facts=facts)
+
+
+def _violation_anomaly(violation: Violation, run: Run) -> Anomaly:
+    node = violation.node
+    reason = f'{node} broke the rule "{violation.name}" at {violation.at_us / 1e6:.3f} s: {violation.sentence}'
+    details = {"node": node, "rule": violation.name, "advice": violation.advice}
+    facts = Facts(kind="violation", nodes=(node,), time_ns=violation.at_us * 1000)
+    return Anomaly("violation", (reason,), details=details, facts=facts)
 
 
 def _finding(anomalies: Sequence[Anomaly]) -> Finding:

@@ -14,6 +14,7 @@ from capsize.diagnosis.disagreement import Leadership, Loss, Reports
 from capsize.diagnosis.elections import Candidacy
 from capsize.simulator.drivers.core import About, Answer
 from capsize.simulator.node import SimulatedNode
+from capsize.simulator.violations import Cause
 from capsize.trace.causality import SOME_APPLIED
 from capsize.trace.events import NOTHING, NodeState, TraceEvent
 
@@ -46,6 +47,8 @@ class Recorder:
         """By sender and receiver, the sender's incarnation if a script holds its last message back."""
         self.messages_sent = 0
         self._messages: dict[MessageKey, Message] = {}
+        self._data: dict[str, Any] = {}
+        """The data of each message, by its id."""
         self._in_flight: dict[MessageKey, list[tuple[int, Message]]] = {}
         """Messages with their arrival times: only the time tells copies with equal data apart."""
 
@@ -154,6 +157,14 @@ class Recorder:
                 sent = str(step[3]), f"n{step[1]}"
         self.reports.lost.append(Loss(now, node.name, since_us, node.state.term, not node.disk.syncs, sent))
 
+    def record_violation(self, node: SimulatedNode, now: int, name: str) -> None:
+        """Record that a node reported a broken rule, with the state that the same answer has."""
+        reported = node.answer.get("state", NOTHING)
+        role = reported.get("role", node.role)
+        node.state = NodeState(reported.get("term", node.state.term), None, TRACE_ROLES.get(str(role), role))
+        if self.records_messages:
+            self.add(node, now, "violation", node.state, extra={"rule": name})
+
     # -- messages, only if `records_messages` ------------------------------------------------------------------------
     def record_send(self, node: SimulatedNode, now: int, to: int, data: Any, kind: str, *, disturbed: bool) -> None:
         """Record a message. It `matters` for the report if a request caused it, it was disturbed, or it is a vote."""
@@ -167,6 +178,7 @@ class Recorder:
             "matters": node.for_client or disturbed or "vote" in kind.lower(),
         }
         self._messages[_key(node.number, to, data)] = message
+        self._data[message["id"]] = data
         self.add(node, now, "send", node.state, message=message)
 
     def expect_arrival(self, frm: int, to: int, data: Any, at_us: int) -> None:
@@ -185,6 +197,22 @@ class Recorder:
         for message in reversed(arrived):
             node.for_client = node.for_client or message["matters"]
             self.add(node, now, "recv", node.state, message=message)
+
+    def events_of(self, cause: Cause, reporter: str) -> list[TraceEvent]:
+        """Return the sending and the last arrival of the message that `cause` names; nothing if there is none.
+
+        Of the messages to the `reporter`, only those count that reached it.
+        """
+        link = f"n{cause.frm}", f"n{cause.to}"
+        events = [
+            event
+            for event in self.trace
+            if (event.msg.get("from"), event.msg.get("to")) == link
+            and (self._data[event.msg["id"]] == cause.data if cause.kind is None else event.msg["type"] == cause.kind)
+        ]
+        wanted = "recv" if link[1] == reporter else "send"
+        latest = next((event.msg["id"] for event in reversed(events) if event.ev == wanted), None)
+        return list({event.ev: event for event in events if event.msg["id"] == latest}.values())
 
 
 def _key(frm: int, to: int, data: Any) -> MessageKey:

@@ -25,6 +25,7 @@ from capsize.simulator.network import Network
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.settings import Settings
 from capsize.simulator.successes import Successes
+from capsize.simulator.violations import Violated
 from capsize.simulator.world import Crash, Hooks, Steps, World
 from capsize.trace.events import TraceEvent
 
@@ -139,6 +140,13 @@ class Run:
     # -- the phases --------------------------------------------------------------------------------------------------
     def events(self) -> Steps:
         """Yield every event for a core; each must be answered by `send`."""
+        with suppress(Violated):
+            yield from self._run_phases()
+        self._finish_recording()
+        for node in self.world.nodes.values():
+            yield node.id, self.world.now, "end"
+
+    def _run_phases(self) -> Steps:
         world = self.world
         world.watch_traffic()
         with suppress(Flood):  # a flood only counts if it continues without faults
@@ -151,9 +159,6 @@ class Run:
         except Flood as flood:
             elapsed_s = (world.now - healed_us) / 1e6
             self.not_recovered = f"{elapsed_s:.1f} virtual seconds after all faults were healed, {flood}"
-        self._finish_recording()
-        for node in world.nodes.values():
-            yield node.id, world.now, "end"
 
     def abort(self, event: Event, output: str) -> None:
         """End the run early, because the driver's whole process died at `event`."""

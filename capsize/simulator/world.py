@@ -21,6 +21,7 @@ from capsize.simulator.network import Network
 from capsize.simulator.node import RARE_WRITE, SimulatedNode, write_kind
 from capsize.simulator.recorder import Recorder
 from capsize.simulator.settings import Settings
+from capsize.simulator.violations import Violated, Violation, parse_violation
 
 TICK_DELAY_US = 4_000
 """A tick comes this much later than requested: often another event wakes the node first, which saves the tick."""
@@ -77,6 +78,8 @@ class World:
         self.traffic = Traffic(settings.load.rate)
         self.recorder = Recorder(about, detailed=record)
         self.crashes: list[Crash] = []
+        self.violation: Violation | None = None
+        """What a core reported; `until` has raised Violated then."""
         self.hooks = Hooks()
         self.route: Callable[[int, int, Any, str], None] = self.send
         """Takes each message that a core sends. Scripts replace it, to drop messages or hold them back."""
@@ -290,6 +293,10 @@ class World:
                 self.recorder.record_applied(node, self.now, step[1], step[2], str(step[3]))
             elif effect == "restored":
                 self.recorder.record_snapshot(node, self.now, step[1], step[2])
+            elif effect == "violation":
+                self.violation = parse_violation(step, node.name, self.now)
+                self.recorder.record_violation(node, self.now, self.violation.name)
+                raise Violated
             else:
                 raise AdapterError(f"the core's answer has the unknown step {step!r:.200}; see docs/simulate.md")
         return self._finish(node)

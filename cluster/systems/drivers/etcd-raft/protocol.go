@@ -61,6 +61,19 @@ func (o *Out) Applied(index, term uint64, data []byte) {
 func (o *Out) Restored(index, term uint64) { o.add(`"restored"`, fmt.Sprint(index), fmt.Sprint(term)) }
 func (o *Out) add(parts ...string)         { o.do = append(o.do, "["+strings.Join(parts, ",")+"]") }
 
+// Cause names a message that was sent in this run: the latest from one node to another with this Data or of this Kind.
+type Cause struct {
+	From uint64 `json:"from"`
+	To   uint64 `json:"to"`
+	Data []byte `json:"data,omitempty"`
+	Kind string `json:"kind,omitempty"`
+}
+
+// Violation reports a broken rule, such as "one-vote", with what was seen and what to do. The run ends at this step.
+func (o *Out) Violation(name, sentence, advice string, causes ...Cause) {
+	o.add(`"violation"`, encode(name), encode(sentence), encode(advice), encode(append([]Cause{}, causes...)))
+}
+
 // Serve answers lines of events until stdin ends. `hello` says what the core can do.
 func Serve(hello map[string]any, boot func(Boot, int64, *Out) Core) {
 	in, nodes := bufio.NewReaderSize(os.Stdin, 1<<20), map[string]*Out{}

@@ -31,6 +31,10 @@ public final class Protocol {
         /** Reports an entry that was carried out, and `restored` a snapshot that replaced everything. */
         public void applied(long index, long term, Object entry) { add("applied", index, term, entry.hashCode()); }
         public void restored(long index, long term) { add("restored", index, term); }
+        /** Reports a broken rule and ends the run. A cause is a message: Map.of("from", 2, "to", 1, "data", data). */
+        public void violation(String name, String sentence, String advice, Map<?, ?>... causes) {
+            add("violation", name, sentence, advice, Arrays.stream(causes).map(TreeMap<Object, Object>::new).toList());
+        }
         private void add(Object... step) { script.add(Arrays.asList(step)); }
     }
     private record Node(Core core, Out out) {}

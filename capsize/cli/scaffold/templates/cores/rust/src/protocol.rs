@@ -69,6 +69,14 @@ impl Out {
     pub fn restored(&mut self, index: u64, term: u64) {
         self.add(format_args!(r#""restored",{index},{term}"#));
     }
+    /// Reports a broken rule, such as "one-vote", with what was seen and what to do. The run ends at this step.
+    /// Each cause is a message of this run: sender, receiver and data.
+    #[allow(dead_code)]
+    pub fn violation(&mut self, name: &str, sentence: &str, advice: &str, causes: &[(u64, u64, &[u8])]) {
+        let causes = causes.iter().map(|(from, to, data)| json!({"from": from, "to": to, "data": BASE64.encode(data)}));
+        let causes = Value::from_iter(causes);
+        self.add(format_args!(r#""violation",{},{},{},{causes}"#, json!(name), json!(sentence), json!(advice)));
+    }
     fn add(&mut self, step: Arguments) {
         write!(self.script, "{}[{step}]", if self.script.is_empty() { "" } else { "," }).unwrap();
     }
