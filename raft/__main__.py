@@ -23,7 +23,13 @@ from .server import Unrecoverable
 def main(argv: list[str] | None = None) -> int:
     """Run a node; return the exit code."""
     parser = argparse.ArgumentParser(prog="raft", description="One node of the reference Raft.")
-    parser.add_argument("--config", required=True, type=Path, help="the node's configuration, a JSON file")
+    parser.add_argument(
+        "--config",
+        required=True,
+        type=Path,
+        action="append",
+        help="the node's configuration, a JSON file; later ones add keys",
+    )
     parser.add_argument("--verbose", action="store_true", help="log more")
     arguments = parser.parse_args(argv)
     logging.basicConfig(
@@ -32,7 +38,7 @@ def main(argv: list[str] | None = None) -> int:
         stream=sys.stderr,
     )
     try:
-        config = load_config(arguments.config)
+        config = load_config(*arguments.config)
         node = Node(config)
     except (ConfigError, UnknownMutant) as error:
         return _refuse(2, str(error))

@@ -54,6 +54,7 @@ class Core(Election):
                 "base": list(self.log.base),
                 "commit": self.commit_index,
                 **({"reborn": True} if self.recovered.reborn else {}),
+                **({"era": self.recovered.era} if self.recovered.era else {}),
                 **({"lease_ms": self.settings.election_timeout_ms[0]} if self.uses_lease() else {}),
             },
             h=self.machine.state_hash,

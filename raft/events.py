@@ -146,6 +146,8 @@ class Recovered(NamedTuple):
     snapshot: Snapshot | None = None
     reborn: bool = False
     """The first boot after a deliberate wipe: earlier votes and acknowledgements are unknown."""
+    era: int = 0
+    """How many forced recoveries and restores came before this boot. Only the trace uses it."""
 
 
 # -- effects -------------------------------------------------------------------------------------------------

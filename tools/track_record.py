@@ -33,7 +33,8 @@ on containers. They were not independent of the development either.
 capsize mutants --runs 30           # in the simulator
 capsize mutants --backend docker    # on containers
 ```
-Of {mutants} mutants, 2 are harmless controls; 5 need real disks or transactions and show only on containers.
+Of {mutants} mutants, 2 are harmless controls; {real_only} show only on real nodes, because they need real disks,
+transactions, an upgrade or a recovery.
 
 | | simulator | containers |
 |---|---|---|
@@ -50,6 +51,8 @@ Every mutant of the other parts is caught by random runs and on containers: {cau
 Found by prepared scenarios only: {directed}.
 
 Not caught on containers: {missed}.
+
+Not measured, and in neither score: {unscored}.
 
 The folder `docs/track-record/` has the score of every mutant: which checks caught it, and after how long.
 """
@@ -82,6 +85,8 @@ def page() -> str:
     return TEXT.format(
         found=sum(score.found for score in bugs),
         mutants=len(catalogue()),
+        real_only=sum(item.needs_real_nodes for item in catalogue()),
+        unscored=", ".join(f"`{item.name}`" for item in catalogue() if item.name not in {*simulated, *real}) or "none",
         bugs=len(bugs),
         random=sum(score.caught > 0 for score in bugs),
         runs=max(score.runs for score in bugs),

@@ -1,7 +1,8 @@
 """The adapter for capsize's own reference Raft (`raft/`). It shows what a system built for testing can offer.
 
 `install` uploads the source, `command` runs it with the node's Python, and `ReferenceClient` sends the operations.
-Beyond that, the server has event traces, membership changes, snapshots on request, and failpoints.
+Beyond that, the server has event traces, membership changes, snapshots on request, failpoints, two disk formats to
+upgrade between, backups and forced recovery.
 """
 
 from __future__ import annotations
@@ -9,7 +10,9 @@ from __future__ import annotations
 import itertools
 import json
 import time
+import zlib
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +24,7 @@ from capsize.config import parse_options
 from capsize.errors import AdapterError, DefiniteError, UsageError, no_such
 from capsize.history.operation import Invocation, Reply, freeze
 from capsize.raft.runtime.client import NotDone, RaftClient, Unknown
+from capsize.raft.runtime.recovery import FORCE_ALONE, RESTORE
 
 TRACE = "trace.jsonl"
 CATCH_UP_S = 3.0
@@ -59,14 +63,40 @@ ROUGH_NETWORK = {"loss": 0.03, "doubled": 0.2, "late": 0.2, "late_ms": [20, 400]
 READS = frozenset({"get", "read"})
 
 
+@dataclass(frozen=True, slots=True)
+class Past:
+    """What has happened to a node, as far as its configuration depends on it."""
+
+    wipes: int = 0
+    era: int = 0
+    """How many forced recoveries and restores its cluster has had."""
+    members: tuple[str, ...] | None = None
+    """The voters when it rejoined empty; None if it is a founder of its cluster."""
+    removed_by: int = 0
+    """Its removal is not after this index."""
+
+    def config(self) -> dict[str, Any]:
+        """Return the content of the node's second configuration file, which no option changes."""
+        config: dict[str, Any] = {"boots_before": BOOTS_PER_INCARNATION * self.wipes, "era": self.era}
+        if self.members is not None:
+            config |= {"members": list(self.members), "votes_from": self.removed_by}
+        return config
+
+
+def _past_path(node: Node) -> str:
+    return f"{node.install_dir}/{node.name}-past.json"
+
+
 class ReferenceRaft(System):
     """All of Raft as the paper describes it, optionally with injected bugs (mutants)."""
 
     name = "raft"
     durable = True
+    downgrades = "always"
     isolation = "strict-serializable"
     options = {  # noqa: RUF012
         "fsync": "on, or off: writes count as durable without fsync, and a power failure loses them",
+        "disk_format": "1, or 2: the format of new log records and snapshots; for upgrades (--then disk_format=2)",
         "mutant": "bugs to plant, comma-separated (capsize list mutants)",
         "election_timeout_ms": "the range for random election timeouts, default 300-600",
         "heartbeat_ms": "the leader's heartbeat interval, default 50",
@@ -98,8 +128,8 @@ class ReferenceRaft(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self._rebirths: dict[str, int] = {}
-        """Node -> how often it rejoined with an empty data directory."""
+        self._pasts: dict[str, Past] = {}
+        self.disk_format = int(choice(options, "disk_format", ("1", "2")))
         self.fsync = choice(options, "fsync", ("on", "off")) == "on"
         self.trace = choice(options, "trace", ("on", "off")) == "on"
         if not self.trace:
@@ -143,7 +173,8 @@ class ReferenceRaft(System):
 
     def install(self, node: Node) -> None:
         node.upload(Path(capsize.raft.__file__).parent, f"{node.install_dir}/raft")
-        self._configure(node)
+        node.upload(json.dumps(self.config(node), indent=1).encode(), self._config_path(node))
+        self._set_past(node, self._past(node))
 
     def config(self, node: Node) -> dict[str, Any]:
         """Return the content of the node's configuration file."""
@@ -158,25 +189,23 @@ class ReferenceRaft(System):
             "node": node.name,
             "listen": list(node.listen("raft")),
             "peers": peers,
-            "data_dir": f"{node.data_dir}/raft",
+            "data_dir": _data_dir(node),
             "trace": f"{node.log_dir}/{TRACE}" if self.trace else None,
             "fsync": self.fsync,
+            "disk_format": self.disk_format,
             "mutants": self.mutants,
             "weather": self.network_conditions,
             "first_election_ms": FIRST_ELECTION_MS,
             **self.own_settings.get(node.name, self.settings),
         }
 
-    def _joining(self, node: Node, members: Sequence[str], removed_by: int) -> dict[str, Any]:
-        """Return the extra configuration of a node that rejoins empty; its removal is not after index `removed_by`."""
-        return {
-            "members": [name for name in members if name != node.name],
-            "boots_before": BOOTS_PER_INCARNATION * self._rebirths[node.name],
-            "votes_from": removed_by,
-        }
+    def _config_path(self, node: Node) -> str:
+        """Return a path that depends on the options, so that the command line shows whether a node is upgraded."""
+        options = json.dumps(self.chosen, sort_keys=True, default=str)
+        return f"{node.install_dir}/{node.name}-{zlib.crc32(options.encode()):08x}.json"
 
     def command(self, node: Node) -> Command:
-        argv = (node.python, "-m", "raft", "--config", f"{node.install_dir}/{node.name}.json")
+        argv = (node.python, "-m", "raft", "--config", self._config_path(node), "--config", _past_path(node))
         return Command(argv, env={"PYTHONDONTWRITEBYTECODE": "1"}, cwd=node.install_dir)
 
     def client(self, node: Node, process: int) -> Client:
@@ -198,6 +227,9 @@ class ReferenceRaft(System):
     def members(self, node: Node) -> tuple[str, ...]:
         return tuple(self._status(node)["voters"])
 
+    def learners(self, node: Node) -> tuple[str, ...]:
+        return tuple(self._status(node)["learners"])
+
     def remove_member(self, through: Node, node: Node) -> None:
         self._admin(self._leader(through), "remove", node.name)
 
@@ -213,8 +245,8 @@ class ReferenceRaft(System):
         if not running:
             if node.name in status["voters"]:
                 raise NotDone(f"{leader.name} still counts {node.name} as a voter; remove it before it rejoins")
-            self._rebirths[node.name] = self._rebirths.get(node.name, 0) + 1
-            self._configure(node, status["voters"], status["last_index"])
+            past = self._past(node)
+            self._set_past(node, Past(past.wipes + 1, past.era, tuple(status["voters"]), status["last_index"]))
         if node.name not in [*status["voters"], *status["learners"]]:
             self._admin(leader, "add_learner", node.name)
         deadline = time.monotonic() + CATCH_UP_S
@@ -229,6 +261,21 @@ class ReferenceRaft(System):
 
     def snapshot(self, node: Node) -> None:
         self._admin(node, "snapshot")
+
+    def force_alone(self, node: Node) -> None:
+        era = self._past(node).era + 1
+        for peer in self.nodes:  # the lost nodes, too: they start again only after `add_member` or `restore`
+            self._pasts[peer.name] = replace(self._past(peer), era=era)
+        self._set_past(node, Past(self._past(node).wipes, era))
+        node.upload(b"", f"{_data_dir(node)}/{FORCE_ALONE}")
+
+    def backup(self, node: Node) -> bytes:
+        with RaftClient(node.reach("raft"), client_id="operator", timeout_s=5.0) as client:
+            return client.backup()
+
+    def restore(self, node: Node, backup: bytes) -> None:
+        self._set_past(node, Past(self._past(node).wipes + 1, self._past(node).era + 1))
+        node.upload(backup, f"{_data_dir(node)}/{RESTORE}")
 
     def failpoints(self) -> Mapping[str, str]:
         return FAILPOINTS
@@ -256,10 +303,17 @@ class ReferenceRaft(System):
                 return node
         raise NotDone(f"{through.name} knows no leader")
 
-    def _configure(self, node: Node, members: Sequence[str] | None = None, removed_by: int = 0) -> None:
-        config = self.config(node) | ({} if members is None else self._joining(node, members, removed_by))
-        content = json.dumps(config, indent=1).encode()
-        node.upload(content, f"{node.install_dir}/{node.name}.json")
+    def _past(self, node: Node) -> Past:
+        return self._pasts.get(node.name, Past())
+
+    def _set_past(self, node: Node, past: Past) -> None:
+        """Keep `past`, and write it to the node for its next start."""
+        self._pasts[node.name] = past
+        node.upload(json.dumps(past.config(), indent=1).encode(), _past_path(node))
+
+
+def _data_dir(node: Node) -> str:
+    return f"{node.data_dir}/raft"
 
 
 def _check_mutants(names: Sequence[str]) -> None:

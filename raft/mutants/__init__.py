@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from ..core import Core
 from ..persistence.storage import DiskStorage
+from ..runtime.recovery import Recovery
 from ..state_machine import StateMachine
 
 MODULES = (
@@ -26,10 +27,11 @@ MODULES = (
     "membership",
     "transactions",
     "stalls",
+    "operations",
 )
 """The modules that register mutants."""
 
-T = TypeVar("T", Core, DiskStorage, StateMachine)
+T = TypeVar("T", Core, DiskStorage, StateMachine, Recovery)
 
 
 class UnknownMutant(Exception):
@@ -52,10 +54,16 @@ class Mutant:
 
     @property
     def place(self) -> str:
-        """Where the bug is: core, state machine, or storage (the simulator has its own storage)."""
+        """Where the bug is: core, state machine, or storage, which includes disaster recovery."""
         if issubclass(self.override, Core):
             return "core"
         return "state machine" if issubclass(self.override, StateMachine) else "storage"
+
+    @property
+    def needs_real_nodes(self) -> bool:
+        """Whether the simulator cannot reach the bug: it needs another workload or disk, an upgrade or a recovery."""
+        flags = {"--workload", "--disk", "--then"}
+        return issubclass(self.override, Recovery) or not flags.isdisjoint(self.bites_with.split())
 
 
 MUTANTS: dict[str, Mutant] = {}
@@ -115,6 +123,11 @@ def storage_class(names: Sequence[str]) -> type[DiskStorage]:
 def state_machine_class(names: Sequence[str]) -> type[StateMachine]:
     """Return the state machine with these mutants."""
     return _mutated(names, StateMachine)
+
+
+def recovery_class(names: Sequence[str]) -> type[Recovery]:
+    """Return the disaster recovery with these mutants."""
+    return _mutated(names, Recovery)
 
 
 def _load() -> None:

@@ -2,7 +2,11 @@
 
     <first index, 20 digits>.seg     a sequence of records
     record = length · CRC-32 of the rest · how many bytes of the file were synced before this write (4 bytes each)
-             · the entry as a JSON array
+             · the entry
+    entry, format 1 = a JSON array
+    entry, format 2 = a JSON array without the entry's data · a line break · the data, which so needs no escaping
+
+A node writes one format and reads both, so after an upgrade or a downgrade a segment holds both.
 
 A broken record can have two causes. An interrupted write leaves a torn tail: the node never acknowledged it, so the
 tail is cut off, and the cut is synced before anything is appended. Damage to synced data is corruption, and the node
@@ -16,7 +20,7 @@ from __future__ import annotations
 import json
 import struct
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -26,6 +30,7 @@ from .files import Files
 HEADER = struct.Struct(">III")
 MAX_RECORD = 1 << 28
 SEGMENT_BYTES = 4 << 20
+DISK_FORMATS = (1, 2)
 
 
 class Corrupt(Exception):
@@ -48,14 +53,36 @@ class Segment:
         return self.first_index + len(self.offsets) - 1
 
 
-def pack(entry: Entry, synced: int = 0) -> bytes:
+def encode(entry: Entry, disk_format: int) -> bytes:
+    """Return an entry in one of the `DISK_FORMATS`."""
+    if disk_format == 1:
+        return json_text(entry).encode()
+    index, term, kind, data, client, seq = entry
+    return f"{json_text([index, term, kind, client, seq])}\n{data}".encode()
+
+
+def format_of(payload: bytes) -> int:
+    """Return the format of an encoded entry. JSON text has no line break."""
+    return 2 if b"\n" in payload else 1
+
+
+def decode(payload: bytes) -> Entry:
+    """Return the entry that `encode` wrote, in either format. Raises ValueError or TypeError."""
+    if format_of(payload) == 1:
+        return Entry(*json.loads(payload))
+    head, _, data = payload.partition(b"\n")
+    index, term, kind, client, seq = json.loads(head)
+    return Entry(index, term, kind, data.decode(), client, seq)
+
+
+def pack(entry: Entry, synced: int = 0, disk_format: int = 1) -> bytes:
     """Return the record of an entry. `synced`: how many bytes of the file are synced before this write."""
-    payload = json_text(entry).encode()
+    payload = encode(entry, disk_format)
     length = len(payload)
     return HEADER.pack(length, zlib.crc32(payload, length ^ synced), synced) + payload
 
 
-def record_at(content: bytes, offset: int) -> tuple[Entry, int] | None:
+def record_at(content: bytes, offset: int, read: Callable[[bytes], Entry] = decode) -> tuple[Entry, int] | None:
     """Return the entry at `offset` and the offset of the next record, or None if there is no valid record."""
     if offset + HEADER.size > len(content):
         return None
@@ -67,7 +94,7 @@ def record_at(content: bytes, offset: int) -> tuple[Entry, int] | None:
     if zlib.crc32(payload, length ^ synced) != checksum:
         return None
     try:
-        return Entry(*json.loads(payload)), end
+        return read(payload), end
     except (ValueError, TypeError):
         return None
 
@@ -76,12 +103,19 @@ class SegmentedLog:
     """The segments of one log directory, oldest first; appends go to the newest."""
 
     def __init__(
-        self, directory: Path, *, fsync: bool = True, segment_bytes: int = SEGMENT_BYTES, files: Files | None = None
+        self,
+        directory: Path,
+        *,
+        fsync: bool = True,
+        segment_bytes: int = SEGMENT_BYTES,
+        files: Files | None = None,
+        disk_format: int = 1,
     ) -> None:
         self.directory = directory
         self.files = files or Files()
         self.fsync = fsync
         self.segment_bytes = segment_bytes
+        self.disk_format = disk_format
         self.segments: list[Segment] = []
         self._file: int | None = None
         self._dirty = False
@@ -118,7 +152,7 @@ class SegmentedLog:
         segment = Segment(path, int(path.stem))
         entries: list[Entry] = []
         offset = 0
-        while (record := record_at(content, offset)) is not None:
+        while (record := record_at(content, offset, self.decode)) is not None:
             entry, end = record
             if entry.index != segment.first_index + len(entries):
                 raise Corrupt(f"{path} at byte {offset}: entry {entry.index}, expected {segment.last_index + 1}")
@@ -133,6 +167,10 @@ class SegmentedLog:
                 "entries would be lost. Restore the data directory, or wipe it and add the server again"
             )
         return segment, entries, torn
+
+    def decode(self, payload: bytes) -> Entry:
+        """Return the entry of a record, whichever format this node writes."""
+        return decode(payload)
 
     def is_torn_tail(self, content: bytes, offset: int, *, newest: bool) -> bool:
         """Return whether the broken record at `offset` is an interrupted write, not damage to synced data."""
@@ -157,7 +195,7 @@ class SegmentedLog:
             if newest is None or newest.end >= self.segment_bytes:
                 newest = self._open_new(entry.index)
             assert entry.index == newest.last_index + 1, f"entry {entry.index} behind {newest.last_index}"
-            record = pack(entry, newest.synced)
+            record = pack(entry, newest.synced, self.disk_format)
             written = self.files.write(self._descriptor(), record, newest.end)
             if written != len(record):
                 raise OSError(f"{newest.path}: {written} of {len(record)} bytes were written")

@@ -2,7 +2,7 @@
 
     meta               {"inc":3,"term":5,"vote":"n2"} and its CRC; replaced atomically (write, fsync, rename, fsync)
     log/*.seg          see `segments`
-    snapshot-<index>-<term>.snap    CRC and JSON; replaced like meta
+    snapshot-<index>-<term>.snap    CRC and JSON, which format 2 compresses; replaced like meta
 
 `Storage` is the interface; the simulator has its own implementation. Writes are executed in order. When `execute`
 returns, all of them are durable. If it raises, the state of the disk is unknown, and the node must stop.
@@ -21,6 +21,9 @@ from ..log import Entry, Position, json_text
 from .failpoints import Failpoints
 from .files import Files
 from .segments import SEGMENT_BYTES, Corrupt, SegmentedLog
+
+ZLIB_HEADER = b"\x78"
+"""The first byte of a compressed snapshot. No JSON text begins with it."""
 
 
 class Storage(Protocol):
@@ -57,12 +60,16 @@ class DiskStorage:
         failpoints: Failpoints | None = None,
         boots_before: int = 0,
         files: Files | None = None,
+        disk_format: int = 1,
     ) -> None:
         self.directory = directory
         self.files = files or Files()
         self.boots_before = boots_before
         self.fsync = fsync
-        self.log = self.log_class(directory / "log", fsync=fsync, segment_bytes=segment_bytes, files=self.files)
+        self.disk_format = disk_format
+        self.log = self.log_class(
+            directory / "log", fsync=fsync, segment_bytes=segment_bytes, files=self.files, disk_format=disk_format
+        )
         self.failpoints = failpoints or Failpoints()
         self.boot = 0
         self.notes: list[str] = []
@@ -163,7 +170,7 @@ class DiskStorage:
     # -- metadata (Figure 2: currentTerm, votedFor) ----------------------------------------------------------------
     def _write_meta(self, term: int, vote: str | None) -> None:
         content = json_text({"inc": self.boot, "term": term, "vote": vote})
-        self._replace("meta", content)
+        self._replace("meta", content.encode())
 
     def _read_meta(self) -> Meta | None:
         try:
@@ -181,7 +188,8 @@ class DiskStorage:
     def save_snapshot(self, snapshot: Snapshot) -> None:
         """Write a snapshot, then delete the old one."""
         name = f"snapshot-{snapshot.base.index:020d}-{snapshot.base.term}.snap"
-        self._replace(name, snapshot.data)
+        data = snapshot.data.encode()
+        self._replace(name, data if self.disk_format == 1 else zlib.compress(data, 1))
         for old in self.files.names(self.directory, ".snap"):
             if old != name:
                 self.files.remove(self.directory / old)
@@ -194,13 +202,14 @@ class DiskStorage:
         _, index, term = Path(names[-1]).stem.split("-")
         content = self._checked(self.directory / names[-1])
         assert content is not None
-        return Snapshot(Position(int(index), int(term)), content)
+        if content.startswith(ZLIB_HEADER):
+            content = zlib.decompress(content)
+        return Snapshot(Position(int(index), int(term)), content.decode())
 
     # -- files ---------------------------------------------------------------------------------------------------------
-    def _replace(self, name: str, content: str) -> None:
+    def _replace(self, name: str, content: bytes) -> None:
         """Replace a file atomically and durably."""
-        data = content.encode()
-        data = f"{zlib.crc32(data):08x} {len(data)}\n".encode() + data
+        data = f"{zlib.crc32(content):08x} {len(content)}\n".encode() + content
         path, files = self.directory / name, self.files
         temporary = self.directory / f"{name}.tmp"
         descriptor = files.create(temporary)
@@ -224,7 +233,7 @@ class DiskStorage:
         if self.fsync:
             self.files.sync_folder(directory)
 
-    def _checked(self, path: Path) -> str | None:
+    def _checked(self, path: Path) -> bytes | None:
         """Return the content of a file, or None if it does not exist. Raises Corrupt if its checksum is wrong."""
         try:
             head, _, data = self.files.read(path).partition(b"\n")
@@ -232,7 +241,7 @@ class DiskStorage:
             return None
         if head != f"{zlib.crc32(data):08x} {len(data)}".encode():
             raise Corrupt(f"{path} is damaged: its checksum does not match its content")
-        return data.decode()
+        return data
 
     def close(self) -> None:
         self.log.close()

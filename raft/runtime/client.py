@@ -99,6 +99,14 @@ class RaftClient:
         if answer["outcome"] != "ok":
             raise (NotDone if answer["outcome"] == "fail" else Unknown)(answer["error"])
 
+    def backup(self) -> bytes:
+        """Return a backup with every write that was acknowledged before this call (see `recovery`). Raises NotDone."""
+        _, meta = self.invoke("get")  # the node answers a read only after it has applied all those writes
+        backup = self._ask({"do": "backup"})["backup"]
+        if backup["base"][0] < meta["log_index"]:
+            raise NotDone("the node has restarted during the backup")
+        return json_text(backup).encode()
+
     def failpoint(self, name: str, action: str) -> None:
         """Arm a failpoint of the node. Raises NotDone if there is no such failpoint or action."""
         answer = self._ask({"do": "failpoint", "place": name, "action": action})

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ..persistence.failpoints import Failpoints
+from ..persistence.segments import DISK_FORMATS
 from ..settings import Settings
 from .network_conditions import NetworkConditions
 
@@ -35,10 +36,14 @@ class Config:
     """The first voters; default: all `peers`. Empty: this server waits until it is added to the cluster."""
     trace: Path | None = None
     fsync: bool = True
+    disk_format: int = 1
+    """The format in which this node writes log records and snapshots. It reads all formats."""
     mutants: tuple[str, ...] = ()
     failpoints: Mapping[str, str] = field(default_factory=dict[str, str])
     boots_before: int = 0
     """For a wiped server: how often it had booted before. Its message ids continue after those boots."""
+    era: int = 0
+    """For the trace: how many forced recoveries and restores the cluster has had. Each may reuse indexes and terms."""
     seed: int | None = None
     """Seed of the election timeouts; default: random."""
     settings: Settings = field(default_factory=Settings)
@@ -47,8 +52,13 @@ class Config:
     """For tests: how the network treats this node's messages."""
 
 
-def load_config(path: Path) -> Config:
-    """Read a configuration file. Raises ConfigError."""
+def load_config(*paths: Path) -> Config:
+    """Read configuration files; a key of a later one replaces that of an earlier one. Raises ConfigError."""
+    raw = {key: value for path in paths for key, value in _read_object(path).items()}
+    return parse_config(raw, where=", ".join(map(str, paths)))
+
+
+def _read_object(path: Path) -> dict[str, Any]:
     try:
         text = path.read_text()
     except OSError as error:
@@ -59,7 +69,7 @@ def load_config(path: Path) -> Config:
         raise ConfigError(f"{path}: not JSON: {error}") from error
     if not isinstance(raw, dict):
         raise ConfigError(f"{path}: expected an object, found {type(raw).__name__}")
-    return parse_config(raw, where=str(path))
+    return raw
 
 
 def parse_config(raw: Mapping[str, Any], *, where: str = "config") -> Config:
@@ -87,6 +97,9 @@ def parse_config(raw: Mapping[str, Any], *, where: str = "config") -> Config:
         Failpoints(failpoints)
     except (ValueError, AttributeError, TypeError) as error:
         raise ConfigError(f"{where}: failpoints: {error}") from error
+    disk_format = read.whole("disk_format", 1)
+    if disk_format is None or disk_format not in DISK_FORMATS:
+        raise read.error("disk_format", " or ".join(map(str, DISK_FORMATS)), disk_format)
     chosen: dict[str, Any] = {name: read.setting(name) for name in settings_types if name in raw}
     settings = Settings(**chosen)
     _check_times(settings, where)
@@ -98,9 +111,11 @@ def parse_config(raw: Mapping[str, Any], *, where: str = "config") -> Config:
         members=members,
         trace=None if trace is None else Path(trace),
         fsync=read.switch("fsync", True),
+        disk_format=disk_format,
         mutants=read.names("mutants", ()),
         failpoints=failpoints,
         boots_before=read.whole("boots_before", 0) or 0,
+        era=read.whole("era", 0) or 0,
         seed=read.whole("seed", None),
         settings=settings,
         weather=read.network_conditions(),

@@ -31,13 +31,14 @@ from ..events import (
     WriteFailed,
 )
 from ..messages import Forward, Message, ReadIndexRequest
-from ..mutants import core_class, state_machine_class, storage_class
+from ..mutants import core_class, recovery_class, state_machine_class, storage_class
 from ..persistence.failpoints import Failpoints
 from ..server import ROLE_NAMES
 from .config import Config
 from .disk import DiskThread
 from .frames import BadFrame, Frame, FrameProtocol, frame_text, pack_frame
 from .network_conditions import RoughLinks, Sender
+from .recovery import Backup
 from .trace_lines import LineTracer
 from .transport import Confirmations, Links
 from .wire import decode, head, payload
@@ -56,9 +57,17 @@ class Node:
         self.config = config
         self.failpoints = Failpoints(config.failpoints, who=self._who)
         self.storage = storage_class(config.mutants)(
-            config.data_dir, fsync=config.fsync, failpoints=self.failpoints, boots_before=config.boots_before
+            config.data_dir,
+            fsync=config.fsync,
+            failpoints=self.failpoints,
+            boots_before=config.boots_before,
+            disk_format=config.disk_format,
         )
-        recovered = self.storage.recover()
+        machine_class, sessions_max = state_machine_class(config.mutants), config.settings.sessions_max
+        recovery = recovery_class(config.mutants)(
+            config.node, config.members, self.storage, machine_class(sessions_max)
+        )
+        recovered = recovery.execute_order(self.storage.recover())._replace(era=config.era)
         self.tracer = LineTracer(config.trace, config.node, recovered.boot) if config.trace else None
         self.core: Core = core_class(config.mutants)(
             config.node,
@@ -66,7 +75,7 @@ class Node:
             config.settings,
             recovered,
             rng=random.Random(config.seed),
-            state_machine=state_machine_class(config.mutants)(config.settings.sessions_max),
+            state_machine=machine_class(sessions_max),
         )
         self.recovered = recovered
         self.links = Links(config.node, config.peers)
@@ -271,6 +280,9 @@ class Node:
             status["id"] = frame.get("id")
             status["boot"] = self.recovered.boot
             self._answer(connection, status)
+        elif what == "backup":
+            backup = Backup(self.config.node, self.core.snapshot_base(), self.core.machine.dump())
+            self._answer(connection, {"id": frame.get("id"), "backup": backup.to_json()})
         elif what == "failpoint":
             self._on_failpoint(connection, frame)
         elif what in ADMIN:

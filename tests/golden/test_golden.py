@@ -33,12 +33,7 @@ HERE = Path(__file__).parent
 WRITE = os.environ.get("CAPSIZE_GOLDEN") == "write"
 CLEAN = "clean"
 MAX_SEEDS = 30
-NEED_REAL_NODES = {"disk.no_folder_sync", "disk.rename_unsynced"}
-MUTANTS = [
-    mutant.name
-    for mutant in catalogue()
-    if not mutant.control and not mutant.name.startswith("txn.") and mutant.name not in NEED_REAL_NODES
-]
+MUTANTS = [mutant.name for mutant in catalogue() if not mutant.control and not mutant.needs_real_nodes]
 
 
 def find_trial(testbed, name) -> Trial:

@@ -28,8 +28,8 @@ def test_what_a_bug_bites_with_are_options_that_a_run_takes() -> None:
     for bug in catalogue():
         words = bug.bites_with.split()
         for flag, value in zip(words[::2], words[1::2], strict=True):
-            assert flag in ("--opt", "--disk", "--faults", "--nodes", "--workload"), bug.name
-            if flag == "--opt":
+            assert flag in ("--opt", "--then", "--disk", "--faults", "--nodes", "--workload"), bug.name
+            if flag in ("--opt", "--then"):
                 make("raft", parse_options([value, f"mutant={bug.name}"]))
             elif flag == "--faults":
                 assert choose(value.split(","))
@@ -48,6 +48,17 @@ def test_a_mutant_is_one_class_with_few_lines(mutant):
     assert mutant.control or mutant.breaks
     assert mutant.place in ("core", "state machine", "storage")
     assert len(inspect.getsource(mutant.override).splitlines()) <= 30
+
+
+def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> None:
+    spared = {bug.name for bug in catalogue() if bug.needs_real_nodes and not bug.name.startswith("txn.")}
+    assert spared == {
+        "disk.no_folder_sync",
+        "disk.rename_unsynced",
+        "upgrade.old_records_lose_client",
+        "force.drops_log",
+        "restore.skips_source",
+    }
 
 
 def test_without_names_the_clean_classes_are_used():

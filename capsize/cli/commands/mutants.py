@@ -61,7 +61,7 @@ def mutants(
     """Count how many known bugs capsize catches.
 
     Each mutant is the reference Raft with one bug. Prints which check caught it, and after how long. Mutants run on the
-    simulator (except those of transactions) or, with --backend, on real nodes.
+    simulator or, with --backend, on real nodes. Some, such as those of transactions and upgrades, need real nodes.
 
     On real nodes, each mutant goes through the same profiles of short runs until it is caught.
 
@@ -80,7 +80,7 @@ def mutants(
         return _real(
             only or known, backend, profile, rounds, minutes, seed, record, workers, store, as_json, bool(only)
         )
-    real_only = {mutant.name for mutant in catalogue() if {"--workload", "--disk"} & {*mutant.bites_with.split()}}
+    real_only = {mutant.name for mutant in catalogue() if mutant.needs_real_nodes}
     return _simulated(only or [name for name in known if name not in real_only], runs, seed, scenario, workers, as_json)
 
 

@@ -185,6 +185,16 @@ def test_a_client_gets_evidence_and_definite_errors(cluster):
         cluster.client(follower).invoke("get", "n")
 
 
+def test_a_backup_through_a_follower_holds_every_acknowledged_write(cluster):
+    leader = cluster.leader()
+    follower = next(name for name in cluster.names if name != leader)
+    with cluster.client(leader) as writer, cluster.client(follower, "operator") as operator:
+        _, meta = writer.invoke("put", "x", 1)
+        backup = json.loads(operator.backup())
+    assert backup["base"][0] >= meta["log_index"]
+    assert backup["state"]["values"] == {'"x"': 1}
+
+
 def test_a_kill_between_append_and_fsync_loses_no_acknowledged_write(cluster):
     """Failpoints: the leader dies at the worst place, and comes back."""
     leader = cluster.leader()
