@@ -343,6 +343,10 @@ class RunConfig:
         default_factory=dict[str, str],
         metadata={"option": Option("Option of the system, key=value; repeatable.", flag="--opt")},
     )
+    then: Mapping[str, str] = field(
+        default_factory=dict[str, str],
+        metadata={"option": Option("Upgrade each node to this option of the system, key=value; repeatable.")},
+    )
     timeout_s: float = option(1.0, "Seconds that a client waits for an answer.", metavar="SECONDS", between=(0.05, 600))
     """Short: a client that waits for a write in a cut-off leader sends nothing to the next one meanwhile."""
     recovery_timeout_s: float = option(
@@ -374,7 +378,7 @@ class RunConfig:
 
     def to_json(self) -> dict[str, Any]:
         """Return the config as JSON values."""
-        return asdict(self) | {"faults": list(self.faults), "options": dict(self.options)}
+        return asdict(self) | {"faults": list(self.faults), "options": dict(self.options), "then": dict(self.then)}
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> RunConfig:
@@ -399,7 +403,9 @@ class RunConfig:
         for key, value in sorted(self.options.items()):
             if key != "bin" or not program:
                 words += ["--opt", f"{key}={value}"]
-        words += words_of(self, without=("seed", "system", "workload", "schedule", "faults", "options"))
+        for key, value in sorted(self.then.items()):
+            words += ["--then", f"{key}={value}"]
+        words += words_of(self, without=("seed", "system", "workload", "schedule", "faults", "options", "then"))
         return shlex.join([*words, "--seed", str(self.seed)])
 
 
@@ -411,7 +417,7 @@ def _read(config: Any, data: Mapping[str, Any]) -> Any:
     return config(**known)
 
 
-def parse_options(pairs: Iterable[str]) -> dict[str, str]:
+def parse_options(pairs: Iterable[str], *, flag: str = "--opt") -> dict[str, str]:
     """Return `--opt key=value` words as a mapping.
 
     >>> parse_options(["fsync=off", "mutant=a,b"])
@@ -421,8 +427,8 @@ def parse_options(pairs: Iterable[str]) -> dict[str, str]:
     for pair in pairs:
         key, equals, value = pair.partition("=")
         if not equals or not key:
-            raise UsageError(f"--opt: {pair!r} is not an option; expected key=value, e.g. fsync=off")
+            raise UsageError(f"{flag}: {pair!r} is not an option; expected key=value, e.g. fsync=off")
         if key in options:
-            raise UsageError(f"--opt: {key} is given twice ({options[key]} and {value})")
+            raise UsageError(f"{flag}: {key} is given twice ({options[key]} and {value})")
         options[key] = value
     return options

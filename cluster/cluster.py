@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import logging
 import re
+import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -20,6 +21,7 @@ from capsize.cluster.node import SIGTERM, Command, Node
 from capsize.cluster.protocols.routes import configuring_nodes
 from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
+from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, UsageError, in_words
 from capsize.history.operation import Invocation
 
@@ -70,8 +72,13 @@ class Poll:
 class Cluster:
     """`system` on the `nodes` that `backend` made. Methods may be called from any thread."""
 
-    def __init__(self, system: System, backend: Backend, nodes: Sequence[Node]) -> None:
+    def __init__(self, system: System, backend: Backend, nodes: Sequence[Node], then: System | None = None) -> None:
         self.system = system
+        self.then = then
+        """The adapter with the options of `--then`, prepared like `system`."""
+        self.upgraded: set[str] = set()
+        """The nodes that belong to `then` now."""
+        self._starting = {node.name: threading.Lock() for node in nodes}
         self.backend = backend
         self.nodes: tuple[Node, ...] = tuple(nodes)
         self.emptied: set[str] = set()
@@ -88,6 +95,10 @@ class Cluster:
             if node.name == name:
                 return node
         raise KeyError(name)
+
+    def system_of(self, node: Node) -> System:
+        """Return the adapter for the hooks of this node: that with the options of `--then` if the node is upgraded."""
+        return self.then if self.then is not None and node.name in self.upgraded else self.system
 
     # -- many nodes at once ----------------------------------------------------------------------------------
     def at_once(self, action: Callable[[Node], T]) -> dict[str, T | Exception]:
@@ -136,18 +147,49 @@ class Cluster:
         if self.system.same_ports:
             for node in self.nodes:
                 node.keep_ports()
-        self._on_all("install", self._install)
+        if self.then is None:
+            self._on_all("install", self._install)
+        else:
+            self._install_before_upgrade(self.then)
         self._on_all("start", lambda node: node.start(self.command(node)))
         self._set_up.begin()
 
     def _install(self, node: Node) -> None:
         with configuring_nodes():
-            self.system.install(node)
+            self.system_of(node).install(node)
+
+    def _install_before_upgrade(self, then: System) -> None:
+        """Install the system; raise UsageError if `then` would install and start the same on every node."""
+        then.nodes = self.nodes
+        share_state(self.system, then)
+        installed = {node.name: Installation(node) for node in self.nodes}
+
+        def install(node: Node) -> None:
+            with installed[node.name].recording():
+                self._install(node)
+
+        def is_same(node: Node) -> bool:
+            with configuring_nodes():
+                return installed[node.name].is_repeated_by(then) and then.command(node) == self.system.command(node)
+
+        self._on_all("install", install)
+        if all(map(is_same, self.nodes)):
+            raise UsageError(
+                "--then: changes neither the files nor the command of any node; "
+                "clients keep their options, so give those with --opt"
+            )
+
+    def switch(self, node: Node, *, upgraded: bool) -> None:
+        """Install the system of `--then` on the stopped node, or the first one again. It holds for all later starts."""
+        with self._starting[node.name]:
+            node.kill()  # another fault may have started it meanwhile
+            (self.upgraded.add if upgraded else self.upgraded.discard)(node.name)
+            self._install(node)
 
     def command(self, node: Node) -> Command:
         """Return how the system starts on the node."""
         with configuring_nodes():
-            return self.system.command(node)
+            return self.system_of(node).command(node)
 
     def wait_ready(self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None) -> float:
         """Wait until there is a leader, a write succeeds, and all nodes accept clients; return the seconds it took.
@@ -266,7 +308,7 @@ class Cluster:
 
         def ask(node: Node) -> Poll:
             call_ns = time.monotonic_ns()
-            return Poll(self.system.status(node), call_ns, time.monotonic_ns())
+            return Poll(self.system_of(node).status(node), call_ns, time.monotonic_ns())
 
         for node in self.nodes:
             if node.name not in self._polls or self._polls[node.name].done():
@@ -298,7 +340,7 @@ class Cluster:
         """
         if "release" not in self.system.capabilities():
             return None
-        answers = self.at_once(self.system.release)
+        answers = self.at_once(lambda node: self.system_of(node).release(node))
         releases = {answer.strip().removeprefix("v") for answer in answers.values() if isinstance(answer, str)} - {""}
         if len(releases) != 1:
             log.warning("the servers do not report one release: %s", answers)
@@ -322,7 +364,8 @@ class Cluster:
             log.info("%s is not started: its data was deleted, and it is not a member again", node.name)
             return 0
         self._set_up.before_restart()
-        return node.start(self.command(node))
+        with self._starting[node.name]:
+            return node.start(self.command(node))
 
     def crash_output(self, node: Node) -> str:
         """Return the line of the node's log that explains why its process ended; "" if there is none."""

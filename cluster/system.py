@@ -125,6 +125,11 @@ class System(ABC):
     """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/disks.md)."""
     restores_online: bool = False
     """Whether `restore` needs a running cluster. capsize then starts an empty one, and calls it for its leader only."""
+    downgrades: str = ""
+    """When an upgraded node may go back to the options that it started with (the fault `downgrade`).
+
+    "always"; "series": if the first two numbers of `version` stay; "settings": if `version` stays; "": never.
+    """
     election_log: str = ""
     """The name of the node's log, if etcd's Raft library writes its lines there: then its elections are checked.
 
@@ -197,7 +202,10 @@ class System(ABC):
 
     @abstractmethod
     def install(self, node: Node) -> None:
-        """Upload the system's files and configuration to `node`. Called once for each node."""
+        """Upload the system's files and configuration to `node`. Called once for each node.
+
+        An upgrade calls it again, with the options of `--then`, on the stopped node: it must leave the data alone.
+        """
 
     @abstractmethod
     def command(self, node: Node) -> Command:

@@ -14,9 +14,9 @@ from typing import TypeVar
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.link_quality import LinkQuality
-from capsize.cluster.node import Node
+from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
-from capsize.cluster.system import NodeStatus
+from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError
 from capsize.raft.runtime.client import NotDone
 
@@ -73,9 +73,13 @@ class ClusterAdmin:
         """Return the node called `name`."""
         return self._cluster.node(name)
 
+    def system_of(self, name: str) -> System:
+        """Return the adapter for the hooks of this node; see `Cluster.system_of`."""
+        return self._cluster.system_of(self.node(name))
+
     def forgets(self, names: Iterable[str]) -> str:
         """Return why one of these nodes would lose its state in a restart, as its system documents; or ""."""
-        return next(filter(None, (self.system.forgets(self.node(name)) for name in names)), "")
+        return next(filter(None, (self.system_of(name).forgets(self.node(name)) for name in names)), "")
 
     # -- status ------------------------------------------------------------------------------------------------
     def leader(self, timeout_s: float = 1.0) -> tuple[str | None, int | None]:
@@ -118,7 +122,7 @@ class ClusterAdmin:
             if "status" in self._hooks and through.name != self.leader()[0]:
                 return None
             try:
-                return tuple(self.system.members(through))
+                return tuple(self.system_of(through.name).members(through))
             except Exception as error:  # a client call: try the next node
                 log.debug("%s does not list its members: %s", through.name, error)
         return None
@@ -128,7 +132,7 @@ class ClusterAdmin:
         accounts: dict[str, tuple[str, ...]] = {}
         for through in self._answering() if "members" in self._hooks else ():
             try:
-                accounts[through.name] = tuple(self.system.members(through))
+                accounts[through.name] = tuple(self.system_of(through.name).members(through))
             except Exception as error:  # a client call: skip this node
                 log.debug("%s does not list its members: %s", through.name, error)
         return accounts
@@ -145,6 +149,34 @@ class ClusterAdmin:
         node = self.node(name)
         return f"{node.log_dir}/{self._cluster.command(node).log}"
 
+    # -- upgrades ----------------------------------------------------------------------------------------------
+    def is_upgraded(self, name: str) -> bool:
+        """Return whether `name` has the options of `--then`."""
+        return name in self._cluster.upgraded
+
+    def switch(self, name: str, *, upgraded: bool) -> None:
+        """Give the stopped node the options of `--then`, or the first ones again."""
+        self._cluster.switch(self.node(name), upgraded=upgraded)
+
+    def command(self, name: str) -> Command:
+        """Return how `name` starts next time."""
+        return self._cluster.command(self.node(name))
+
+    def release(self, name: str) -> str:
+        """Return the release that `name` reports, without a leading "v"; "" if it does not."""
+        try:
+            return (
+                self.system_of(name).release(self.node(name)).strip().removeprefix("v") if self.has("release") else ""
+            )
+        except Exception as error:  # a client call: the node may be starting
+            log.debug("%s does not report its release: %s", name, error)
+            return ""
+
+    def changes_release(self) -> bool:
+        """Return whether an upgraded node must report another release than before."""
+        programs = [system.provenance for system in (self.system, self._cluster.then) if system is not None]
+        return self.has("release") and len({program.release for program in programs if program} - {None}) == 2
+
     # -- requests ----------------------------------------------------------------------------------------------
     def remove(self, name: str, *, within_s: float = 5.0) -> None:
         """Remove `name` from the voters, and wait for the reply, which proves that the removal is committed.
@@ -153,7 +185,7 @@ class ClusterAdmin:
         back. Raises the error of the last attempt.
         """
         self._through_others(
-            name, lambda through: self.system.remove_member(through, self.node(name)), lambda: False, within_s
+            name, lambda through: self.system_of(name).remove_member(through, self.node(name)), lambda: False, within_s
         )
 
     def wipe(self, name: str) -> None:
@@ -180,7 +212,7 @@ class ClusterAdmin:
 
         def ask(through: Node) -> None:
             try:
-                self.system.add_member(through, self.node(name))
+                self.system_of(name).add_member(through, self.node(name))
             except Exception as error:  # a client call
                 leader = self.leader()[0] if self.has("status") else through.name
                 counts = through.name == leader and through.name != name
@@ -224,7 +256,7 @@ class ClusterAdmin:
 
     def snapshot(self, name: str) -> None:
         """Ask `name` to take a snapshot."""
-        self.system.snapshot(self.node(name))
+        self.system_of(name).snapshot(self.node(name))
 
     def shape_messages(self, shapes: Mapping[str, LinkQuality] | None = None) -> Mapping[str, Sequence[int]]:
         """Lose, delay or duplicate messages of some types; return how many were sent and changed, by type."""
@@ -232,8 +264,8 @@ class ClusterAdmin:
 
     def transfer(self, leader: str, to: str) -> None:
         """Ask `leader` to transfer its leadership to `to`."""
-        self.system.transfer_leadership(self.node(leader), self.node(to))
+        self.system_of(leader).transfer_leadership(self.node(leader), self.node(to))
 
     def arm(self, name: str, failpoint: str, action: str) -> None:
         """Arm a failpoint on `name`."""
-        self.system.arm(self.node(name), failpoint, action)
+        self.system_of(name).arm(self.node(name), failpoint, action)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 
 from capsize.analysis import coverage_gaps, library_verdict, raft_checks
 from capsize.analysis.evidence import Evidence
+from capsize.analysis.upgrades import describe_upgrade
 from capsize.checker.checker import broken, checked
 from capsize.checker.cluster.alarms import check_alarms
 from capsize.checker.cluster.crashed import check_crashes
@@ -134,6 +135,7 @@ CHECKERS: Mapping[str, RunChecker] = {
     "revisions": _check_revisions,
     "alarms": _check_alarms,
     "library": lambda evidence: [library_verdict.check_library(evidence.folder)],
+    "upgrade": lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes),
     "untested": _list_untested,
 }
 """No checker depends on another. Their order is that of the reasons in a verdict."""

@@ -204,7 +204,7 @@ def build_note(
 
 def _build_command(config: RunConfig, faults: tuple[str, ...]) -> str:
     """Return the command of a run like `config` with these faults, without a seed."""
-    config = replace(config, faults=faults, schedule="", name="")
+    config = replace(config, faults=(*faults, "upgrade") if config.then else faults, schedule="", name="")
     if len(faults) > MAX_OVERLAPPING and config.pattern.mix == SchedulePattern().mix:
         pattern = replace(config.pattern, mix="turns")
         config = replace(config, pattern=pattern, time_limit_s=max(config.time_limit_s, TURN_S * len(faults)))

@@ -15,6 +15,7 @@ from capsize.analysis.coverage_gaps import traits_of
 from capsize.cluster.known_bugs import KnownBug
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import RecordedFault, Timeline
+from capsize.history.upgrades import Stage, list_changes, stages
 from capsize.history.verdict import Anomaly, BugReference, Verdict
 
 
@@ -28,29 +29,32 @@ def with_known_bugs(
     """Return `verdict` with the first of `bugs` that each anomaly matches.
 
     `run` is the content of run.json. `logs` yields the lines of all nodes' logs; it is called only if a bug needs it.
+    A bug that only the upgraded servers have matches no anomaly from before the upgrade.
     """
-    facts = JsonObject.of(run)
-    release, options = _release(facts), facts.child("config").child("options")
+    before, after = stages(run, timeline)
+    upgrades_ns = [change.time_ns for change in list_changes(timeline) if change.upgraded]
     names = {anomaly.name for anomaly in verdict.anomalies}
     possible = [
         bug
         for bug in bugs
         if not names.isdisjoint(bug.anomalies)
-        and bug.affects(release)
-        and all(re.fullmatch(pattern, str(options.get(name, ""))) for name, pattern in bug.options.items())
+        and (_is_in(bug, before) or _is_in(bug, after))
         and (not bug.logged or any(map(re.compile(bug.logged).search, logs())))
     ]
 
     def matched(anomaly: Anomaly) -> Anomaly:
-        bug = next((bug for bug in possible if _matches(anomaly, bug, timeline)), None)
+        times_ns = _times_ns(anomaly)
+        is_upgraded = bool(upgrades_ns) and (not times_ns or upgrades_ns[0] <= max(times_ns))
+        running = [bug for bug in possible if is_upgraded or _is_in(bug, before)]
+        bug = next((bug for bug in running if _matches(anomaly, bug, timeline)), None)
         return anomaly if bug is None else replace(anomaly, known_bug=BugReference(bug.name, bug.title, bug.link))
 
     return replace(verdict, anomalies=tuple(map(matched, verdict.anomalies)))
 
 
-def _release(run: JsonObject) -> str:
-    """Return the release that the servers reported; without that, the version that the adapter was asked for."""
-    return run.text("release") or run.text("tested").rpartition(" ")[2]
+def _is_in(bug: KnownBug, stage: Stage) -> bool:
+    options = (re.fullmatch(pattern, stage.options.get(name, "")) for name, pattern in bug.options.items())
+    return bug.affects(stage.release) and all(options)
 
 
 def _matches(anomaly: Anomaly, bug: KnownBug, timeline: Timeline) -> bool:

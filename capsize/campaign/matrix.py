@@ -20,7 +20,15 @@ from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, interruptible
-from capsize.run.plan.planner import ClusterFactory, check_backend, create_cluster, plan_run, supports_workload
+from capsize.run.plan.planner import (
+    ClusterFactory,
+    check_backend,
+    create_cluster,
+    plan_run,
+    prepare_systems,
+    supports_workload,
+)
+from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.runner import Finished, run
 
@@ -79,9 +87,11 @@ def matrix(
             config = replace(
                 base, system=system, workload=workload, faults=injected, seed=seed, options=options, nodes=nodes
             )
+            config = replace(config, then=options_of(system, systems, base.then, flag="--then"))
             configs.append(_with_load(config, free) if chosen == (DEFAULT,) else config)
     for config in configs[: len(systems) * len(workloads) * len(faults)]:
         plan_run(config)
+        require_upgrade_fault(config)
     return configs
 
 
@@ -94,7 +104,7 @@ def _with_load(config: RunConfig, free: Collection[str]) -> RunConfig:
     return replace(config, workload=next(possible, config.workload), **fields)
 
 
-def options_of(system: str, systems: Sequence[str], options: Mapping[str, str]) -> dict[str, str]:
+def options_of(system: str, systems: Sequence[str], options: Mapping[str, str], flag: str = "--opt") -> dict[str, str]:
     """Return the options for one of `systems`: those given as `system.key` override those given for all.
 
     Raises UsageError for an option without a system that only other systems know.
@@ -113,7 +123,7 @@ def options_of(system: str, systems: Sequence[str], options: Mapping[str, str]) 
         knowing = [name for name in systems if key in load(name).options]
         if knowing and system not in knowing:
             raise UsageError(
-                f"--opt: {system} has no option {key!r}; for one system of several: --opt {knowing[0]}.{key}=…"
+                f"{flag}: {system} has no option {key!r}; for one system of several: {flag} {knowing[0]}.{key}=…"
             )
     return common | own
 
@@ -123,6 +133,8 @@ def where(configs: Sequence[RunConfig]) -> str:
     backend, why = backend_for_run(plan_run(configs[0]).config, "campaign")
     for config in {(config.system, config.faults): config for config in configs}.values():
         check_backend(plan_run(config), backend)
+    for config in {config.system: config for config in configs if config.then}.values():
+        prepare_systems(plan_run(config), backend)  # a release that cannot be had would fail every run
     return why
 
 

@@ -180,6 +180,7 @@ def run_config(**given: Any) -> RunConfig:
             "seed": seed_or_random(given["seed"]),
             "faults": None if text is None else parse_faults(text),
             "options": parse_options(given["options"]),
+            "then": parse_options(given.get("then", ()), flag="--then"),
             "nodes": nodes,
         },
     )

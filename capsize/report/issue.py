@@ -16,7 +16,7 @@ from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.stored_run import Files, StoredRun, files_in
-from capsize.report.text import counted_names
+from capsize.report.text import counted_names, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
 from capsize.version import __version__
 
@@ -70,7 +70,8 @@ def issue_text(stored: StoredRun, files: Files, needed: Mapping[str, str] | None
         repeat = to_repeat(command, file=store.SCHEDULE, text=schedule, others=needed)
     else:
         repeat = to_repeat(chosen.command(), others=needed)
-    return "\n".join([*_problems(system, stored), *repeat, *where(system, run)]) + "\n"
+    upgraded = [f"- upgrade {text}"] if (text := upgrade_text(stored.verdict)) else []
+    return "\n".join([*_problems(system, stored), *repeat, *where(system, run), *upgraded]) + "\n"
 
 
 def _ran_on_real_nodes(run: JsonObject) -> bool:
@@ -115,10 +116,12 @@ def _title(root_cause: RootCause) -> str:
 def tested(config: RunConfig, run: JsonObject) -> str:
     """Return what was tested: "etcd 3.6.17", with the options of capsize's own adapter in brackets."""
     product = visible(str(run.get("tested") or config.system), 80)
+    then = ", ".join(f"{key}={value}" for key, value in sorted(config.then.items()))
+    then = then and f", then {visible(then, 200)}"
     if ":" in config.system or config.system.endswith(".toml"):
-        return product
+        return product + then
     others = ", ".join(f"{key}={value}" for key, value in sorted(config.options.items()) if key != "version")
-    return f"{product} ({others})" if others else product
+    return f"{product} ({others}){then}" if others else product + then
 
 
 def _own_files(config: RunConfig, client: str) -> dict[str, str]:

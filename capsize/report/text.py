@@ -119,6 +119,8 @@ def render(
         simulated(verdict),
     )
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
+    if upgrade := upgrade_text(verdict):
+        lines.append(f"  upgrade {upgrade}")
     if ignored:
         lines.append(f"  ignored {ignored}")
     for remark in remarks:
@@ -130,6 +132,23 @@ def render(
             lines.append(f"  issue   {issue}")
     lines.append(f"  repeat  {repeat}")
     return "\n".join(lines)
+
+
+def upgrade_text(verdict: Verdict) -> str:
+    """Return what `--then` changed, on which nodes and when; "" for a run without it."""
+    upgrade = JsonObject.of(verdict.figures.get("upgrade"))
+    if not upgrade:
+        return ""
+    changes = upgrade.children("changes")
+    steps = [
+        f"{change.text('node')}{'' if change.get('upgraded') else ' back'} at {change.number('at_s') or 0:.1f} s"
+        + ("" if change.get("landed") else " (not confirmed)")
+        for change in changes
+    ]
+    reached = {change.text("node") for change in changes if change.get("upgraded")}
+    if left := [str(node) for node in upgrade.array("nodes") if node not in reached]:
+        steps.append(f"never {', '.join(left)}")
+    return visible(f"{upgrade.text('before')} → {upgrade.text('after')}: {', '.join(steps)}", 600)
 
 
 def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report") -> list[str]:

@@ -83,6 +83,7 @@ class RunRecord:
             possible=list_possible_faults(plan, backend),
             library=build_simulate_command(plan),
             program=tested_program(system),
+            upgraded=plan.upgraded and {"tested": product(plan.upgraded), "program": tested_program(plan.upgraded)},
             attributes=stored_attributes(system),
         )
 

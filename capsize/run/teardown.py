@@ -128,7 +128,7 @@ def compare_replicas(
     behind: dict[str, Behind] = {}
     while True:
         at = farthest
-        answers = cluster.at_once(lambda node, at=at: cluster.system.replica(node, at))  # type: ignore[misc]
+        answers = cluster.at_once(lambda node, at=at: cluster.system_of(node).replica(node, at))  # type: ignore[misc]
         states = {name: answer for name, answer in answers.items() if not isinstance(answer, Exception)}
         failed = {name: str(answer) for name, answer in answers.items() if isinstance(answer, Exception)}
         alike = not failed and len(set(states.values())) == 1
@@ -178,7 +178,7 @@ def _behind(
     """
 
     def own(node: Node) -> int | None:
-        return states[node.name][0] if node.name in states else cluster.system.replica(node, None)[0]
+        return states[node.name][0] if node.name in states else cluster.system_of(node).replica(node, None)[0]
 
     behind: dict[str, Behind] = {}
     for name, at in sorted(cluster.at_once(own).items()):
@@ -215,7 +215,7 @@ def dump_logs(cluster: Cluster, folder: Path) -> list[str]:
         return []
 
     def dump(node: Node) -> None:
-        entries = cluster.system.dump_log(node)
+        entries = cluster.system_of(node).dump_log(node)
         target = folder / node.name
         target.mkdir(parents=True, exist_ok=True)
         (target / RAFT_LOG).write_text("".join(json.dumps(dict(entry)) + "\n" for entry in entries), encoding="utf-8")

@@ -13,10 +13,12 @@ from capsize.cluster.node import Node
 from capsize.errors import CapsizeError, Refused
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
+from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.schedule import Schedule, Step, draw, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import Failpoint
 from capsize.run.plan import requirements
+from capsize.run.plan.upgrade import check_upgrades
 from capsize.run.session import ClusterSession
 from capsize.seed import stream
 
@@ -130,15 +132,21 @@ class ManualNemesis:
         """
         __tracebackhide__ = True
         words = faults.split(",") if isinstance(faults, str) else list(faults) or list(self._session.plan.fault_names)
-        schedule = draw(self._seed, choose(words or ["none"]), seconds)
+        kinds = choose(words or ["none"])
+        schedule = draw(self._seed, other_kinds(kinds), seconds)
+        schedule = add_rollout(schedule, kinds, len(self._session.cluster.nodes), seconds)
         for step in schedule.steps:
             self._refuse(step)
         began = time.monotonic()
         running: list[InjectedFault] = []
         for step in schedule.steps:
             time.sleep(max(0.0, began + step.at_s - time.monotonic()))
-            running.append(self._begin(step))
+            if not step.optional:
+                running.append(self._begin(step))
         time.sleep(max(0.0, began + seconds - time.monotonic()))
+        for injected in running:
+            if injected.step.queue:  # an upgrade goes on until its last node
+                injected.ends(LANDS_WITHIN_S)
         for injected in running:
             injected.ending.set()
         for injected in running:
@@ -216,4 +224,5 @@ class ManualNemesis:
             raise Refused(f"{step.kind} needs {step.fault.least_nodes} nodes or more; this test has {nodes}")
         schedule = Schedule((step,), self._seed)
         requirements.check_hooks(plan.config, plan.system, schedule)
+        check_upgrades(plan.config, plan.system, plan.upgraded, schedule)
         requirements.check_backend(plan.config, plan.system, schedule, self._session.cluster.backend)

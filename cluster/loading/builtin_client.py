@@ -84,6 +84,10 @@ class WithKnownClients(DescribedSystem):
         own = self.description.get("options", {})
         return cls(**{name: value for name, value in self.chosen.items() if name in cls.options and name not in own})
 
+    def prepare(self) -> None:
+        super().prepare()
+        self.known.nodes = ()  # makes it now, so that the two adapters of an upgrade share it
+
     @property
     def _has_program(self) -> bool:
         return has_program(self.description["client"])

@@ -135,6 +135,7 @@ ATTRIBUTES: Mapping[str, tuple[str, Callable[[Any], bool]]] = {
         "a number of nodes, or 0 for any number",
         lambda value: type(value) is int and value >= 0,
     ),
+    "downgrades": ('"always", "series", "settings" or ""', lambda value: value in ("always", "series", "settings", "")),
     "workloads": ("a tuple of workloads, e.g. ('register',)", lambda value: _are_names(value, tuple, list)),
     "unfair": ("a dict: what a fault does or needs -> why it is unfair", _is_texts_by_name),
     "left_out": ("a dict: optional hook -> why the adapter does not have it", _is_texts_by_name),

@@ -8,8 +8,11 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+import tempfile
+import weakref
 from collections.abc import Iterable, Mapping
 from functools import cache, cached_property
 from itertools import chain
@@ -46,6 +49,13 @@ class DescribedSystem(System):
     """The optional hooks that the file states, or that its client answers."""
     _known_addresses: tuple[tuple[Node, ...], str] | None = None
 
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self._joined: set[str] = set()
+        """The nodes that were added again as new members."""
+        self._files = [self.folder / self._with_options(name) for name in self.description.get("files", [])]
+        """What `install` uploads."""
+
     @cached_property
     def hook_requests(self) -> HookRequests:
         """Sends the hooks that the client answers."""
@@ -55,20 +65,21 @@ class DescribedSystem(System):
     def _programs(self) -> ProgramPool:
         return ProgramPool()
 
-    @cached_property
-    def _joined(self) -> set[str]:
-        """The nodes that were added again as new members."""
-        return set()
-
     def prepare(self) -> None:
         if build := self.description.get("build"):
             self._build(build)
-        for name in self.description.get("files", []):
-            if not (self.folder / name).exists():
-                raise AdapterError(f"{self.name}: `files` names {self.folder / name}, which does not exist")
+        for path in self._files:
+            if not path.exists():
+                raise AdapterError(f"{self.name}: `files` names {path}, which does not exist")
 
-    def _build(self, line: str) -> None:
+    def _with_options(self, text: object) -> str:
+        """Replace only the placeholders of options: other braces in `build` belong to the shell."""
+        values = self._option_values()
+        return PLACEHOLDER.sub(lambda match: values.get(match.group(1), match.group(0)), str(text))
+
+    def _build(self, template: str) -> None:
         """Run `build`; a lock makes parallel runs of a campaign build one after the other."""
+        line = self._with_options(template)
         folder = os.open(self.folder, os.O_RDONLY)
         try:
             fcntl.flock(folder, fcntl.LOCK_EX)
@@ -76,17 +87,31 @@ class DescribedSystem(System):
                 done = subprocess.run(
                     line, shell=True, cwd=self.folder, capture_output=True, text=True, errors="replace", check=False
                 )
+            if line != template and not done.returncode:
+                self._keep_files()
         finally:
             os.close(folder)
         if done.returncode:
             output = " ".join((done.stderr.strip() or done.stdout.strip()).splitlines()[-3:])
             raise AdapterError(f"{self.name}: `build` failed with exit code {done.returncode}: {output}")
 
+    def _keep_files(self) -> None:
+        """Copy `files` aside for the life of this adapter: a build with other options may overwrite them."""
+        kept = Path(tempfile.mkdtemp(prefix="capsize-build-"))
+        weakref.finalize(self, shutil.rmtree, kept, ignore_errors=True)
+        for number, name in enumerate(self.description.get("files", [])):
+            source = self._files[number] = self.folder / self._with_options(name)
+            if source.exists():
+                self._files[number] = kept / source.name
+                if source.is_dir():
+                    shutil.copytree(source, self._files[number], symlinks=True, dirs_exist_ok=True)
+                else:
+                    shutil.copy2(source, self._files[number])
+
     def install(self, node: Node) -> None:
-        for name in self.description.get("files", []):
-            source = self.folder / name
+        for source in self._files:
             mode = 0o755 if source.is_file() and source.stat().st_mode & 0o100 else 0o644
-            node.upload(source, f"{node.install_dir}/{Path(name).name}", mode=mode)
+            node.upload(source, f"{node.install_dir}/{source.name}", mode=mode)
 
     def command(self, node: Node) -> Command:
         node_table = self.description["node"]
@@ -172,9 +197,9 @@ class DescribedSystem(System):
     def _why_no_clock(self) -> str:
         """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
         program = str(self.description["node"]["command"][0]).removeprefix("{install}/")
-        for name in self.description.get("files", []):
-            server = (self.folder / name).resolve()
-            if Path(name).name == program and server.is_file():
+        for path in self._files:
+            server = path.resolve()
+            if path.name == program and server.is_file():
                 return _why_not_preloaded(str(server), server.stat().st_mtime_ns)
         return ""
 

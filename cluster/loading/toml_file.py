@@ -210,6 +210,9 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
                 problems.append(f"{where}: unknown port {name!r}; `ports` has {', '.join(ports) or 'none'}")
     anywhere = {"name", "python", *(f"option.{name}" for name in table.get("options", {}))}
     anywhere |= {f"reach.{port}" for port in ports}
+    for where, texts in (("build", [table.get("build", "")]), ("files", table.get("files", []))):
+        options = {name for text in texts for name in PLACEHOLDER.findall(str(text)) if name.startswith("option.")}
+        problems += [f"{where}: {{{name}}} is not under [options]" for name in sorted(options - anywhere)]
     on_node = anywhere | {"install", "data", "logs", "number", "count"}
     on_node |= {word for port in ports for word in (f"listen.{port}", f"port.{port}", "host.listen", "host.reach")}
     node = table.get("node", {})

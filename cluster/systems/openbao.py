@@ -46,6 +46,7 @@ class OpenBao(System):
     name = "openbao"
     default_faults = INFREQUENT_FAULTS
     start_timeout_s = 90.0
+    downgrades = "settings"
     options = {  # noqa: RUF012
         "version": "2.7.2, another release, docker://IMAGE, or a path or URL of a bao binary or its archive",
         "reads": "active: the leader answers, or standby: any node answers from its local data (OpenBao's default)",

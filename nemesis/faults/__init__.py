@@ -23,6 +23,7 @@ from capsize.nemesis.target import SYMBOLS
 FAMILIES = (
     "process",
     "restarts",
+    "upgrade",
     "partition",
     "scenarios.hand_over",
     "scenarios.late_return",

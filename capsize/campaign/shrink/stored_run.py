@@ -85,6 +85,7 @@ def shrink_run(
     about = {
         "system": config.system,
         "options": dict(config.options),
+        **({"then": dict(config.then)} if config.then else {}),
         "workload": config.workload,
         "nodes": config.nodes,
         "backend": config.backend,

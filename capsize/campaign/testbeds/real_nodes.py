@@ -19,6 +19,8 @@ from capsize.errors import Refused
 from capsize.history import store
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import choose
+from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
+from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.schedule import draw
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import (
@@ -32,6 +34,7 @@ from capsize.run.plan.planner import (
 )
 from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.triggered_faults import add_triggered_faults
+from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
 from capsize.seed import stream
 from capsize.simulator.checkers import NEVER
@@ -45,6 +48,8 @@ CHOICES: Mapping[str, tuple[Any, ...]] = {
     "timeout_s": (0.3, 1.0, 2.0),
 }
 """Fields of a run's config that each trial samples unless the user chose them, with their possible values."""
+DOWNGRADED = 1 / 3
+"""The share of trials in which upgraded nodes go back, if they may."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +74,8 @@ class RealNodes(Testbed):
         """The system with its version and options."""
         system = make(self.base.system, self.base.options)
         chosen = {"version": getattr(system, "version", ""), **self.base.options}
-        return " ".join([self.base.system, *(f"{key}={value}" for key, value in chosen.items() if value)])
+        words = [self.base.system, *(f"{key}={value}" for key, value in chosen.items() if value)]
+        return " ".join([*words, *(f"then {key}={value}" for key, value in self.base.then.items())])
 
     def draw(self, seed: int) -> Trial:
         """Generate a trial: it samples all free fields, and leaves some faults out."""
@@ -84,11 +90,14 @@ class RealNodes(Testbed):
         else:  # a process decides at its start whether its timers follow the wall clock
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
         limit_s = options.get("time_limit_s", self.base.time_limit_s)
-        schedule = aim_schedule(draw(seed, kinds, limit_s, pattern=SchedulePattern(mix="swarm")), kinds, system)
-        schedule = add_triggered_faults(schedule, system)
+        schedule = draw(seed, other_kinds(kinds), limit_s, pattern=SchedulePattern(mix="swarm"))
+        schedule = add_triggered_faults(aim_schedule(schedule, kinds, system), system)
         if self.left_out:  # some faults are unfair in one variant only
             fair = tuple(step for step in schedule.steps if not explain_unfair(step.fault, system))
             schedule = replace(schedule, steps=fair)
+        if Upgrade in kinds and stream(seed, "downgrade").random() >= DOWNGRADED:
+            kinds = [kind for kind in kinds if kind is not Downgrade]
+        schedule = add_rollout(schedule, kinds, options.get("nodes", self.base.nodes), limit_s, anywhere=True)
         return Trial(seed, options, schedule)
 
     def config(self, trial: Trial, schedule: Path) -> RunConfig:
@@ -135,6 +144,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
 
     Raises Refused or UsageError for a choice that is impossible.
     """
+    require_upgrade_fault(base)
     choices = {name: values for name, values in CHOICES.items() if name not in given}
     choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else list_default_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:

@@ -77,7 +77,7 @@ def campaign(
     Tests every combination of systems, workloads, sets of faults and seeds. Separate systems and workloads with commas.
     The exit code is that of the most severe verdict.
 
-    --opt key=value goes to every system, --opt SYSTEM.key=value to one of them.
+    --opt key=value goes to every system, --opt SYSTEM.key=value to one of them; the same holds for --then.
     """
     base = options.run_config(**settings)
     configs = matrix(

@@ -32,6 +32,7 @@ from capsize.config import RunConfig, flag_of
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.run.plan.planner import prepare_system
+from capsize.run.plan.upgrade import blaming_then, make_upgraded
 from capsize.text.formatting import count
 
 SIMULATOR = "simulator"
@@ -185,6 +186,9 @@ def _real(
     system = make(config.system, config.options)
     backend, _ = backend_for_run(replace(config, backend=backend_for(system, config.backend)), "hunt")
     prepare_system(system, backend)  # which faults are possible may depend on the built server
+    if (upgraded := make_upgraded(config, system)) is not None:
+        with blaming_then():
+            prepare_system(upgraded, backend)
     testbed, why = real_nodes(config, given, store)
     for reason in testbed.left_out:
         log(f"left out  {reason}")
@@ -200,6 +204,8 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
 
     known = {"options", "seed", "name", "faults", "nodes"} | ({"system", "backend"} if core is None else set())
     about = {item.name: item.metadata["option"] for item in fields(RunConfig) if "option" in item.metadata}
+    if config.then:
+        raise UsageError("--then: the simulator cannot upgrade nodes; hunt on real ones")
     for name in given:
         if name in about and name not in known | {"recovery_timeout_s"}:
             raise UsageError(f"{flag_of(name, about[name])}: the simulator generates this itself; leave the option out")

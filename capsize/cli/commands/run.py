@@ -45,7 +45,10 @@ def run(
     Starts the cluster, has clients read and write, and injects faults meanwhile; checks that each fault really took
     effect. Then heals everything, reads every key on every node, and checks the history of all clients.
     """
+    from capsize.run.plan.upgrade import require_upgrade_fault
+
     config = options.run_config(**settings)
+    require_upgrade_fault(config)
     began = time.monotonic()
 
     def deliver(finished: Finished) -> None:

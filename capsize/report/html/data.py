@@ -6,7 +6,7 @@ Times are microseconds since the run began. 100,000 operations take a few megaby
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -22,6 +22,7 @@ from capsize.report.html.imported import file_columns, file_data, is_imported, o
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.report.html.timeline.lanes import lay_out
+from capsize.report.html.timeline.releases import release_spans
 from capsize.text.formatting import LONGEST, answer_text, name_text, value_text, visible
 from capsize.trace.node_timeline import NodeTimeline
 
@@ -83,8 +84,9 @@ def page_data(
     anomalies: list[ShownAnomaly],
     drawings: list[Drawings],
     key_orders: dict[str, Any] | None = None,
+    run: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
-    """Return all data of the page's script; `data.js` reads it."""
+    """Return all data of the page's script; `data.js` reads it. `run` is the content of run.json."""
     proof = {bar.row for anomaly in anomalies for bar in anomaly.bars if bar.row is not None}
     lanes = lay_out(history, [node.name for node in nodes], proof)
     words, values = Codebook(), Codebook()
@@ -111,6 +113,7 @@ def page_data(
             {"name": n.name, "spans": n.spans, "commits": n.commits, "marks": n.marks, "source": n.source}
             for n in nodes
         ],
+        "releases": release_spans(run or {}, history),
         "bands": bands(faults, history.last_ns // 1000),
         "phases": [
             [line.time_ns // 1000, visible(str(line.value.get("phase")), 40)]

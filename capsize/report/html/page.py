@@ -48,7 +48,7 @@ from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked
+from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked, upgrade_text
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.seeking_reader import open_traces
@@ -150,7 +150,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         style=Markup(style),
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
-        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders))),
+        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders, run.facts))),
         summary=_summary(folder, run, history, faults, anomalies),
         opening=lines_under_the_headline(run, diagnosis, history, anomalies),
         scene=scene,
@@ -243,6 +243,7 @@ def _summary(
     facts += [count(recorded, "fault") + " recorded" if recorded else landed] if faults else no_faults
     skipped = len(faults) - len(tried)
     facts += [f"{skipped} skipped"] if skipped else []
+    facts.append(upgrade_text(run.verdict))
     return {
         "word": word,
         "headline": in_file_times(

@@ -140,7 +140,7 @@ class Catalogue:
             run.root_cause.sentence,
             *(why for axis in verdict.axes.values() for why in axis.because),
         ]
-        options = config.child("options")
+        options = config.child("options") | {f"then {key}": value for key, value in config.child("then").items()}
         return RunRow(
             name,
             run_id,

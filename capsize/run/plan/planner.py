@@ -30,12 +30,15 @@ from capsize.nemesis.brisk import paced
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose
 from capsize.nemesis.faults.partition import Partition
+from capsize.nemesis.faults.upgrade import Upgrade
+from capsize.nemesis.rollout import UPGRADES, add_rollout, other_kinds
 from capsize.nemesis.schedule import Schedule, Step, draw, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
 from capsize.run.plan.settings import generate_default_settings
 from capsize.run.plan.triggered_faults import add_triggered_faults
+from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
 
@@ -60,6 +63,8 @@ class RunPlan:
     """The schedule as the seed gave it, before it was adapted to the system; None if the user gave a file."""
     left_out: tuple[str, ...] = ()
     """The default faults that are impossible here, each with the reason."""
+    upgraded: System | None = None
+    """The adapter with the options of `--then`."""
 
     @property
     def resolved_config(self) -> RunConfig:
@@ -81,11 +86,12 @@ def plan_run(config: RunConfig) -> RunPlan:
     if config.has_default_faults:
         config = generate_default_settings(config, supports_workload)
     system = make(config.system, config.options)
+    upgraded = make_upgraded(config, system)
     config = replace(config, backend=backend_for(system, config.backend))
     workload = loading.make(config.workload, config.seed, config.nodes * config.concurrency)
     workload.clients_per_node = config.concurrency
     requirements.check_system(config, system, workload)
-    plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
+    plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults, upgraded=upgraded)
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
         plan = _validate(replace(plan, schedule=parse(text, where=config.schedule, nodes=_node_names(plan))))
@@ -123,6 +129,10 @@ def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, 
     chosen, left_out = _choose_possible(groups, plan, backend)
     if not chosen and run_name != DEFAULT:
         chosen, left_out = _choose_possible(profile, plan, backend)
+    if plan.upgraded is not None:
+        if reason := explain_impossible(Upgrade.word, plan, backend):
+            raise Refused(f"--then: {reason}")
+        chosen = (*chosen, Upgrade.word)
     if not chosen:
         raise Refused(f"--faults: no default fault is possible: {'; '.join(left_out)}")
     return chosen, left_out
@@ -162,7 +172,7 @@ def create_cluster(plan: RunPlan, label: str) -> CreatedCluster:
     backend, why = backend_for_run(plan.config, label)
     backend.require_room(plan.config.nodes)
     check_backend(plan, backend)
-    prepare_system(plan.system, backend)
+    prepare_systems(plan, backend)
     backend.container, backend.image = plan.system.container, plan.system.image
     backend.node_names = plan.system.node_names
     try:
@@ -172,9 +182,19 @@ def create_cluster(plan: RunPlan, label: str) -> CreatedCluster:
         backend, why = fallback_backend(plan.config, label, backend, error)
         check_backend(plan, backend)
         if backend.platform != prepared_for:
-            prepare_system(plan.system, backend)
+            prepare_systems(plan, backend)
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
-    return CreatedCluster(Cluster(plan.system, backend, nodes), why)
+    return CreatedCluster(Cluster(plan.system, backend, nodes, plan.upgraded), why)
+
+
+def prepare_systems(plan: RunPlan, backend: Backend) -> None:
+    """Prepare both adapters of a plan. The first one comes last: if both build a client, its build counts."""
+    if plan.upgraded is not None:
+        with blaming_then():
+            prepare_system(plan.upgraded, backend)
+    prepare_system(plan.system, backend)
+    if plan.upgraded is not None and plan.upgraded.image != plan.system.image:
+        raise Refused("--then: a node cannot change its Docker image; let `install` upload what changes")
 
 
 def prepare_system(system: System, backend: Backend) -> None:
@@ -230,6 +250,8 @@ def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...
     Faults that damage synced data are never among them. Raises Refused if there is none.
     """
     names = [name for name, fault in FAULTS.items() if "damages" not in (fault.does or ())]
+    if plan.upgraded is None:
+        names = [name for name in names if name not in UPGRADES]
     reasons = {name: explain_left_out(name, plan, backend) for name in names}
     by_reason: dict[str, list[str]] = {}
     for name, reason in reasons.items():
@@ -245,14 +267,15 @@ def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why a fault is no default fault here: it is impossible or unfair; "" if it can be one."""
     (kind,) = choose((name,))
     reasons = [explain_unfair(fault, plan.system) for fault in kind.examples()]
-    return f"{name}: {reasons[0]}" if all(reasons) else explain_impossible(name, plan, backend)
+    is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
+    return f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend)
 
 
 def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
     """Return the plan with a schedule of these faults, generated from its seed."""
     config, faults = plan.config, choose(names or ("none",))
     requirements.check_pattern(config, faults)
-    generated = draw(config.seed, faults, config.time_limit_s, pattern=config.pattern)
+    generated = draw(config.seed, other_kinds(faults), config.time_limit_s, pattern=config.pattern)
     return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
 
 
@@ -265,6 +288,7 @@ def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
     # Triggered faults would fall into the times without faults that these patterns promise.
     if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
         schedule = add_triggered_faults(schedule, system)
+    schedule = add_rollout(schedule, plan.faults, config.nodes, config.time_limit_s)
     return _validate(replace(plan, schedule=schedule))
 
 
@@ -341,6 +365,7 @@ def _validate(plan: RunPlan) -> RunPlan:
                 f"--faults: {step.kind} needs {step.fault.least_nodes} nodes or more; --nodes is {plan.config.nodes}"
             )
     requirements.check_hooks(plan.config, plan.system, plan.schedule)
+    check_upgrades(plan.config, plan.system, plan.upgraded, plan.schedule)
     requirements.check_clocks(plan.schedule)
     return plan
 

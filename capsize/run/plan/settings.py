@@ -29,7 +29,7 @@ def generate_settings(config: RunConfig, possible: Possible) -> RunConfig:
     `possible` tells whether the system still has the operations of the workload: some settings take some away.
     """
     for name, values in load(config.system).drawn.items():
-        if name not in config.options:
+        if name not in config.options and name not in config.then:
             config = _try_option(config, name, stream(config.seed, "option", name).choice(values), possible)
     return config
 
@@ -44,7 +44,7 @@ def generate_default_settings(config: RunConfig, possible: Possible) -> RunConfi
     system = load(config.system)
     if config.pattern == SchedulePattern():
         config = replace(config, pattern=_choose_pattern(config, system))
-    kept = {*config.options}
+    kept = {*config.options, *config.then}
     if config.seed % USUAL_SIZES_EVERY == 0:
         kept.update(name for state in system.states.values() for name in state.options)
     for name, values in system.drawn.items():

@@ -48,6 +48,7 @@ class Etcd(System):
     name = "etcd"
     durable = True
     election_log = "node.log"
+    downgrades = "series"  # an older series must be announced to the cluster first
     stop_grace_s = 0.0  # its followers take 1 s, its leader longer
     isolation = "strict-serializable"
     has = frozenset({"create", "watch"})
@@ -129,7 +130,8 @@ class Etcd(System):
         """Return whether the server knows a flag. A node tries it if the server cannot run on this machine."""
         if why_unfit(self.binary(), this_machine()):
             node = self.nodes[0]
-            return node.run([f"{node.install_dir}/etcd", flag, "--version"]).code == 0
+            node.upload(self.binary(), f"{node.install_dir}/etcd-asked", mode=0o755)  # it may run another release
+            return node.run([f"{node.install_dir}/etcd-asked", flag, "--version"]).code == 0
         try:
             argv = [str(self.binary()), flag, "--version"]
             return subprocess.run(argv, capture_output=True, timeout=10, check=False).returncode == 0

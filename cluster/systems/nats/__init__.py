@@ -82,6 +82,7 @@ class Nats(System):
         "Detected bad stream state": "its messages do not fit its last snapshot",
     }
     revisions = True
+    downgrades = "series"
     synced_files = {"data/*/tav.idx": "its term and vote"}  # noqa: RUF012
     known_bugs = KNOWN_BUGS
     left_out = dict.fromkeys(("members", "add_member", "remove_member"), MEMBERS)

@@ -26,6 +26,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.rollout import UPGRADES
 from capsize.nemesis.schedule import Schedule, draw
 
 pytestmark = pytest.mark.realtime
@@ -42,7 +43,9 @@ OF_BACKENDS = ["minority", "random-cuts", "flapping", "swizzle"] + [
 OF_OUR_DISK = [name for name, fault in FAULTS.items() if "fuse" in fault.needs]
 """What an ext4 cannot do."""
 ON_CONTAINERS = [
-    name for name, fault in FAULTS.items() if fault.hooks <= ReferenceRaft().capabilities() and name not in OF_OUR_DISK
+    name
+    for name, fault in FAULTS.items()
+    if fault.hooks <= ReferenceRaft().capabilities() and name not in (*OF_OUR_DISK, *UPGRADES)
 ]
 FIRST_OF_FAMILY = {FAULTS[name].__module__: name for name in reversed(ON_CONTAINERS)}
 IN_A_ROW = {"rolling-restart": 6.0, "crash-loop": 1.0, "shrink": 1.0}

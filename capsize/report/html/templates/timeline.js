@@ -1,6 +1,7 @@
 // The timeline: fault bands above, then for each node its own lane and the lanes of the operations sent to it.
 const board = document.getElementById('board');
 const NODE = 31;                                        // 3..20 the role, 21..28 the commit index
+const RELEASE = 15;                                     // below that, what the node runs, if the run has an upgrade
 const LANE = 17;
 const AXIS = raw.phases.length ? 34 : 22;
 const BAND = 17;
@@ -11,6 +12,7 @@ const laneOf = (i) => rowOfLane[ops.lane[i]];
 let boardHeight = 0;
 const bands = raw.bands;
 const bandLanes = [];
+const releasesOf = (name) => (Object.hasOwn(raw.releases, name) ? raw.releases[name] : []);
 
 function shadedPeriods(node) {                          // [from, to] without overlaps, so that shades never add up
   const periods = [];
@@ -47,7 +49,7 @@ function layOut() {
   const add = (row) => { rows.push({ ...row, y, shaded: shadedPeriods(row.name) }); y += row.h; return rows.at(-1); };
   for (const name of names) {
     const node = known.find((item) => item.name === name);
-    if (name || names.length > 1) add({ kind: 'node', name: name || 'clients', node, h: node ? NODE : 20 });
+    if (name || names.length > 1) add({ kind: 'node', name: name || 'clients', node, h: (node ? NODE : 20) + (releasesOf(name).length ? RELEASE : 0) });
     const first = raw.lanes.indexOf(name);
     raw.lanes.forEach((owner, lane) => { if (owner === name) rowOfLane[lane] = add({ kind: 'lane', name, lane, first: lane === first, h: lane - first < full ? LANE : thin }); });
     y += 5;
@@ -87,6 +89,11 @@ function paintLabel(pen, row, y, left) {
     text = at < 0 ? '' : `p${ops.process[list[at]]}`;
   }
   pen.fillText(fits(pen, text, left - 9), row.kind === 'node' ? 4 : 8, row.kind === 'node' ? y + 11.5 : y + row.h / 2);
+  if (row.kind === 'node' && releasesOf(row.name).length) {
+    pen.fillStyle = ink.muted;
+    pen.font = '10.5px system-ui, sans-serif';
+    pen.fillText('runs', 8, y + row.h - RELEASE / 2 - 0.5);
+  }
   pen.font = '11px system-ui, sans-serif';
 }
 
@@ -168,8 +175,25 @@ function freeRoom(markers, from, to, needed) {          // the first gap between
   return widest;
 }
 
+function paintReleases(pen, row, width) {               // hollow before the upgrade, filled after it
+  const y = row.y + row.h - RELEASE;
+  for (const [from, to, name, upgraded] of releasesOf(row.name)) {
+    const x0 = Math.max(gutter(), xOf(from, width));
+    const x1 = Math.min(width, xOf(to, width));
+    if (x1 <= x0) continue;
+    pen.fillStyle = upgraded ? ink.muted : ink.card;
+    pen.fillRect(x0, y, x1 - x0, RELEASE - 2);
+    pen.lineWidth = 1;
+    pen.strokeStyle = ink.muted;
+    pen.strokeRect(x0 + 0.5, y + 0.5, x1 - x0 - 1, RELEASE - 3);
+    pen.fillStyle = upgraded ? ink.card : ink.ink;
+    pen.fillText(fits(pen, name, x1 - x0 - 8), x0 + 4, y + RELEASE / 2 - 0.5);
+  }
+}
+
 function paintNode(pen, row, y, width) {
   const left = gutter();
+  paintReleases(pen, row, width);
   if (!row.node) { pen.fillStyle = ink.line; pen.fillRect(left, y + 11, width - left, 1); return; }
   paintCommits(pen, row.node, y, width, left);
   const markers = row.markers = markersOf(row, width);

@@ -1,0 +1,78 @@
+"""Which node ran which release when, read from the faults `upgrade` and `downgrade` and from run.json."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from capsize.history.json_object import JsonObject
+from capsize.history.timeline import Timeline
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """From `time_ns` on, `node` started with the options of `--then` (`upgraded`), or with the first ones again."""
+
+    time_ns: int
+    node: str
+    upgraded: bool
+    release: str
+    """What the node reported then; "" if nothing."""
+    landed: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """What nodes run before or after the upgrade."""
+
+    release: str
+    """Empty if it is unknown."""
+    options: Mapping[str, str]
+    """The options that the user gave, or capsize generated."""
+
+
+def list_changes(timeline: Timeline) -> list[Change]:
+    """Return the changes in order. One counts even if its node never came back."""
+    changes: list[Change] = []
+    for fault in timeline.faults.values():
+        word, time_ns = fault.plan.get("fault"), fault.time_ns("inject")
+        if word in ("upgrade", "downgrade") and time_ns is not None:
+            for node in fault.targets:
+                release = JsonObject.of(fault.detail("probe").get(node)).text("release")
+                changes.append(Change(time_ns, node, word == "upgrade", release, bool(fault.landed)))
+    return sorted(changes, key=lambda change: change.time_ns)
+
+
+def stages(run: Mapping[str, Any], timeline: Timeline) -> tuple[Stage, Stage]:
+    """Return the stages before and after the upgrade. A release that no server reported is that asked for."""
+    facts = JsonObject.of(run)
+    options, then = ({k: str(v) for k, v in facts.child("config").child(key).items()} for key in ("options", "then"))
+    reported = next((change.release for change in list_changes(timeline) if change.upgraded and change.release), "")
+    return (
+        Stage(facts.text("release") or _version(facts), options),
+        Stage(reported or _version(facts.child("upgraded")), options | then),
+    )
+
+
+def _version(facts: JsonObject) -> str:
+    """Return "3.7.5" of "etcd 3.7.5"; "" if only a name was recorded."""
+    name, _, version = facts.text("tested").rpartition(" ")
+    return version if name else ""
+
+
+def stage_names(before: Stage, after: Stage) -> tuple[str, str]:
+    """Return a short name for each stage: its release, and the options that differ.
+
+    >>> stage_names(Stage("3.6.17", {"version": "3.6.17"}), Stage("3.7.5", {"version": "3.7.5", "fsync": "off"}))
+    ('3.6.17 default fsync', '3.7.5 fsync=off')
+    """
+    changed = [name for name, value in after.options.items() if before.options.get(name) != value]
+    if before.release and after.release and before.release != after.release:
+        changed = [name for name in changed if name != "version"]
+
+    def name_of(stage: Stage) -> str:
+        words = [f"{name}={stage.options[name]}" if name in stage.options else f"default {name}" for name in changed]
+        return " ".join(filter(None, [stage.release, *words]))
+
+    return name_of(before), name_of(after)

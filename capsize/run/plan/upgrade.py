@@ -1,0 +1,71 @@
+"""`--then`: makes the second adapter of a run, and refuses an upgrade that cannot work or would test nothing."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Generator
+
+from capsize.cluster.loading.declarative import DescribedSystem, options_of
+from capsize.cluster.loading.find import make
+from capsize.cluster.system import System
+from capsize.cluster.upgrade import keep_common_promises, why_no_downgrade
+from capsize.config import RunConfig
+from capsize.errors import CapsizeError, Refused, UsageError
+from capsize.nemesis.faults.upgrade import Upgrade
+from capsize.nemesis.rollout import UPGRADES
+from capsize.nemesis.schedule import Schedule
+
+
+def make_upgraded(config: RunConfig, system: System) -> System | None:
+    """Return the adapter with the options of `--then`, or None. `system` then promises only what both do."""
+    if not config.then:
+        return None
+    if not system.options:
+        raise UsageError(f"--then: {config.system} has no options; add one for what changes (docs/hooks.md)")
+    with blaming_then():
+        upgraded = make(config.system, {**config.options, **config.then})
+    if all(_value(system, name) == _value(upgraded, name) for name in config.then):
+        name, value = next(iter(config.then.items()))
+        raise UsageError(
+            f"--then {name}={value}: changes nothing, because the nodes start with that; "
+            f"name what they start with: --opt {name}=…"
+        )
+    keep_common_promises(system, upgraded)
+    return upgraded
+
+
+@contextlib.contextmanager
+def blaming_then() -> Generator[None, None, None]:
+    """Let errors in this block name `--then`: adapters do not know which flag gave them an option."""
+    try:
+        yield
+    except CapsizeError as error:
+        text = str(error)
+        raise type(error)(f"--then{text[len('--opt') :]}" if text.startswith("--opt") else f"--then: {text}") from error
+
+
+def _value(system: System, name: str) -> str | None:
+    """Return the value of an option, also if it is the default; None if that is unknown."""
+    if name == "version" and isinstance(version := getattr(system, name, None), str):
+        return version
+    values = options_of(system.description) if isinstance(system, DescribedSystem) else system.drawn
+    return system.chosen.get(name, values[name][0] if name in values else None)
+
+
+def require_upgrade_fault(config: RunConfig) -> None:
+    """Raise UsageError if the user gave `--then`, and named faults that would never use it."""
+    if config.then and not config.has_default_faults and not config.schedule and not {*UPGRADES} & {*config.faults}:
+        raise UsageError(f"--then: no fault uses it; add one: --faults {','.join([Upgrade.word, *config.faults])}")
+
+
+def check_upgrades(config: RunConfig, system: System, upgraded: System | None, schedule: Schedule) -> None:
+    """Raise Refused for an upgrade without `--then`, and for a downgrade that the system does not allow."""
+    flag = "--schedule" if config.schedule else "--faults"
+    for step in schedule.steps:
+        if not isinstance(step.fault, Upgrade):
+            continue
+        if upgraded is None:
+            example = "version" if "version" in system.options else next(iter(system.options), "NAME")
+            raise Refused(f"{flag}: {step.kind} needs the options that change; add --then {example}=…")
+        if not step.fault.upgrades and (why := why_no_downgrade(system, upgraded)):
+            raise Refused(f"{flag}: {step.kind} is impossible: {why}")

@@ -1,0 +1,59 @@
+"""Schedules an upgrade: one step for each node, in a queue beside the other faults, whatever their mix."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
+from capsize.nemesis.schedule import Schedule, Step, by_time
+from capsize.seed import stream
+
+QUEUE = "upgrade"
+UPGRADES = (Upgrade.word, Downgrade.word)
+STEP_S = 1.0
+"""The planned duration of a step. It really lasts until its node is back."""
+MIN_GAP_S = 2.0
+"""After a downgrade, all nodes are upgraded again if each step gets this much time."""
+SHORT_GRACES_S = (0.0, 1.5)
+"""How long nodes get to stop in hunts, whose runs are short. With 0, the new release recovers from a crash."""
+END = 0.75
+"""The part of the load after which the last node is due. The rest tests the upgraded cluster."""
+
+
+def other_kinds(kinds: Sequence[type[Fault]]) -> list[type[Fault]]:
+    """Return the kinds that a mix schedules."""
+    return [kind for kind in kinds if not issubclass(kind, Upgrade)]
+
+
+def add_rollout(
+    schedule: Schedule, kinds: Sequence[type[Fault]], nodes: int, time_limit_s: float, *, anywhere: bool = False
+) -> Schedule:
+    """Return the schedule with the upgrade of all nodes, if `kinds` has it; with a downgrade, some go back first.
+
+    The cluster is mixed in the middle of the load. With `anywhere`, as in hunts, that time may be early or late, short
+    or long, so that other faults also come before the first step and after the last one.
+    """
+    if len(other_kinds(kinds)) == len(kinds):
+        return schedule
+    rng = stream(schedule.seed, "nemesis", QUEUE)
+    if anywhere:
+        first = rng.uniform(0.05, 0.7)
+        last, grace_s = rng.uniform(first, END), rng.choice(SHORT_GRACES_S)
+    else:
+        first, last, grace_s = rng.uniform(0.15, 0.3), rng.uniform(0.6, END), Upgrade.grace_s
+    span_s = (last - first) * time_limit_s
+    order: list[type[Upgrade]] = [Upgrade] * nodes
+    if Downgrade in kinds:
+        count = rng.randint(1, nodes)
+        there_and_back = [Upgrade] * count + [Downgrade] * count
+        has_time = span_s >= MIN_GAP_S * (2 * count + nodes)
+        order = there_and_back + order if Upgrade in kinds and has_time else there_and_back
+    steps: list[Step] = []
+    for index, kind in enumerate(order):
+        at_s = round(first * time_limit_s + span_s * index / max(1, len(order) - 1), 3)
+        steps.append(Step(at_s, STEP_S, kind.word, order[:index].count(kind), kind(grace_s=grace_s), queue=QUEUE))
+    if order[-1] is Upgrade:  # for a node that another fault held when it was its turn
+        steps.append(replace(steps[-1], nth=steps[-1].nth + 1, optional=True))
+    return replace(schedule, steps=by_time([*schedule.steps, *steps]))
