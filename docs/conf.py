@@ -8,7 +8,7 @@ from sphinx.application import Sphinx
 project = "capsize"
 extensions = ["myst_parser"]
 root_doc = "README"
-include_patterns = ["*.md", "docs/*.md", "docs/decisions/*.md", "docs/findings/*.md"]
+include_patterns = ["*.md", "docs/*.md", "docs/how-to/*.md", "docs/decisions/*.md", "docs/findings/*.md"]
 myst_heading_anchors = 4
 myst_enable_extensions = ["attrs_inline"]
 html_theme = "furo"
@@ -22,6 +22,7 @@ CONTENTS = """
 :glob:
 docs/plug-in
 docs/*
+docs/how-to/*
 docs/findings/*
 docs/decisions/*
 ARCHITECTURE
