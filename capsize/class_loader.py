@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import importlib
+import os
 import re
 import sys
 from collections.abc import Callable, Iterable
@@ -15,7 +16,7 @@ from capsize.errors import AdapterError, UsageError, in_words, no_such
 def unknown_name(kind: str, name: str, known: Iterable[str], *, flag: str, listing: str) -> UsageError:
     """Return the error for an unknown name; if `name`.py exists here, the error suggests a class in that file."""
     file = Path(f"{name.removesuffix('.py')}.py")
-    if "/" not in name and file.is_file():
+    if "/" not in name and os.path.isfile(file):  # noqa: PTH113 (`Path.is_file` raises for a long name)
         classes = re.findall(r"^class (\w+)\(", file.read_text(encoding="utf-8", errors="replace"), re.MULTILINE)
         if classes:
             return UsageError(f"{flag}: unknown {kind} {name!r}; did you mean {file.stem}:{classes[-1]}?")

@@ -14,6 +14,8 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 DID_NOT_RECOVER = "did-not-recover"
 """The name of broken liveness that no anomaly stands for."""
+MAX_NAME = 255
+"""A hunt makes a folder of each finding's name."""
 
 
 def finding_name(anomaly: Anomaly) -> str:
@@ -22,7 +24,8 @@ def finding_name(anomaly: Anomaly) -> str:
         return f"violation-{anomaly.details['rule']}"
     signature = anomaly.details.get("signature")
     if signature:
-        return f"{anomaly.name}-{'-'.join(re.findall(r'[A-Za-z]{3,}', str(signature))[:5]).lower()}".rstrip("-")
+        words = re.findall(r"[A-Za-z]{3,}", str(signature))[:5]
+        return f"{anomaly.name}-{'-'.join(words).lower()}"[:MAX_NAME].rstrip("-")
     return str(anomaly.details.get("invariant", anomaly.name))
 
 

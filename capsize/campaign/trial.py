@@ -135,6 +135,12 @@ class Reason:
     key: str | None = None
     invariant: str | None = None
     """The id of the violated Raft invariant."""
+    facts: Mapping[str, Any] = field(default_factory=dict[str, Any], compare=False)
+    """`Facts` as JSON; for a rule that a core reported, also `rule`, `sentence` and `advice`."""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return what --json says of the anomaly."""
+        return {"name": self.anomaly, "invariant": self.invariant, "text": self.text, **self.facts}
 
     @property
     def headline(self) -> str:
@@ -200,7 +206,14 @@ class TrialResult:
     def summary(self) -> dict[str, Any]:
         """What --json says of a run that is not valid."""
         because = list(self.because) or [self.missing]
-        data = {"seed": self.trial.seed, "valid": self.valid, "alarms": list(self.alarms), "because": because}
+        data: dict[str, Any] = {
+            "seed": self.trial.seed,
+            "valid": self.valid,
+            "alarms": list(self.alarms),
+            "because": because,
+        }
+        if self.reasons:
+            data["anomalies"] = [reason.to_json() for reason in self.reasons]
         return data | ({"script": self.script} if self.script else {})
 
     def to_json(self) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import sys
 from typing import TYPE_CHECKING
 
@@ -27,7 +28,10 @@ def invoke(arguments: list[str]) -> int:
         return _report(CapsizeError("interrupted"))
     except SystemExit as end:
         return _report(CapsizeError(f"sys.exit({end.code!r}) was called during the command, perhaps by the adapter"))
-    except Exception:
+    except Exception as error:
+        if isinstance(error, OSError) and error.errno == errno.ENAMETOOLONG:  # even `Path.exists` raises this
+            name = str(error.filename)
+            return _report(UsageError(f"{name[:60]}…: too long for a file name; a part of a path may have 255 bytes"))
         import traceback
 
         traceback.print_exc()  # a bug of capsize

@@ -18,6 +18,7 @@ from capsize.diagnosis.relations import cause_of_headline, client_impact, main_a
 from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
 from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
 from capsize.diagnosis.traces.circumstances import circumstances
+from capsize.diagnosis.traces.simulated_core import describe_standstill, describe_violation
 from capsize.diagnosis.traces.stuck import what_is_stuck
 from capsize.diagnosis.traces.write_outcomes import contradicted_response
 from capsize.diagnosis.unavailability import describe_unavailability
@@ -90,6 +91,7 @@ class _Parts:
             return [self.stuck, self.unavailability]
         return [
             lambda: cause_of_headline(self.root_cause, self.traces),
+            self.broken_rule,
             lambda: circumstances(self.root_cause.problems[0].lead, self.traces),
             self.applied_entries,
             self.responses,
@@ -103,6 +105,11 @@ class _Parts:
     def liveness_is_broken(self) -> bool:
         liveness = self.verdict.axes.get(Axis.LIVENESS)
         return liveness is not None and liveness.valid is False
+
+    def broken_rule(self) -> Iterator[Diagnosis]:
+        lead = self.root_cause.problems[0].lead
+        if lead.name == "violation":
+            yield from describe_violation(lead)
 
     def applied_entries(self) -> Iterator[Diagnosis]:
         first = self.root_cause.problems[0]
@@ -119,6 +126,7 @@ class _Parts:
     def stuck(self) -> Iterator[Diagnosis]:
         if self.liveness_is_broken:
             yield line("stuck", what_is_stuck(self.nodes, self.traces))
+            yield from describe_standstill(self.verdict.anomalies, self.traces)
 
     def impact_and_other_problems(self) -> Iterator[Diagnosis]:
         impact = list(client_impact(self.root_cause, self.verdict))

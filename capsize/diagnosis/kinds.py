@@ -37,8 +37,14 @@ LABELS = {
     "entries-of-key": "Entries for this key",
     "response-contradicts-log": "Response contradicts the log",
     "partial-transfers": "Transfers",
+    # a rule that a simulated core reports
+    "reported": "What the node saw",
+    "advice": "Advice",
+    "caused-by": "Messages that caused it",
     # liveness
     "stuck": "What is stuck",
+    "last-states": "Last states",
+    "repeats": "What repeats",
     "last-response": "Last response",
     "requests-since": "Requests since",
     "last-fault": "Last fault",
@@ -56,6 +62,7 @@ FROM_ANOMALIES = frozenset(
         "in-common",
         "related-problem",
         "other-problem",
+        "reported",
     }
 )
 """These lines quote the verdict's anomalies and axes. A report that lists those anyway leaves the lines out."""

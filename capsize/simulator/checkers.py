@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.explain.stalls import as_anomaly
@@ -23,7 +24,7 @@ from capsize.simulator.run import Run
 from capsize.simulator.violations import Violation
 from capsize.simulator.world import Crash
 from capsize.trace.causality import SOME_APPLIED, EventKind
-from capsize.trace.events import one_by_one
+from capsize.trace.events import TraceEvent, one_by_one
 
 BUDGET = Budget(steps=30_000)
 """Enough for nearly every key. The few others would take longer than many runs."""
@@ -35,6 +36,9 @@ REPORTED_EVENTS: set[EventKind] = {
 }
 """The trace events of a core without its own trace. Invariants that need more are not checked."""
 NEVER = "never-succeeded"
+VIOLATION = "violation"
+MAX_HEADLINE = 160
+"""Characters. A longer sentence of a core stands under the headline, not in it."""
 
 
 def check_simulation(run: Run) -> Verdict:
@@ -58,7 +62,7 @@ def _check_invariants(run: Run) -> Verdict:
     checker = InvariantChecker(kinds={node.name: REPORTED_EVENTS for node in run.nodes.values()})
     counts: Counter[tuple[str, int]] = Counter()
     for event in run.facts:
-        if event.ev not in ("send", "recv", "violation"):  # renumber the rest: a gap would mean that events were lost
+        if event.ev not in ("send", "recv", VIOLATION):  # renumber the rest: a gap would mean that events were lost
             counts[event.node, event.inc] += 1
             checker.feed(replace(event, lc=counts[event.node, event.inc]))
     return _add_causes(checker.verdict(), run)
@@ -107,12 +111,15 @@ def _check_health(run: Run) -> Verdict:
     crashes = [_crash_anomaly(crash) for crash in run.world.crashes]
     stalls = [as_anomaly(stall) for stall in run.liveness.stalls]
     not_recovered = [Anomaly(DID_NOT_RECOVER, (run.not_recovered,))] if run.not_recovered else []
+    stalls, not_recovered = _with_last_states(stalls, run), _with_last_states(not_recovered, run)
     never_succeeded: list[Anomaly] = []
     if (required := run.settings.must_succeed) in run.successes.never_succeeded:
         reason = run.successes.describe_failure(required)
         never_succeeded.append(Anomaly(NEVER, (reason,), details={"signature": required}))
     succeeded = sum(operation.outcome == "ok" for operation in run.clients.history)
-    axes = {Axis.LIVENESS: _finding(never_succeeded or not_recovered or stalls)}
+    axes: dict[Axis, Finding] = {}
+    if run.world.violation is None:  # otherwise the run ended before liveness was checked
+        axes[Axis.LIVENESS] = _finding(never_succeeded or not_recovered or stalls)
     if crashes:
         axes[Axis.SAFETY] = _finding(crashes)
     axes[Axis.COVERAGE] = _check_coverage(run, succeeded)
@@ -134,11 +141,42 @@ def _crash_anomaly(crash: Crash) -> Anomaly:
 
 
 def _violation_anomaly(violation: Violation, run: Run) -> Anomaly:
-    node = violation.node
-    reason = f'{node} broke the rule "{violation.name}" at {violation.at_us / 1e6:.3f} s: {violation.sentence}'
-    details = {"node": node, "rule": violation.name, "advice": violation.advice}
-    facts = Facts(kind="violation", nodes=(node,), time_ns=violation.at_us * 1000)
-    return Anomaly("violation", (reason,), details=details, facts=facts)
+    """Return the anomaly of a broken rule. Only a recorded run has its events and messages."""
+    node, recorder, at_s = violation.node, run.world.recorder, violation.at_us / 1e6
+    broke = f'{node} broke the rule "{violation.name}" at {at_s:.3f} s'
+    details: dict[str, Any] = {
+        "node": node,
+        "at_s": at_s,
+        "rule": violation.name,
+        "sentence": violation.sentence,
+        "advice": violation.advice,
+    }
+    events: list[TraceEvent] = []
+    if recorder.records_messages:
+        named = [recorder.events_of(cause, node) for cause in violation.causes]
+        known = {ends[0].msg["id"]: ends for ends in named if ends}.values()
+        messages = sorted(known, key=lambda ends: (ends[-1].at_ns, ends[-1].order))
+        details["messages"] = [_message_facts(*ends) for ends in messages]
+        if unknown := named.count([]):
+            details["unknown_messages"] = unknown
+        events = [ends[-1] for ends in messages] + [event for event in run.facts if event.ev == VIOLATION]
+    summary = f"{broke}." if len(violation.sentence) > MAX_HEADLINE else None
+    facts = Facts(kind=VIOLATION, nodes=(node,), time_ns=violation.at_us * 1000, summary=summary)
+    recorded = tuple(event.to_json() for event in events)
+    return Anomaly(VIOLATION, (f"{broke}: {violation.sentence}",), events=recorded, details=details, facts=facts)
+
+
+def _message_facts(sent: TraceEvent, arrived: TraceEvent | None = None) -> dict[str, Any]:
+    facts = {"from": sent.node, "to": sent.msg["to"], "kind": sent.msg["type"], "sent_ns": sent.at_ns}
+    return facts if arrived is None else {**facts, "arrived_ns": arrived.at_ns}
+
+
+def _with_last_states(anomalies: Sequence[Anomaly], run: Run) -> list[Anomaly]:
+    """Add what each node reported last; nothing for one that is down. A core with its own trace has it there."""
+    if run.about.traces or not anomalies:
+        return list(anomalies)
+    states = {node.name: run.liveness.status(node) if node.up else {} for node in run.world.in_service}
+    return [replace(anomaly, details={**anomaly.details, "last_states": states}) for anomaly in anomalies]
 
 
 def _finding(anomalies: Sequence[Anomaly]) -> Finding:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from capsize.simulator.batch import Start
+from capsize.simulator.difference import describe_difference, describe_event
 from capsize.simulator.drivers.core import MAX_NODES, Answer, Core, CoreDied, Event
 from capsize.simulator.run import Run
 
@@ -72,15 +73,10 @@ def _compare(core: Core, run: Run, journal: Sequence[Exchange]) -> str:
         if answer != answered:
             return (
                 f"seed {run.seed} gives two different runs. At {event[1] / 1e6:.6f} s, n{event[0] % MAX_NODES} "
-                f"answered to {_short(event[2:])}\n  first   {_short(answered)}\n  then    {_short(answer)}"
+                f"answered differently to {describe_event(event)}: {describe_difference(answered, answer)}"
             )
         try:
             event = events.send(answer)
         except StopIteration:
             break
     return ""
-
-
-def _short(value: object) -> str:
-    text = str(list(value) if isinstance(value, tuple) else value)
-    return text if len(text) <= 600 else text[:600] + "…"

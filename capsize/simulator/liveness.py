@@ -200,7 +200,7 @@ class Liveness:
         failed = [
             op for op in self._clients.history if op.call_ns >= start_ns and op.outcome != "ok" and op.f != "read"
         ]
-        standing = {node.name: self._status(node) for node in world.nodes.values() if node.up}
+        standing = {node.name: self.status(node) for node in world.nodes.values() if node.up}
         stall = replace(template, nodes=names, start_ns=start_ns, end_ns=world.now * 1000, standing=standing)
         if template.name != LEFT_BEHIND:
             errors = frequent_errors(op for op in failed if op.node in names)
@@ -219,7 +219,8 @@ class Liveness:
         self._events_read = len(world.recorder.trace)
         return self._traced.get(node.name, 0)
 
-    def _status(self, node: SimulatedNode) -> dict[str, Any]:
+    def status(self, node: SimulatedNode) -> dict[str, Any]:
+        """Return the role, term and indexes of a running node, as far as its core reported them."""
         applied = self._applied_index(node) or None
         known = {"role": node.role, "term": node.state.term, "commit_index": node.commit, "applied_index": applied}
         return {key: value for key, value in known.items() if value is not None}

@@ -121,6 +121,8 @@ def _event_text(event: TraceEvent) -> str:
         text = f"has the voters {visible(' '.join(state.cfg), 40)}"
     elif kind == "become_candidate" and extra.get("pre"):
         text = "becomes pre-candidate"
+    elif kind == "violation":
+        text = f'breaks the rule "{visible(extra.text("rule"), 40)}"'
     elif kind == "status":
         text = f"is {ROLES.get(state.role or '') or _short(state.role or 'running')}"
     if event.shows("term") and kind in (*WITH_TERM, "recover", "status"):

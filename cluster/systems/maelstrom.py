@@ -7,6 +7,7 @@ delay, duplicates and reordering need neither root nor Docker. A program runs in
 
 from __future__ import annotations
 
+import os
 import shlex
 import shutil
 from collections.abc import Mapping, Sequence
@@ -145,4 +146,5 @@ class Maelstrom(System):
 
 def _absolute(argument: str) -> str:
     path = Path(argument).expanduser()
-    return str(path.absolute()) if path.exists() else argument
+    exists = os.path.exists(path)  # noqa: PTH110 (`Path.exists` raises for a long argument)
+    return str(path.absolute()) if exists else argument

@@ -44,7 +44,7 @@ def test_a_core_that_reads_a_clock_is_refused_with_the_first_difference() -> Non
     assert execute_twice(partial(Driver, PROGRAM), starts(["", ""])) == ""
     difference = execute_twice(partial(Driver, PROGRAM), starts(["", "clock"]))
     assert difference.startswith("seed 1 gives two different runs. At 0.")
-    assert "'time': " in difference
+    assert '"time" was ' in difference
 
 
 def test_a_program_that_dies_is_left_to_the_runs_that_follow() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice, zip_longest
 from pathlib import Path
@@ -41,10 +42,16 @@ def load_scripts(names: str) -> list[Script]:
     """
     if names == ALL:
         return list(own_scripts().values())
-    path = Path(names)
-    if path.is_file() or path.suffix or len(path.parts) > 1:
-        return [parse(read_given(path, "--scripts"), path.name)]
+    if names_file(names):
+        return [parse(read_given(Path(names), "--scripts"), Path(names).name)]
     return [named_script(name, "--scripts") for name in names.split(",")]
+
+
+def names_file(names: str) -> bool:
+    """Return whether the value of --scripts is a file, not a list of names."""
+    path = Path(names)
+    is_file = os.path.isfile(names)  # noqa: PTH113 (`Path.is_file` raises for a long list)
+    return is_file or bool(path.suffix) or len(path.parts) > 1
 
 
 def playable_scripts(testbed: Simulation, scripts: Iterable[Script]) -> list[Script]:

@@ -37,11 +37,11 @@ from capsize.diagnosis.catalog import anomaly_name, most_severe_first
 from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
 from capsize.history import store
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
 from capsize.simulator.batch import WIDTH, SideBySide, Start
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checkers import VIOLATION, check_simulation
 from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import About, Core, Driver
 from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings
@@ -387,13 +387,14 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
 
 
 def _reasons(verdict: Verdict) -> tuple[Reason, ...]:
-    """Return the first anomalies. The first violated invariant is always among them: it is the likely cause."""
+    """Return the first anomalies, and one of each other name. The first violated invariant is the likely cause."""
     reasons = [
         Reason(
             anomaly_name(finding_name(anomaly)),
             next(iter(anomaly.because), anomaly.name),
             key=None if anomaly.key is None else plain(anomaly.key),
             invariant=anomaly.details.get("invariant"),
+            facts=_facts(anomaly),
         )
         for anomaly in verdict.anomalies
     ]
@@ -401,7 +402,17 @@ def _reasons(verdict: Verdict) -> tuple[Reason, ...]:
     violation = next((reason for reason in reasons if reason.invariant), None)
     if violation is not None and violation not in first:
         first[-1] = violation
+    for reason in reasons:
+        if all(reason.anomaly != other.anomaly for other in first):
+            first.append(reason)
     return tuple(first)
+
+
+def _facts(anomaly: Anomaly) -> dict[str, Any]:
+    facts = {} if anomaly.facts is None else anomaly.facts.to_json()
+    if anomaly.name == VIOLATION:
+        facts |= {name: anomaly.details[name] for name in ("rule", "sentence", "advice")}
+    return facts
 
 
 def _evidence(verdict: Verdict, alike: Collection[str]) -> tuple[frozenset[str], float | None]:

@@ -16,6 +16,7 @@ import click
 from capsize.campaign.batches import in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
+from capsize.campaign.testbeds.scripts import load_scripts, names_file, playable_scripts, trials_of
 from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_testbed
 from capsize.campaign.trial import LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
 from capsize.cli import ci_output, options
@@ -159,7 +160,7 @@ def simulate(
         def repeating(one: Trial) -> str:
             again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": one.seed}
             if scripts and isinstance(one, ScriptTrial):
-                again["--scripts"] = scripts if Path(scripts).is_file() else one.script_name
+                again["--scripts"] = scripts if names_file(scripts) else one.script_name
             again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
             words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
             words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
@@ -250,8 +251,6 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
 
 def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
     """Return the runs of scripts: all, the first `runs`, or those from a seed on."""
-    from capsize.campaign.testbeds.scripts import load_scripts, playable_scripts, trials_of
-
     scripts = playable_scripts(testbed, load_scripts(words))
     if not scripts:
         raise UsageError("--scripts: they change the members, and the core has no such request")

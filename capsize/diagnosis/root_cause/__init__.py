@@ -144,6 +144,8 @@ def _is_finding(anomaly: Anomaly, finding: str) -> bool:
     message = str(anomaly.details.get("signature", "")).lower()
     if message and finding.startswith(f"{anomaly.name}-"):
         return all(word in message for word in finding.removeprefix(f"{anomaly.name}-").split("-"))
+    if anomaly.name == "violation":
+        return finding == f"violation-{anomaly.details.get('rule')}"
     return finding in (anomaly.name, anomaly.details.get("invariant"))
 
 

@@ -141,7 +141,7 @@ def _remarks(event: TraceEvent, kind: str) -> list[str]:
     """Return where the state differs from the event's message or sync, and what else a reader needs."""
     state, message, stored = event.state, event.message, event.extra
     remarks: list[str] = []
-    sent = message.whole("term")
+    sent = _term_of(message)
     proposed = kind == "recv PV" or (kind == "recv PVR" and message.get("granted"))  # not yet a term
     if event.ev == "recv" and not proposed and event.shows("term") and sent not in (None, state.term):
         age = "an older" if (sent or 0) < state.term else "a newer"
@@ -160,12 +160,17 @@ def _remarks(event: TraceEvent, kind: str) -> list[str]:
     return remarks
 
 
+def _term_of(message: JsonObject) -> int | None:
+    """Return the term in a message. For another library, the simulator knows only the sender's earlier term."""
+    return None if "matters" in message else message.whole("term")
+
+
 def _message_text(event: TraceEvent) -> str:
     message, kind = event.message, event.message.text("type")
     text = mark_of(event).text
     if kind == "AER":
         text = f"“{text}”"
-    if kind not in ELECTIONS and message.get("term") is not None and "term" not in text:
+    if kind not in ELECTIONS and _term_of(message) is not None and "term" not in text:
         text += f", term {value_text(message['term'], 20)}"
     if kind == "AE" and _lacks_term(message):
         text += f" (it gives 0 as the term of entry {value_text(message['prev'][0], 20)})"

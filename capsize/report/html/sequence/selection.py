@@ -155,9 +155,11 @@ def before_a_violation(
     `index` is the log entry that the violated invariant names.
     """
     known = traces.on_run_clock(offending)
-    known = sorted(known, key=lambda event: event.at_ns)[-MAX_OFFENDING:]
+    known = sorted(known, key=lambda event: event.at_ns)
     if not known:
         return None
+    if known[-1].ev != "violation":  # a core that reports one has chosen each event
+        known = known[-MAX_OFFENDING:]
     topic, until_ns = _topic(known, index), known[-1].at_ns
     scene = traces.between(known[0].at_ns - SCENE_NS, until_ns, [*TURNS, *topic.requests])
     events = [event for event in scene if event.ev in TURNS or event.request in topic.requests]

@@ -33,7 +33,8 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeTimeline
     trail = Trail(traces)
     steps = list(truncation_steps(anomaly, nodes))
     if events := traces.on_run_clock(anomaly.events):
-        steps += violation_steps(anomaly, events[-MAX_EVENTS:], trail)
+        shown_events = events if anomaly.name == "violation" else events[-MAX_EVENTS:]  # a core chose each of its own
+        steps += violation_steps(anomaly, shown_events, trail)
     elif timed := [event for event in shown.events if event.at_s is not None]:  # what polls have seen
         steps += [Step(e.node, round((e.at_s or 0) * 1e9), "proof", e.what, e.state) for e in timed[-MAX_POLLED:]]
     elif anomaly.name == "crashed":
