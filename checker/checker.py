@@ -2,19 +2,25 @@
 
 A function takes the history and yields an `Anomaly` for each violation, the most severe first, or returns a whole
 `Verdict`. The first line of its docstring explains its anomalies to users; they need no registration anywhere.
+
+A checker gets a history with a restore or a forced recovery only if it has the attribute `takes_rollbacks = True`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words, line_of
 from capsize.history.columns import History
 from capsize.history.operation import Operation
+from capsize.history.rollbacks import rollbacks_of
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+
+F = TypeVar("F", bound=Callable[..., Any])
 
 
 class Checker(Protocol):
@@ -40,6 +46,11 @@ class FunctionChecker:
     def name(self) -> str:
         """The function's name."""
         return self.function.__name__
+
+    @property
+    def takes_rollbacks(self) -> bool:
+        """Whether the function has this attribute."""
+        return takes_rollbacks(self.function)
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Check `history`.
@@ -95,11 +106,30 @@ def as_checker(given: Any) -> Checker:
     raise UsageError(f"{given!r} is not a checker; expected a function or a class with check(history, budget)")
 
 
+def takes_rollbacks(checker: object) -> bool:
+    """Return whether a checker knows what a restore or a forced recovery may lose."""
+    return getattr(checker, "takes_rollbacks", False) is True
+
+
+def holds_across_rollbacks(function: F) -> F:
+    """Mark a function that checks each answer by itself, so that it does not matter which writes were lost."""
+    vars(function)["takes_rollbacks"] = True
+    return function
+
+
+def not_across_rollbacks(name: str) -> Verdict:
+    """Return "unknown" for the checker `name`, which would take what a rollback may lose for an anomaly."""
+    reason = f"the checker {name} cannot check a history with a restore or a forced recovery"
+    return Verdict(name, {Axis.SAFETY: Finding("unknown", (reason,))})
+
+
 def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool = False) -> Verdict:
     """Return the verdict of `checker`; "unknown" if it raises an exception.
 
     With `refuses`, a CapsizeError is raised again: the checker cannot check such a history.
     """
+    if not takes_rollbacks(checker) and rollbacks_of(Timeline.of(history)):
+        return not_across_rollbacks(checker.name)
     try:
         return checker.check(history, budget)
     except Exception as error:

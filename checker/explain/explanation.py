@@ -15,9 +15,11 @@ from capsize.checker.explain.proof import NOT_LINEARIZABLE, smallest_proof
 from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
+from capsize.checker.rollbacks.eras import surviving
 from capsize.history.active_faults import faults_between
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.rollbacks import rollbacks_of
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.trace.clocks.origin import log_position
@@ -89,6 +91,8 @@ def explain(
     if anomaly.name != NOT_LINEARIZABLE or not anomaly.operations:
         return anomaly
     part = history.only(anomaly.key) if anomaly.key is not None or len(history.keys()) == 1 else history
+    if "era" in anomaly.details:  # what a rollback may have lost proves nothing
+        part = surviving(part, rollbacks_of(Timeline.of(history)), anomaly.details["era"])
     everything = tuple(part)
     model = as_delivered(model, everything)
     numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}

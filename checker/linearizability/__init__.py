@@ -14,7 +14,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -24,6 +24,8 @@ from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
 from capsize.history.operation import Value
+from capsize.history.rollbacks import Rollback, rollbacks_of
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe
 
 NAME = "linearizability"
@@ -46,11 +48,15 @@ def check_linearizable(
     Cost: linear for unique values; otherwise linear in the length, and exponential at worst in the number of
     operations open at once.
 
+    A restore or a forced recovery in the history may lose what `checker/rollbacks` allows.
+
     `plain` has no effect; programs for earlier releases pass it.
 
     Raises UsageError if the history has operation types that the model does not know.
     """
     model.refuse_unknown(history)
+    if rollbacks := rollbacks_of(Timeline.of(history)):
+        return _across_rollbacks(history, model, rollbacks, budget or Budget())
     return _verdict(history, check_keys(history, model, budget or Budget(), progress=progress))
 
 
@@ -61,10 +67,27 @@ class Linearizability:
     model: Model[Any]
     name: str = NAME
     progress: Progress | None = None
+    takes_rollbacks = True
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Check `history`; see `check_linearizable`."""
         return check_linearizable(history, self.model, budget=budget, progress=self.progress)
+
+
+def _across_rollbacks(history: History, model: Model[Any], rollbacks: list[Rollback], budget: Budget) -> Verdict:
+    from capsize.checker.rollbacks.objects import check_across_rollbacks  # few histories need it
+
+    outcomes = check_across_rollbacks(history, model, rollbacks, budget)
+    verdict = _verdict(history, outcomes.keys)
+    safety = verdict.axes[Axis.SAFETY]
+    valid = most_severe([safety.valid, not outcomes.anomalies, "unknown" if outcomes.undecided else True])
+    named = (f"{anomaly.name}: {anomaly.because[0]}" for anomaly in outcomes.anomalies)
+    return replace(
+        verdict,
+        axes={Axis.SAFETY: Finding(valid, (*named, *safety.because, *outcomes.undecided))},
+        anomalies=(*outcomes.anomalies, *verdict.anomalies),
+        figures={**verdict.figures, "rollbacks": len(rollbacks)},
+    )
 
 
 def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:

@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.budget import Budget
+from capsize.checker.checker import not_across_rollbacks
 from capsize.checker.models.model import plain
 from capsize.checker.transactions.anomalies import NO_ORDER, Explainer
 from capsize.checker.transactions.decide import Isolation
@@ -25,6 +26,8 @@ from capsize.checker.transactions.table import UNKNOWN, Transactions, transactio
 from capsize.checker.transactions.versions import LOST_UPDATE
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
+from capsize.history.rollbacks import rollbacks_of
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 __all__ = ["LEVELS", "Level", "TransactionChecker", "check_transactions", "parse_level"]
@@ -43,6 +46,16 @@ def check_transactions(history: History, level: Level | None = None) -> Verdict:
 
     Raises HistoryError if an operation is no transaction, or if one value was written twice to a key.
     """
+    if rollbacks := rollbacks_of(Timeline.of(history)):
+        from capsize.checker.rollbacks.transactions import check_across_rollbacks  # few histories need it
+
+        if not TransactionChecker(level).takes_rollbacks:
+            return not_across_rollbacks(NAME)
+        return check_across_rollbacks(history, rollbacks, lambda era: _check_one_era(era, level))
+    return _check_one_era(history, level)
+
+
+def _check_one_era(history: History, level: Level | None) -> Verdict:
     table = transactions_of(history)
     decided = Isolation(table, level or STRICT)
     strongest = [str(each) for each in LEVELS if decided.holds[each] and not _implied_by_another(each, decided)]
@@ -101,6 +114,11 @@ class TransactionChecker:
 
     level: Level | None = None
     name: str = NAME
+
+    @property
+    def takes_rollbacks(self) -> bool:
+        """Only a level that respects real time says what a moment of the history is."""
+        return self.level is None or self.level.order == "strong"
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Check `history`; see `check_transactions`."""

@@ -8,6 +8,7 @@ from fractions import Fraction
 from math import floor, log10
 from typing import Any
 
+from capsize.checker.checker import holds_across_rollbacks
 from capsize.checker.models.model import plain
 from capsize.errors import HistoryError
 from capsize.history.columns import History
@@ -25,6 +26,7 @@ BALANCES = ("balances", "accounts")
 """Keys of a map that may hold all balances."""
 
 
+@holds_across_rollbacks
 def balanced_books(history: History) -> Iterator[Anomaly]:
     """Money was made or lost, or an account was overdrawn."""
     yield from _wrong_totals(history)
@@ -40,6 +42,7 @@ def balanced_books(history: History) -> Iterator[Anomaly]:
             )
 
 
+@holds_across_rollbacks
 def overdrafts_allowed(history: History) -> Iterator[Anomaly]:
     """Money was made or lost: one read of all accounts shows another total than the others."""
     yield from _wrong_totals(history)

@@ -27,11 +27,15 @@ from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
 from capsize.checker.online import PrefixChecker
+from capsize.checker.rollbacks.eras import floats
+from capsize.checker.transactions import check_transactions
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
 from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
+from capsize.history.rollbacks import rollbacks_of
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Axis, Validity, Verdict, most_severe
 from capsize.workloads import WORKLOADS
 
@@ -40,6 +44,7 @@ from .random_cluster import WRONGS, RandomCluster
 from .random_histories import UNIQUE, draw, mutate
 from .random_lines import bent, on_a_clock, right_lines
 from .random_nodes import random_logs, random_replicas
+from .random_rollbacks import BUGS, is_right_across_rollbacks, lines_with_rollbacks
 from .retold import retold, with_other_nodes
 from .transactions import definitions
 from .transactions.random_transactions import random_transactions, replicated_transactions
@@ -257,6 +262,27 @@ def longer_transactions(dice: random.Random) -> list[str]:
     return [*words, UNANSWERED] if any(op.outcome == "info" for op in history) else words
 
 
+def rolled_back(name: str, dice: random.Random) -> list[str]:
+    """Compare the checkers on a history with restores. The words also have the names of the anomalies."""
+    bug = None if dice.random() < 0.3 else dice.choice(BUGS)
+    lines = lines_with_rollbacks(name, dice, bug)
+    expected, history = is_right_across_rollbacks(name, lines), History.from_events(lines)
+    agreed(expected, True if bug is None else "unknown", "the oracle", lines)
+    if name in MODELS:
+        verdict = check_linearizable(history, MODELS[name](), budget=BUDGET)
+    else:
+        verdict = check_transactions(history, STRICT)
+    # The checker of transactions asks less of those that float: it lets each era choose their effect.
+    is_exact = name in MODELS or not any(floats(rollbacks_of(Timeline.of(history)), op) for op in history)
+    if is_exact or expected:
+        agreed(verdict.valid, expected, f"{name} with rollbacks ({bug})", lines)
+    words = counted(verdict, unanswered=any(op.outcome == "info" for op in history))
+    return [*words, *{anomaly.name for anomaly in verdict.anomalies}]
+
+
+ROLLED_BACK = ("cas-register", "kv", "set", "counter", "queue", "txn-append", "txn-register")
+
+
 def levels_of(history: History) -> dict[Level, bool | None]:
     """Return which isolation levels the checker finds."""
     return Isolation(transactions_of(history)).holds
@@ -272,6 +298,7 @@ JUDGES: dict[str, Judge] = {
     "replicas": replicas,
     "transactions": transactions,
     "transactions, longer": longer_transactions,
+    **{f"{name}, rollbacks": partial(rolled_back, name) for name in ROLLED_BACK},
     **{f"run {name}": partial(run, name) for name in OBJECT_OF},
 }
 """What is compared, by name."""

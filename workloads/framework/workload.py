@@ -12,7 +12,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from capsize.checker.checker import Checker, as_checker
+from capsize.checker.checker import Checker, as_checker, takes_rollbacks
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Value
 from capsize.seed import stream
@@ -126,6 +126,10 @@ class Workload(ABC):
 
         by_model: list[Checker] = [] if self.model is None else [Linearizability(self.model())]
         return by_model + [as_checker(given) for given in self.checkers]
+
+    def takes_rollbacks(self) -> bool:
+        """Return whether its checkers know what a restore or a forced recovery may lose. Call `fit` first."""
+        return all(map(takes_rollbacks, self.judges()))
 
     def fit(self, system: System) -> System:
         """Return `system` with clients for this workload: the adapter's own, or `OnMap` clients."""

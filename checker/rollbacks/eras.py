@@ -1,0 +1,74 @@
+"""Which operations a rollback keeps, may keep, and loses.
+
+An operation belongs to the era of its call. It *floats* if its outcome is unknown, or its answer came in a later era:
+then it may have reached the old cluster, the new one, or both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+import numpy as np
+import numpy.typing as npt
+
+from capsize.history.columns import INFO, OK, History
+from capsize.history.operation import Operation
+from capsize.history.rollbacks import Rollback, era_at
+
+
+def parent_era(rollbacks: Sequence[Rollback], era: int) -> int:
+    """Return the era that `era` took its first state from."""
+    return min(era - 1, era_at(rollbacks, rollbacks[era - 1].latest_ns))
+
+
+def ancestors(rollbacks: Sequence[Rollback], era: int) -> list[int]:
+    """Return `era`, its parent, and so on, down to 0."""
+    return [era, *ancestors(rollbacks, parent_era(rollbacks, era))] if era else [0]
+
+
+def floats(rollbacks: Sequence[Rollback], op: Operation) -> bool:
+    """Return whether `op` may have taken effect in a later era than that of its call."""
+    if op.outcome == "fail":
+        return False
+    return op.return_ns is None or era_at(rollbacks, op.return_ns) > era_at(rollbacks, op.call_ns)
+
+
+def unanswered(op: Operation) -> Operation:
+    """Return `op` with an unknown outcome."""
+    return replace(op, outcome="info", return_ns=None, ret=None, result=None, meta={})
+
+
+def history_of(operations: Iterable[Operation], like: History) -> History:
+    """Return the history of `operations`, with the nemesis lines of `like`."""
+    return replace(History.of(operations), faults=like.faults, source=like.source)
+
+
+def eras_of(rollbacks: Sequence[Rollback], times_ns: npt.NDArray[np.int64]) -> npt.NDArray[np.intp]:
+    """Return the era of each time."""
+    return np.searchsorted([rollback.resumed_ns for rollback in rollbacks], times_ns, side="left")
+
+
+def surviving(history: History, rollbacks: Sequence[Rollback], era: int) -> History:
+    """Return what must be linearizable in `era` whichever moments were restored; operations keep their rows.
+
+    It has the operations of the era, and those that its rollbacks certainly kept. Those that may have been kept, or
+    that float, have an unknown outcome.
+    """
+    columns = history.columns
+    called, is_ok = eras_of(rollbacks, columns.call_ns), columns.outcome == OK
+    floating = (columns.outcome == INFO) | (is_ok & (eras_of(rollbacks, columns.return_ns) > called))
+    present = (called == era) | ((called < era) & (floating | ~is_ok))
+    doubtful = floating.copy()
+    for child in ancestors(rollbacks, era)[:-1]:
+        rollback = rollbacks[child - 1]
+        before = (called == parent_era(rollbacks, child)) & (columns.call_ns <= rollback.latest_ns)
+        present |= before
+        doubtful |= before & is_ok & (columns.return_ns >= rollback.earliest_ns)
+    relaxed = history.with_columns(
+        outcome=np.where(doubtful, INFO, columns.outcome).astype(np.int8),
+        result=np.where(doubtful, 0, columns.result).astype(np.int32),
+        ret=np.where(doubtful, -1, columns.ret),
+        return_ns=np.where(doubtful, -1, columns.return_ns),
+    )
+    return relaxed.take(present)

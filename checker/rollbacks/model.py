@@ -1,0 +1,58 @@
+"""Any model with two more operations, so that the general engine checks a key across rollbacks.
+
+`BACKUP` remembers the state, at some moment of its interval. `RESTORE` returns to that state. What happens between the
+two is lost. A request that floats may take effect there, and again in the new cluster, which knows nothing of the first
+time: that is an `ATTEMPT`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from capsize.checker.models.model import Inconsistent, Model
+from capsize.history.operation import Operation
+
+BACKUP, RESTORE, ATTEMPT = "capsize:backup", "capsize:restore", "capsize:attempt"
+"""The value of the first two is the number of the rollback; that of an attempt is (rollback, number of the request)."""
+State = tuple[Any, tuple[tuple[Any, ...], ...]]
+"""The state of the object, and for each rollback its backup: (state,) until it is restored, else ()."""
+
+_NOT_NOW = Inconsistent("it does not fit the order of backup and restore")
+
+
+class WithBackups(Model[State]):
+    """`model` with `count` backups; `attempted` are the requests that attempts refer to."""
+
+    def __init__(self, model: Model[Any], count: int, attempted: Sequence[Operation]) -> None:
+        self.model, self.count, self.attempted = model, count, attempted
+        self.name, self.anonymous = model.name, model.anonymous
+
+    def init(self) -> State:
+        """Return the first state of the wrapped model, without backups."""
+        return self.model.init(), ((),) * self.count
+
+    def step(self, state: State, op: Operation) -> State | Inconsistent:
+        """Take or restore a backup, or apply `op` in the wrapped model."""
+        current, backups = state
+        value: Any = op.value
+        if op.f == BACKUP:
+            return current, (*backups[:value], (current,), *backups[value + 1 :])
+        if op.f == RESTORE:
+            return (backups[value][0], (*backups[:value], (), *backups[value + 1 :])) if backups[value] else _NOT_NOW
+        if op.f == ATTEMPT:
+            if not backups[value[0]]:
+                return _NOT_NOW
+            op = self.attempted[value[1]]
+        elif op.outcome == "info" and any(backups):  # its attempt stands for it
+            return _NOT_NOW
+        following = self.model.step(current, op)
+        return following if isinstance(following, Inconsistent) else (following, backups)
+
+    def observes(self, op: Operation) -> bool:
+        """Delegate to the wrapped model."""
+        return op.f not in (BACKUP, RESTORE, ATTEMPT) and self.model.observes(op)
+
+    def describe_state(self, state: State) -> str:
+        """Delegate to the wrapped model."""
+        return self.model.describe_state(state[0])

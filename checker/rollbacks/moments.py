@@ -1,0 +1,199 @@
+"""The search for one moment of each rollback that suits all keys.
+
+A backup reads all keys at one instant. So the history is linearizable exactly if there is an instant at which each key,
+by itself, allows a backup (locality: Herlihy & Wing 1990, theorem 1). The engine decides whether a key allows one
+anywhere in a window. The search halves the windows for as long as all keys agree, until no event is left inside.
+
+Times are in ticks, four to a nanosecond: calls and returns are odd, and moments are even, so they never tie.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budget
+from capsize.checker.linearizability.general import decide_general
+from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
+from capsize.checker.models.model import Model, typed
+from capsize.checker.rollbacks.eras import floats, parent_era, unanswered
+from capsize.checker.rollbacks.model import ATTEMPT, BACKUP, RESTORE, WithBackups
+from capsize.history.columns import History
+from capsize.history.operation import Operation, Value
+from capsize.history.rollbacks import Rollback, era_at
+from capsize.history.verdict import Validity
+
+TICKS = 4
+SHARED_BUDGETS = 8
+"""All checks of one history together may cost as much as this many keys."""
+
+
+class Window(NamedTuple):
+    """The first and the last moment at which a backup may have been taken."""
+
+    first: int
+    last: int
+
+
+Windows = tuple[Window, ...]
+"""One for each rollback. A shorter tuple stands for the history before the next rollback."""
+
+
+def allowed_window(rollbacks: Sequence[Rollback], number: int) -> Window:
+    """Return the moments that rollback `number`, counted from 0, may restore."""
+    rollback, whole = rollbacks[number], whole_era(rollbacks, number)
+    last = min(TICKS * rollback.latest_ns + 2, whole.last)
+    return Window(min(last, max(TICKS * rollback.earliest_ns - 2, whole.first)), last)
+
+
+def whole_era(rollbacks: Sequence[Rollback], number: int) -> Window:
+    """Return all moments of the era that rollback `number` returns to."""
+    era = parent_era(rollbacks, number + 1)
+    first = TICKS * rollbacks[era - 1].resumed_ns + 2 if era else -2
+    return Window(first, max(first, TICKS * rollbacks[era].resumed_ns))
+
+
+def with_window(windows: Windows, number: int, first: int, last: int) -> Windows:
+    """Return `windows` with another one for rollback `number`."""
+    return (*windows[:number], Window(first, last), *windows[number + 1 :])
+
+
+@dataclass(slots=True)
+class SharedBudget:
+    """The steps that are left for all keys."""
+
+    each: Budget
+    left: int
+
+    @classmethod
+    def of(cls, budget: Budget) -> SharedBudget:
+        """Return the budget of a history, from that of a key."""
+        steps = STEPS_DEFAULT_IN_PYTHON if budget.steps == STEPS_DEFAULT else budget.steps_or_all
+        return cls(budget, SHARED_BUDGETS * steps)
+
+
+class KeyAcrossRollbacks:
+    """One key, and what is known about the windows in which it allows the backups."""
+
+    def __init__(
+        self, key: Value, history: History, model: Model[Any], rollbacks: Sequence[Rollback], budget: SharedBudget
+    ) -> None:
+        self.key, self.model, self.rollbacks, self.budget = key, model, rollbacks, budget
+        self.operations = [
+            op for op in history if op.outcome == "ok" or (op.outcome == "info" and not model.observes(op))
+        ]
+        self.at_tick = {tick: op for op in self.operations for tick in _ticks(op) if tick is not None}
+        self.events = sorted(self.at_tick)
+        self._outcomes: dict[Hashable, tuple[Outcome, Operation | None]] = {}
+
+    def outcome(self, windows: Windows) -> Outcome:
+        """Return whether the key is linearizable with a backup in each window."""
+        return self._decided(windows)[0]
+
+    def allows(self, windows: Windows) -> Validity:
+        """Return `outcome` as True, False or "unknown"."""
+        outcome = self.outcome(windows)
+        return "unknown" if isinstance(outcome, Exhausted) else isinstance(outcome, Legal)
+
+    def refuted_by(self, windows: Windows) -> Operation | None:
+        """Return the first answer that is impossible with these windows."""
+        return self._decided(windows)[1]
+
+    def inside(self, window: Window) -> list[int]:
+        """Return the ticks of the key's events in a window."""
+        return self.events[bisect_left(self.events, window.first) : bisect_left(self.events, window.last)]
+
+    def _decided(self, windows: Windows) -> tuple[Outcome, Operation | None]:
+        alike = tuple(bisect_left(self.events, tick) for window in windows for tick in window)
+        if alike not in self._outcomes:
+            self._outcomes[alike] = self._decide(windows)
+        return self._outcomes[alike]
+
+    def _decide(self, windows: Windows) -> tuple[Outcome, Operation | None]:
+        if self.budget.left <= 0:
+            return Exhausted("steps", (0, 0), 0, 0, "a larger --budget"), None
+        added: list[Operation] = []
+        attempted: list[Operation] = []
+        numbers: dict[Hashable, int] = {}
+        for number, window in enumerate(windows):
+            resumed = TICKS * self.rollbacks[number].resumed_ns
+            added.append(Operation(-1 - len(added), BACKUP, None, number, *window, "ok"))
+            added.append(Operation(-1 - len(added), RESTORE, None, number, resumed, resumed, "ok"))
+            for op in self.operations:
+                if self._floats_over(op, number):
+                    kind = (op.f, typed(op.key), typed(op.value)) if self.model.anonymous else op.identity
+                    if numbers.setdefault(kind, len(attempted)) == len(attempted):
+                        attempted.append(unanswered(op))
+                    value, call = (number, numbers[kind]), _ticks(op)[0]
+                    added.append(Operation(-1 - len(added), ATTEMPT, None, value, call, None, "info"))
+        history = History.of([*self._in_ticks(len(windows)), *added])
+        outcome = decide_general(history, WithBackups(self.model, len(windows), attempted), self.budget.each)
+        self.budget.left -= max(outcome.steps, len(history))
+        if not isinstance(outcome, Illegal):
+            return outcome, None
+        return outcome, self.at_tick.get(history[outcome.rows[0]].return_ns or 0)
+
+    def _floats_over(self, op: Operation, number: int) -> bool:
+        """Return whether a change was called before rollback `number`, and may have taken effect after it."""
+        resumed_ns = self.rollbacks[number].resumed_ns
+        is_open = op.call_ns <= resumed_ns and (op.return_ns is None or op.return_ns > resumed_ns)
+        return is_open and not self.model.observes(unanswered(op))
+
+    def _in_ticks(self, last_era: int) -> list[Operation]:
+        """Return the operations up to the end of an era, with their times in ticks."""
+        operations: list[Operation] = []
+        for op in self.operations:
+            if era_at(self.rollbacks, op.call_ns) <= last_era:
+                is_open = floats(self.rollbacks[last_era : last_era + 1], op)
+                known = unanswered(op) if is_open else op
+                call, ret = _ticks(known)
+                operations.append(replace(known, call_ns=call, return_ns=ret))
+        return operations
+
+
+def _ticks(op: Operation) -> tuple[int, int | None]:
+    return TICKS * op.call_ns - 1, None if op.return_ns is None else TICKS * op.return_ns + 1
+
+
+def agree(keys: Sequence[KeyAcrossRollbacks], windows: Windows, numbers: Sequence[int]) -> Validity:
+    """Return whether the rollbacks `numbers` each have one moment in their window that all keys allow."""
+    for key in keys:
+        if (allows := key.allows(windows)) is not True:
+            return allows
+    for number in numbers:
+        window = windows[number]
+        inside = [ticks for key in keys if (ticks := key.inside(window))]
+        if len(inside) < 2:  # a single key can choose the moment
+            continue
+        events = sorted(tick for ticks in inside for tick in ticks)
+        middle = events[len(events) // 2]
+        later = agree(keys, with_window(windows, number, middle + 1, window.last), numbers)
+        if later is True:
+            return True
+        earlier = agree(keys, with_window(windows, number, window.first, middle - 1), numbers)
+        return later if earlier is False else earlier
+    return True
+
+
+def last_needed(key: KeyAcrossRollbacks, windows: Windows, number: int) -> tuple[int, Windows] | None:
+    """Return the event that the moment of rollback `number` must follow, and the windows that end before it.
+
+    None if the key allows the first moment of the window.
+    """
+    window = windows[number]
+    narrower = [(tick, with_window(windows, number, window.first, tick - 1)) for tick in key.inside(window)]
+    refused = bisect_left(narrower, True, key=lambda pair: key.allows(pair[1]) is not False)
+    return narrower[refused - 1] if refused else None
+
+
+def first_lost(key: KeyAcrossRollbacks, windows: Windows, number: int) -> tuple[int, Windows] | None:
+    """Return the event that the moment of rollback `number` must precede, and the windows that begin after it.
+
+    None if the key allows the last moment of the window.
+    """
+    window = windows[number]
+    narrower = [(tick, with_window(windows, number, tick + 1, window.last)) for tick in key.inside(window)]
+    allowed = bisect_left(narrower, True, key=lambda pair: key.allows(pair[1]) is False)
+    return narrower[allowed] if allowed < len(narrower) else None

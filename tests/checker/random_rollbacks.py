@@ -1,0 +1,199 @@
+"""Random histories of a cluster that is backed up and restored, rightly or with a bug, and their slow oracle."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from .oracles import OBJECTS, UNKNOWN, Asked, Line, Outcomes, Play, asked, same
+
+BUGS = ("older", "newer", "mixed", "mixed", "garbage", "stale")
+State = frozenset[tuple[Any, Any]]
+
+
+def _transaction(state: Any, op: Asked) -> Outcomes:
+    held, answer = dict(state), list[Any]()
+    for f, key, value in op.value:
+        if f != "r":
+            held[key] = value if f == "w" else (*held.get(key, ()), value)
+        answer.append((f, key, held.get(key) if f == "r" else value))
+    return [(frozenset(held.items()), tuple(answer))]
+
+
+def whole(name: str) -> Play:
+    """Return how all keys together answer; the state is a set of (key, its state)."""
+    if name.startswith("txn"):
+        return _transaction
+    play, first = OBJECTS[name]
+
+    def on_key(state: Any, op: Asked) -> Outcomes:
+        held = dict(state)
+        outcomes = play(held.get(op.key, first), op)
+        return [(frozenset({**held, op.key: following}.items()), answer) for following, answer in outcomes]
+
+    return on_key
+
+
+def _request(name: str, dice: random.Random, number: int, reads: float) -> tuple[str, Any, Any]:
+    key = dice.choice([1, 2])
+    if name.startswith("txn"):
+        parts: list[Any] = []
+        for key in dice.sample([1, 2, 3], dice.randrange(1, 3)):
+            if dice.random() < reads:
+                parts.append(["r", key, None])
+            else:
+                parts += [["append", key, number]] if name == "txn-append" else [["r", key, None], ["w", key, number]]
+        return "txn", None, parts
+    if dice.random() < reads:
+        return "get" if name == "kv" else "read", key, None
+    writes: dict[str, list[tuple[str, Any]]] = {
+        "cas-register": [("write", number), ("write", number), ("write", 1), ("cas", [number - 1, number])],
+        "kv": [("append", f"{number};")] if key == 1 else [("put", number), ("incr", 1), ("delete", None)],
+        "set": [("add", number)],
+        "counter": [("incr", None)],
+        "queue": [("enqueue", number), ("enqueue", number), ("dequeue", None)],
+    }
+    f, value = dice.choice(writes[name])
+    return f, key, value
+
+
+@dataclass
+class _Cluster:
+    name: str
+    dice: random.Random
+    unknown: float
+    lines: list[dict[str, Any]] = field(default_factory=list[dict[str, Any]])
+    state: State = frozenset()
+    states: list[State] = field(default_factory=list[State])
+    """The state at the time of each line."""
+    open: dict[int, list[Any]] = field(default_factory=dict[int, list[Any]])
+    """By process: the request, and its answer once it took effect."""
+    late: list[Asked] = field(default_factory=list[Asked])
+    requests: int = 0
+
+    def write(self, **line: Any) -> int:
+        self.lines.append({**line, "time_ns": len(self.lines)})
+        self.states.append(self.state)
+        return len(self.lines) - 1
+
+    def apply(self, op: Asked) -> Any:
+        self.state, answer = whole(self.name)(self.state, op)[0]
+        return None if answer is UNKNOWN else answer
+
+    def serve(self, count: int, reads: float, *, drain: bool) -> None:
+        while count or (drain and self.open):
+            if self.late and self.dice.random() < 0.2:
+                self.apply(self.late.pop())
+            if count and (not self.open or (len(self.open) < 3 and self.dice.random() < 0.25)):
+                count, self.requests = count - 1, self.requests + 1
+                f, key, value = _request(self.name, self.dice, self.requests, reads)
+                self.write(process=self.requests, type="invoke", f=f, key=key, value=value)
+                self.open[self.requests] = [Asked(self.requests, f, key, same(value), UNKNOWN, ((0, 0), 0), None)]
+            else:
+                self._advance(self.dice.choice(list(self.open)))
+
+    def _advance(self, process: int) -> None:
+        op, *answer = self.open[process]
+        if self.dice.random() < self.unknown:
+            self.late += [] if answer or self.dice.random() < 0.5 else [op]
+            self.write(process=process, type="info", f=op.f)
+        elif not answer:
+            self.open[process].append(self.apply(op))
+            return
+        else:
+            result = answer[0][1] if op.f == "cas" else answer[0]
+            self.write(process=process, type="ok", f=op.f, result=result)
+        del self.open[process]
+
+    def roll_back(self, begins: Sequence[int], bug: str | None) -> int:
+        """Return to a moment of some era; `begins` has the first line of each."""
+        dice, now = self.dice, self.write(process="nemesis", type="info", f="down", value={})
+        era = len(begins) - 1 if dice.random() < 0.7 else dice.randrange(len(begins))
+        first, last = begins[era], now if era == len(begins) - 1 else begins[era + 1] - 2
+        earliest, moment, latest = sorted(dice.randint(first, last) for _ in range(3))
+        if bug == "mixed":
+            earliest, latest = first, last
+        ranges = {"older": (first, earliest), "newer": (latest, last)}
+        moment = dice.randint(*ranges[bug]) if bug in ranges else moment
+        held = dict(self.states[moment])
+        if bug in ("mixed", "garbage"):
+            other = dict(dice.choice(self.states[first : last + 1]))
+            key, source = (1, 1) if bug == "mixed" or self.name == "kv" else (1, 2)
+            held = {name: value for name, value in held.items() if name != key}
+            held |= {key: other[source]} if source in other else {}
+        self.state = frozenset(held.items())
+        for request in self.open.values():  # a client may send it again
+            del request[1 if dice.random() < 0.3 else 2 :]
+        times = {"earliest_ns": earliest, "latest_ns": latest, "stopped_ns": now, "resumed_ns": now + 1}
+        self.write(process="nemesis", type="info", f="rollback", value={"kind": "restore", **times})
+        return self.write(process="nemesis", type="info", f="up", value={})
+
+
+def lines_with_rollbacks(name: str, dice: random.Random, bug: str | None) -> list[dict[str, Any]]:
+    """Return the lines of a run with one or two rollbacks; one of them may have a bug, which need not show."""
+    cluster = _Cluster(name, dice, dice.choice([0, 0, 0.05, 0.15]))
+    count = dice.choice([1, 1, 2])
+    begins, buggy = [cluster.write(process="nemesis", type="info", f="up", value={})], dice.randrange(count)
+    for number in range(count):
+        cluster.serve(dice.randrange(2, 8 - count), 0.25, drain=dice.random() < 0.7)
+        begins.append(cluster.roll_back(begins, bug if number == buggy else None))
+    cluster.serve(dice.randrange(1, 4), 0.7, drain=True)
+    if bug == "stale":
+        cluster.state = dice.choice(cluster.states)
+    cluster.serve(3, 1.0, drain=True)
+    return cluster.lines
+
+
+def is_right_across_rollbacks(name: str, lines: Sequence[Line]) -> bool:
+    """Return whether the first era is right by itself, and all of them together (docs/verdicts.md, Rollbacks)."""
+    rollbacks = [line["value"] for line in lines if line["f"] == "rollback"]
+    first_era = [line for line in lines if line["time_ns"] <= rollbacks[0]["resumed_ns"]]
+    return _has_order(whole(name), asked(first_era), []) and _has_order(whole(name), asked(lines), rollbacks)
+
+
+def _has_order(play: Play, operations: Sequence[Asked], rollbacks: Sequence[Mapping[str, int]]) -> bool:
+    """Try every order of the operations, the backups and the restores. A backup copies all keys at once.
+
+    A request that is open at a restore may take effect once between that backup and the restore, and once otherwise.
+    """
+    steps: list[tuple[str, Any, float, float | None]] = [
+        ("operation", op, op.called[0][1], None if op.ended is None else op.ended[0][1]) for op in operations
+    ]
+    for number, rollback in enumerate(rollbacks):
+        resumed = rollback["resumed_ns"]
+        steps.append(("backup", number, rollback["earliest_ns"], rollback["latest_ns"]))
+        steps.append(("restore", number, resumed, resumed))
+        steps += [
+            ("attempt", (number, op), op.called[0][1], None)
+            for op in operations
+            if op.called[0][1] <= resumed and (op.ended is None or op.ended[0][1] > resumed)
+        ]
+
+    def following(kind: str, what: Any, state: State, backups: frozenset[Any]) -> Iterator[tuple[Any, Any]]:
+        held = dict(backups)
+        if kind == "backup":
+            yield state, backups | {(what, state)}
+        elif kind == "restore":
+            yield held[what], backups - {(what, held[what])}
+        elif kind == "attempt":
+            blind = Asked(0, what[1].f, what[1].key, what[1].value, UNKNOWN, what[1].called, None)
+            yield from ((after, backups) for after, _ in play(state, blind) if what[0] in held)
+        elif what.ended is not None or not held:
+            yield from ((after, backups) for after, answer in play(state, what) if what.answer in (UNKNOWN, answer))
+
+    earlier = [sum(1 << at for at, (*_, end) in enumerate(steps) if end is not None and end < s[2]) for s in steps]
+    needed = sum(1 << at for at, (*_, end) in enumerate(steps) if end is not None)
+    waiting: list[tuple[int, Any, Any]] = [(0, frozenset(), frozenset())]
+    tried = set(waiting)
+    while waiting:
+        done, state, backups = waiting.pop()
+        if done & needed == needed:
+            return True
+        for at, (kind, what, _, _) in enumerate(steps):
+            if not done >> at & 1 and not earlier[at] & ~done:
+                more = {(done | 1 << at, *after) for after in following(kind, what, state, backups)} - tried
+                tried |= more
+                waiting += more
+    return False
