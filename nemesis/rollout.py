@@ -16,8 +16,8 @@ STEP_S = 1.0
 """The planned duration of a step. It really lasts until its node is back."""
 MIN_GAP_S = 2.0
 """After a downgrade, all nodes are upgraded again if each step gets this much time."""
-SHORT_GRACES_S = (0.0, 1.5)
-"""How long nodes get to stop in hunts, whose runs are short. With 0, the new release recovers from a crash."""
+GRACES_S = (0.0, Upgrade.grace_s)
+"""How long nodes get to stop in hunts. With 0, the new release recovers from a crash of the old one."""
 END = 0.75
 """The part of the load after which the last node is due. The rest tests the upgraded cluster."""
 
@@ -40,7 +40,7 @@ def add_rollout(
     rng = stream(schedule.seed, "nemesis", QUEUE)
     if anywhere:
         first = rng.uniform(0.05, 0.7)
-        last, grace_s = rng.uniform(first, END), rng.choice(SHORT_GRACES_S)
+        last, grace_s = rng.uniform(first, END), rng.choice(GRACES_S)
     else:
         first, last, grace_s = rng.uniform(0.15, 0.3), rng.uniform(0.6, END), Upgrade.grace_s
     span_s = (last - first) * time_limit_s

@@ -121,6 +121,20 @@ def _in_the_way(name: str, failed: Mapping[str, Exception], notes: MembershipNot
     return next(others, None)
 
 
+def _keep_one_old(
+    targets: tuple[str, ...], voters: tuple[str, ...], able: tuple[str, ...], active: ActiveFaults
+) -> tuple[str, ...]:
+    """Return the targets, with an upgraded node instead of the last one that is not upgraded.
+
+    Without that node the upgrade would be complete, and a system may then refuse members of the old release.
+    """
+    old = [name for name in voters if not active.admin.is_upgraded(name)]
+    if not old or not set(old) <= set(targets):
+        return targets
+    instead = [name for name in able if name not in targets][:1]
+    return (*instead, *(name for name in targets if name != old[0]))
+
+
 STATES["wiped"] = State(disk=True)
 STATES["out"] = State(do=_remove, undo=readmit, finish=_readmit_all, gone=True)
 
@@ -158,7 +172,8 @@ class RemoveMember(StateFault):
         most = max(0, len(voters) - 1)
         if not targets or not most:
             return Skip(f"{', '.join(plan.targets)} is not a voter, or another fault holds it", passing=True)
-        return Plan(targets[:most])
+        targets = _keep_one_old(targets[:most], voters, able, active)
+        return Plan(targets) if targets else Skip("it is the last node that is not upgraded")
 
     def _able(self, name: str, active: ActiveFaults) -> bool:
         return not active.excused(name)

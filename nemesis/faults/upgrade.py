@@ -46,13 +46,13 @@ class Upgrade(StateFault):
     The node is stopped with SIGTERM, and with SIGKILL after `grace_s`. It keeps its data, and stays upgraded.
     """
 
-    grace_s: float = 3.0
+    grace_s: float = 1.5
 
     word = "upgrade"
     state = "down"
     needs = frozenset({"processes"})
     does = frozenset({"restarts"})
-    claims = "releases"
+    claims = "members"  # a removed node could not come back with a release that the cluster has left behind
     upgrades: ClassVar[bool] = True
     """Whether the node runs with the options of --then afterwards."""
 

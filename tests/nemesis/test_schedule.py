@@ -19,6 +19,7 @@ from capsize.errors import StoreError, UsageError
 from capsize.nemesis.faults import FAULTS, choose, fault_from_json
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
+from capsize.nemesis.rollout import UPGRADES
 from capsize.nemesis.schedule import draw, parse
 from capsize.run.plan.planner import plan_run
 from capsize.simulator.nemesis import conditions_of
@@ -203,7 +204,10 @@ def test_in_turns_the_kinds_that_need_others_before_them_come_last() -> None:
 
 @pytest.mark.parametrize(
     "words",
-    [["kill"], [word for word in FAULTS if "monotonic" not in FAULTS[word].needs and word != "messages"]],
+    [
+        ["kill"],
+        [word for word in FAULTS if "monotonic" not in FAULTS[word].needs and word not in ("messages", *UPGRADES)],
+    ],
 )
 def test_faults_shift_no_request(words: list[str]) -> None:
     """The requests of a run without any fault, and with these, are the same, thread by thread."""

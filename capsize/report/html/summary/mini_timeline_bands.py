@@ -11,7 +11,19 @@ from capsize.report.html.timeline.faults import FaultRow
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import PAUSES, Link, Outage, UnprobedCut, listed
 
-ENDINGS = ("kill", "power-loss", "stop", "crash", "restart", "torn-tail", "bit-flip", "truncate", "wipe")
+ENDINGS = (
+    "upgrade",
+    "downgrade",
+    "kill",
+    "power-loss",
+    "stop",
+    "crash",
+    "restart",
+    "torn-tail",
+    "bit-flip",
+    "truncate",
+    "wipe",
+)
 """Parts of the names of faults that end a process at once."""
 
 
