@@ -83,6 +83,8 @@ class Cluster:
         self.nodes: tuple[Node, ...] = tuple(nodes)
         self.emptied: set[str] = set()
         """Removed members whose data was deleted, until they are added again."""
+        self.is_restoring = False
+        """Whether the nodes run, but do not have the state of a backup yet. The load must not reach them."""
         self._pool = ThreadPoolExecutor(max(1, 4 * len(self.nodes)), thread_name_prefix="cluster")
         self._set_up = ClusterSetUp(system, self.nodes)
         self._polls: dict[str, Future[Poll]] = {}

@@ -180,6 +180,8 @@ class System(ABC):
     """Additional `HostConfig` arguments (docker-py) for its containers; `prepare` may set them."""
     provenance = cast("Program | None", None)  # not annotated: those attributes are keys of a TOML file
     """The tested program and its source, for run.json; `prepare` may set it."""
+    planned_hooks = frozenset[str]()  # not annotated either
+    """The optional hooks that the run's faults will call, so that `prepare` can fetch what only they need."""
     default_faults: Sequence[tuple[str, ...]] | FaultProfile = DEFAULT_FAULTS
     """The faults of a run without `--faults`: from each group, the first one that is possible.
 
@@ -301,6 +303,7 @@ class System(ABC):
         """Make the next start of the stopped `node`, and only that one, a cluster of one member with its data.
 
         The other nodes are lost for good. capsize removes those that `node` still lists, and adds them again, empty.
+        Without `add_member` it only starts them: they must then join by themselves, and not found another cluster.
         """
         raise NotImplementedError
 
@@ -389,19 +392,21 @@ OPTIONAL = (
     "restore",
 )
 """The optional hooks, in the order they are listed."""
+ADDED_LATER = frozenset({"release", "learners", "force_alone", "backup", "restore"})
 
 
 def is_hook(adapter: System | type[System], name: str) -> bool:
     """Return whether the attribute `name` of `adapter` is that hook, and not something else of the same name.
 
-    Adapters that are older than release() may have an attribute, or a method without a node, of that name.
+    Adapters that are older than a hook may have an attribute, or a method with other arguments, of its name.
     """
-    if name != "release":
+    if name not in ADDED_LATER:
         return True
     cls = adapter if isinstance(adapter, type) else type(adapter)
     if not all(inspect.isfunction(inspect.getattr_static(owner, name)) for owner in (adapter, cls)):
         return False
-    return len(inspect.signature(cls.release).parameters) == len(inspect.signature(System.release).parameters)
+    given, expected = (inspect.signature(getattr(owner, name)).parameters for owner in (cls, System))
+    return len(given) == len(expected)
 
 
 def why_without(system: System, hooks: Iterable[str]) -> str:

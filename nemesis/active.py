@@ -6,14 +6,15 @@ Every hold is noted before anything is done, so that a change that failed half-w
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from capsize.cluster.node import Node
 from capsize.errors import in_words
+from capsize.history.clock import Clock, MonotonicClock
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.state.holds import Holds, StateRules
 from capsize.nemesis.state.links import Errors as Errors
@@ -60,6 +61,9 @@ class ActiveFaults(Holds):
         self._notes: dict[type, object] = {}
         self.links = Links(self._nodes, self.on_each)
         self.quorum = Quorum(self.names, self.links, self.impaired)
+        self.clock: Clock = MonotonicClock()
+        self.record: Callable[[str, Mapping[str, Any]], object] = lambda word, value: None
+        """Writes a line into the history. The nemesis sets this and `clock` to those of its run."""
         self.changing = {name: threading.Lock() for name in self._nodes}
         """For each node a lock: hold it while you combine what several faults want, and apply the result."""
 

@@ -5,19 +5,23 @@ It works like a human operator: it finds a node that responds, sends the request
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
-from capsize.cluster.cluster import Cluster
+from capsize.cluster.client import BoundedClient
+from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError
+from capsize.history.operation import Invocation
 from capsize.raft.runtime.client import NotDone
 
 log = logging.getLogger(__name__)
@@ -25,6 +29,9 @@ T = TypeVar("T")
 
 AGAIN_S = 0.2
 """Wait between two attempts of a refused request: another change may be in progress."""
+WRITE_S = 3.0
+FIRST_WRITE = 10**6
+"""The number of its first write, above those of the liveness probes: no two clients may have the same process."""
 MIN_TIMEOUT_S = 1.5 * MIN_REFUSED_S
 """A removed member is offered for at least this long at the end of a run, whatever the recovery timeout."""
 
@@ -62,6 +69,7 @@ class ClusterAdmin:
         self._cluster = cluster
         self._hooks = cluster.system.capabilities()
         self._lock = threading.Lock()
+        self._writes = itertools.count(FIRST_WRITE)
         self._led: list[str] = []
         """The last leaders, the latest last."""
 
@@ -254,6 +262,56 @@ class ClusterAdmin:
                 raise last or CapsizeError("no node responds")
             time.sleep(AGAIN_S)
 
+    def listed_by(self, name: str) -> tuple[str, ...]:
+        """Return the voters and learners according to `name`; none if it does not answer."""
+        node, system = self.node(name), self.system_of(name)
+        try:
+            return (*system.members(node), *(system.learners(node) if self.has("learners") else ()))
+        except Exception as error:  # a client call
+            log.debug("%s does not list its members: %s", name, error)
+            return ()
+
+    # -- recoveries --------------------------------------------------------------------------------------------
+    def is_mixed(self) -> bool:
+        """Return whether some nodes are upgraded, and others are not."""
+        return 0 < len(self._cluster.upgraded) < len(self._cluster.nodes)
+
+    def write(self, name: str) -> None:
+        """Write the key `capsize-ready` through a new client of `name`; raises what the client does."""
+        number = next(self._writes)
+        client = self.system.client(self.node(name), READY_PROCESS + number)
+        with contextlib.closing(BoundedClient(client, WRITE_S)) as bounded:
+            bounded.open()
+            bounded.invoke(Invocation("write", READY_KEY, number))
+
+    def force_alone(self, name: str) -> None:
+        """Make the next start of the stopped node a cluster of one."""
+        self.system_of(name).force_alone(self.node(name))
+
+    def backup(self, name: str) -> bytes:
+        """Take a backup through `name`."""
+        return self.system_of(name).backup(self.node(name))
+
+    def restore(self, name: str, backup: bytes) -> None:
+        """Give `name` the state of the backup."""
+        self.system_of(name).restore(self.node(name), backup)
+
+    def allow_start(self, names: Iterable[str]) -> None:
+        """Let wiped nodes start, as the founders of a new cluster."""
+        self._cluster.emptied.difference_update(names)
+
+    @contextlib.contextmanager
+    def without_clients(self) -> Generator[None, None, None]:
+        """Let the requests of all clients fail in this block; after an error, for good."""
+        self._cluster.is_restoring = True
+        yield
+        self._cluster.is_restoring = False
+
+    def wait_ready(self) -> None:
+        """Wait until a new cluster is set up and takes writes; raises AdapterError if it does not."""
+        self._cluster.wait_ready()
+
+    # -- further requests --------------------------------------------------------------------------------------
     def snapshot(self, name: str) -> None:
         """Ask `name` to take a snapshot."""
         self.system_of(name).snapshot(self.node(name))

@@ -44,6 +44,7 @@ class Nemesis:
         self.under_way: dict[int, str] = {}
         self._active = active
         self._clock = clock
+        active.clock, active.record = clock, record
         self._ending = threading.Event()
         self._shared = Shared(
             schedule.seed,

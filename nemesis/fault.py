@@ -128,6 +128,8 @@ class Fault(ABC):
     """Whether its targets do not count towards a quorum during the fault. For partitions, the cut links decide."""
     claims: ClassVar[str] = ""
     """A thing that only one fault may change at a time, in the plural, such as "members"."""
+    exclusive: ClassVar[bool] = False
+    """Whether it waits until no other fault is active, and lets none begin until it is healed."""
     heal_within_s: ClassVar[float] = 0.0
     """How long a failing heal is repeated. 0: three attempts. Set it if other faults must heal first."""
 

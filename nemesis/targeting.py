@@ -58,6 +58,10 @@ class Shared:
     """The kinds of faults that have looked for a target."""
     aimed_at: dict[int, tuple[str, ...]] = field(default_factory=dict[int, tuple[str, ...]])
     """The targets of the active faults, by their numbers; without requests that run beside other faults."""
+    begun: set[int] = field(default_factory=set[int])
+    """The faults that have their targets, and are not healed yet."""
+    exclusive: dict[int, str] = field(default_factory=dict[int, str])
+    """The kinds of the exclusive faults that are active, or wait for others to end; by their numbers."""
     recovered: list[str] = field(default_factory=list[str])
     """The nodes that the last healed fault had hit; only the leader of that time, if it was one of them."""
 
@@ -84,10 +88,11 @@ class Targeting:
     def _planned(self, until_ns: int) -> Generator[Plan | None, None, None]:
         """Choose the targets, and reserve them until the end; None if the fault was skipped."""
         self.shared.had_turn.add(self.step.kind)
-        plan = self._plan(until_ns)
         try:
-            yield plan
+            yield self._plan(until_ns)
         finally:
+            self.shared.begun.discard(self.number)
+            self.shared.exclusive.pop(self.number, None)
             self.shared.active.quorum.unreserve(self.number)
             self.shared.active.unclaim(self.number)
             self.shared.aimed_at.pop(self.number, None)
@@ -100,6 +105,8 @@ class Targeting:
             if shared.ending.wait(LEADER_POLL_S):
                 self.skip(f"another fault was changing the {fault.claims} until the end of the load")
                 return None
+        if fault.exclusive and self.step.nth == 0 and not self.step.optional:
+            shared.late.add(self.number)  # the load goes on until the cluster is whole again
         plan = self._resolve(until_ns)
         while isinstance(plan, Skip) and plan.passing and self._waits(until_ns):
             if shared.ending.wait(TARGET_POLL_S):
@@ -117,7 +124,7 @@ class Targeting:
         rng = stream(shared.seed, "target", self.step.kind, self.step.nth)
         cost: dict[str, Any] = {}
         with shared.planning:
-            plan = fault.plan(situation, rng, shared.active)
+            plan = self._wait_for_turn() or fault.plan(situation, rng, shared.active)
             if isinstance(plan, Plan) and self._restarts_with_state() and shared.active.asks:
                 forgets = shared.active.admin.forgets(plan.targets)
                 plan = Skip(forgets) if forgets else plan
@@ -131,13 +138,28 @@ class Targeting:
                     plan = Skip(f"the quorum would be lost without {', '.join(plan.targets)}", passing=True)
                 else:
                     shared.active.quorum.reserve(self.number, gone, plan.cuts)
+                    shared.begun.add(self.number)
                     if not fault.beside_s:
                         shared.aimed_at[self.number] = situation.nodes if fault.picks_leader else plan.targets
         if isinstance(plan, Skip):
+            if not shared.begun:  # it does not wait for other faults, so they need not wait for it
+                shared.exclusive.pop(self.number, None)
             return plan
         self._line["targets"] = list(plan.targets)
         self._intent = {"leader": situation.leader, "term": situation.term, **cost}
         return plan
+
+    def _wait_for_turn(self) -> Skip | None:
+        """Return why the fault must wait because it, or another one, is exclusive."""
+        shared = self.shared
+        for number, kind in list(shared.exclusive.items()):
+            if number != self.number:
+                return Skip(f"no other fault may run beside {kind}", passing=True)
+        if self.fault.exclusive:
+            shared.exclusive[self.number] = self.step.kind
+            if shared.begun:
+                return Skip("another fault is active", passing=True)
+        return None
 
     def _restarts_with_state(self) -> bool:
         """Return whether the fault restarts a node that must keep its state, unlike a replaced member."""
@@ -190,6 +212,8 @@ class Targeting:
         """Return whether the fault, which would have ended at `until_ns`, goes on waiting for a target."""
         if self.step.queue and self.step.optional and self.fault.beside_s:  # the next one comes soon
             return False
+        if not self.step.optional and self.step.queue and self.shared.exclusive.keys() - {self.number}:
+            return True
         if self.step.queue and not self.fault.beside_s:  # the next one must not wait for long
             waited_s = self.step.duration_s + (self.shared.clock.now_ns() - until_ns) / 1e9
             return waited_s < (TARGET_WAIT_S if self.step.optional else QUEUED_WAIT_S)

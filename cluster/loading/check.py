@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from capsize.cluster.system import OPTIONAL, RareState, System, is_hook
+from capsize.cluster.system import ADDED_LATER, OPTIONAL, RareState, System, is_hook
 
 HOOKS: Mapping[str, inspect.Signature] = {
     name: inspect.signature(member)
@@ -46,7 +46,7 @@ def validate(cls: object) -> list[str]:
         if name in HOOKS or not inspect.isfunction(member):
             continue
         # Adapters that are older than these hooks may have methods such as `releases` and `checked`.
-        older = HOOKS.keys() - {"release", "unchecked", "set_up_cluster"}
+        older = HOOKS.keys() - {"unchecked", "set_up_cluster", *ADDED_LATER}
         near = difflib.get_close_matches(name, older, n=1, cutoff=0.8)
         if near and near[0] not in vars(cls):
             problems.append(f"{name} is not a hook; did you mean {near[0]}?")

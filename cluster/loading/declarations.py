@@ -29,7 +29,7 @@ BUILDS_THE_CLUSTER = frozenset({"prepare", "install", "command", "client", "own_
 """Hooks for which a TOML file has keys of its own: `build`, `files`, `[node]` and `[client]`."""
 BEFORE_THE_START = frozenset({"traces", "refuses", "failpoints", "library"})
 """Hooks that capsize calls before a node runs, so that no client can answer them."""
-CHANGING = frozenset({"status", "members", "replica", "dump_log", "shape_messages"})
+CHANGING = frozenset({"status", "members", "learners", "backup", "replica", "dump_log", "shape_messages"})
 """Hooks whose results change during a run, so that a file cannot state them."""
 REQUEST_NAMES = {"transfer_leadership": "transfer"}
 

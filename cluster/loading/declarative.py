@@ -33,6 +33,7 @@ from capsize.errors import AdapterError
 PLACEHOLDER = re.compile(r"\{([a-z]+(?:\.[A-Za-z0-9_-]+)?)\}")
 LEFT_OUT: Mapping[str, str] = {
     **{hook: f"the TOML file has no `{'client.' if hook in REQUESTS else ''}{hook}`" for hook in OPTIONAL},
+    "force_alone": "the TOML file has neither `node.alone` nor `client.force_alone`",
     "status": "the client does not say who leads (`status` in docs/hooks.md)",
 }
 """Optional hook -> why a described system does not have it, unless its file gives a reason."""
@@ -53,6 +54,8 @@ class DescribedSystem(System):
         super().__init__(**options)
         self._joined: set[str] = set()
         """The nodes that were added again as new members."""
+        self._forced: dict[str, int | None] = {}
+        """Node that was forced to go on alone -> the pid of its last process before that."""
         self._files = [self.folder / self._with_options(name) for name in self.description.get("files", [])]
         """What `install` uploads."""
 
@@ -120,6 +123,8 @@ class DescribedSystem(System):
         peers = {name: arguments for name, arguments in members.items() if name != node.name}
         values |= {"members": ",".join(chain(*members.values())), "peers": ",".join(chain(*peers.values()))}
         words = [*node_table["command"], *node_table.get("joining" if node.name in self._joined else "founding", [])]
+        if node.name in self._forced and node.process().pid == self._forced[node.name]:
+            words += node_table["alone"]
         argv = [fill(argument, values) for argument in words]
         if not any("{peers}" in argument or "{members}" in argument for argument in self._all_arguments()):
             argv += chain(*peers.values())
@@ -131,7 +136,19 @@ class DescribedSystem(System):
     def _all_arguments(self) -> list[str]:
         """Return the arguments of every form of the server's command."""
         node_table = self.description["node"]
-        return [str(argument) for key in ("command", "founding", "joining") for argument in node_table.get(key, [])]
+        forms = ("command", "founding", "joining", "alone")
+        return [str(argument) for key in forms for argument in node_table.get(key, [])]
+
+    def force_alone_by_arguments(self, node: Node) -> None:
+        """Add `node.alone` to the next command of `node`; before that, the client may change its data."""
+        if self.description["client"].get("force_alone"):
+            self.hook_requests.call(REQUESTS["force_alone"], (node,))
+        self._forced[node.name] = node.process().pid
+
+    def restore_as_founder(self, node: Node, backup: bytes) -> None:
+        """Request `restore`. All nodes found the new cluster, also those that had joined the old one."""
+        self.hook_requests.call(REQUESTS["restore"], (node, backup))
+        self._joined.discard(node.name)
 
     def add_joining_member(self, through: Node, node: Node) -> None:
         """Request `add_member`. capsize adds a node that is down only after wiping it, so that one joins as new."""

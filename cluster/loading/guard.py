@@ -22,6 +22,7 @@ WITHIN_S: Mapping[str, float] = {
     "traces": 10.0, "failpoints": 10.0, "members": 10.0, "replica": 20.0, "arm": 10.0, "transfer_leadership": 30.0,
     "add_member": 30.0, "remove_member": 30.0, "snapshot": 30.0, "shape_messages": 10.0, "dump_log": 60.0,
     "forgets": 10.0, "library": 1500.0, "release": 10.0, "unchecked": 10.0, "set_up_cluster": 30.0,
+    "learners": 10.0, "force_alone": 60.0, "backup": 60.0, "restore": 120.0,
 }  # fmt: skip
 """How long a hook may take before it counts as hanging; callers of `status` have their own limit."""
 
@@ -58,6 +59,8 @@ RETURNS: Mapping[str, tuple[str, Callable[[object], bool]]] = {
     "refuses": ("a dict: capability -> why", _lines),
     "forgets": ("a reason, or an empty string", _is(str)),
     "members": ("a tuple of node names", _texts),
+    "learners": ("a tuple of node names", _texts),
+    "backup": ("bytes", _is(bytes)),
     "shape_messages": ("a dict: type -> how many messages were sent, and hurt", _is(Mapping)),
     "failpoints": ("a dict: name -> one line of description", _lines),
     "replica": ("(how far it has applied, a digest)", _replica),
@@ -82,7 +85,7 @@ def _guard_hook(system: System, name: str, hook: Callable[..., Any]) -> Callable
 
     @functools.wraps(hook)
     def guarded(*args: Any) -> Any:
-        arguments = ", ".join(arg.name if isinstance(arg, Node) else repr(arg) for arg in args)
+        arguments = ", ".join(arg.name if isinstance(arg, Node) else brief(arg) for arg in args)
         where = f"{adapter}.{name}({arguments})"
         result = _bounded(where, name, hook, args)
         expected = RETURNS.get(name)

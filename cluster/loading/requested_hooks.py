@@ -7,7 +7,7 @@ import functools
 import json
 import tempfile
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Generator, Mapping
 from pathlib import Path
 from types import NoneType
 from typing import Any, Protocol
@@ -23,6 +23,8 @@ from capsize.errors import AdapterError, DefiniteError
 STATUS_S = 1.0
 MAX_TIMEOUTS = 3
 USUAL_S = 10.0
+OF_STOPPED_NODES = frozenset({"dump_log", "force_alone", "restore"})
+"""Hooks whose client may fail to connect."""
 SHARE = 0.8
 """The part of a hook's time limit that the answer may take; the rest is for starting the client."""
 
@@ -54,18 +56,23 @@ class HookRequests:
 
     def call(self, hook: Hook, arguments: tuple[Any, ...]) -> Any:
         """Send the request for one call of `hook`, and return the answer as the hook's result."""
+        if hook.name in WITH_FILES:
+            with tempfile.TemporaryDirectory(prefix="capsize-data-") as folder:
+                return WITH_FILES[hook.name](functools.partial(self._send, hook), Path(folder), *arguments)
         node, value = hook.address(self._system, arguments)
-        if hook.name == "status":
-            return self._status(node)
+        return self._status(node) if hook.name == "status" else self._send(hook, node, value)
+
+    def _send(self, hook: Hook, node: Node, value: Any) -> Any:
         client = self._connect(node)
         client.timeout_s = SHARE * WITHIN_S.get(hook.name, USUAL_S)
         with contextlib.closing(client):
-            if hook.name == "dump_log":
-                result = _dump_log(client, node)
-            else:
+            try:
                 client.open()
-                result = client.request(hook.request, value)
-        if hook.result is NoneType:
+            except DefiniteError:
+                if hook.name not in OF_STOPPED_NODES:
+                    raise
+            result = client.request(hook.request, value)
+        if hook.result in (NoneType, bytes):
             return None
         try:
             return convert(result, hook.result, "result")
@@ -120,14 +127,56 @@ class HookRequests:
         return NodeStatus(**fields)
 
 
-def _dump_log(client: HookClient, node: Node) -> Any:
-    """The node is stopped, so the client cannot connect to it. It gets the path of a copy of the data instead."""
-    with tempfile.TemporaryDirectory(prefix="capsize-data-") as folder:
-        copy = Path(folder) / "data"
-        node.download(node.data_dir, copy)
-        with contextlib.suppress(DefiniteError):
-            client.open()
-        return client.request("dump_log", str(copy))
+Send = Callable[[Node, Any], Any]
+"""Sends the request of a hook, with this value, to the client of a node, and returns the result."""
+
+
+def _dump_log(send: Send, folder: Path, node: Node) -> Any:
+    node.download(node.data_dir, folder / "data")
+    return send(node, str(folder / "data"))
+
+
+def _force_alone(send: Send, folder: Path, node: Node) -> None:
+    with _editing_data(node, folder) as data:
+        send(node, str(data))
+
+
+def _backup(send: Send, folder: Path, node: Node) -> bytes:
+    file = folder / "backup"
+    send(node, str(file))
+    if not file.is_file():
+        raise AdapterError(f"the client of {node.name} answered backup, but did not write the file in its value")
+    return file.read_bytes()
+
+
+def _restore(send: Send, folder: Path, node: Node, backup: bytes) -> None:
+    file = folder / "backup"
+    file.write_bytes(backup)
+    if node.process().alive:
+        send(node, {"backup": str(file), "data": None})
+        return
+    with _editing_data(node, folder) as data:
+        send(node, {"backup": str(file), "data": str(data)})
+
+
+@contextlib.contextmanager
+def _editing_data(node: Node, folder: Path) -> Generator[Path, None, None]:
+    """Provide a copy of the stopped node's data, and replace the data by it afterwards."""
+    copy = folder / "data"
+    node.download(node.data_dir, copy)
+    yield copy
+    node.wipe()
+    node.upload(copy, node.data_dir)
+    node.run(["sh", "-c", 'find "$0" -exec sync {} +', node.data_dir])  # a later power loss must not take it away
+
+
+WITH_FILES: Mapping[str, Callable[..., Any]] = {
+    "dump_log": _dump_log,
+    "force_alone": _force_alone,
+    "backup": _backup,
+    "restore": _restore,
+}
+"""Hooks whose requests name files on this machine, where the client runs: a backup, or a copy of a node's data."""
 
 
 def requested(name: str) -> Callable[..., Any]:

@@ -57,6 +57,7 @@ NODE_KEYS: Mapping[str, Any] = {
     "each_peer": list[Any],
     "founding": list[Any],
     "joining": list[Any],
+    "alone": list[Any],
     "env": dict[str, Any],
     "cwd": str,
     "log": str,
@@ -141,6 +142,10 @@ def _hooks(table: Mapping[str, Any]) -> dict[str, Callable[..., Any]]:
         hooks |= {name: requested(name) for key, name in HOOK_KEYS.items() if table["client"].get(key)}
     if "add_member" in hooks and table.get("node", {}).keys() & {"founding", "joining"}:
         hooks["add_member"] = DescribedSystem.add_joining_member
+    if "restore" in hooks:
+        hooks["restore"] = DescribedSystem.restore_as_founder
+    if table.get("node", {}).get("alone"):
+        hooks["force_alone"] = DescribedSystem.force_alone_by_arguments
     if table.get("setup"):
         hooks["set_up_cluster"] = DescribedSystem.run_setup
     return hooks
@@ -222,6 +227,7 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
         ("node.command", node.get("command", []), in_command),
         ("node.founding", node.get("founding", []), in_command),
         ("node.joining", node.get("joining", []), in_command),
+        ("node.alone", node.get("alone", []), in_command),
         ("node.env", node.get("env", {}).values(), in_command),
         ("node.cwd", [node.get("cwd", "")], in_command),
         (

@@ -8,25 +8,31 @@ unseal themselves after a restart.
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import threading
+import time
 from collections.abc import Mapping
+from http.client import HTTPException
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.agent.polling import attempts
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.versions import version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
+from capsize.cluster.protocols.http_connection import HttpConnection
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, System, choice, number
 from capsize.cluster.systems import releases
 from capsize.config import INFREQUENT_FAULTS
-from capsize.errors import DefiniteError
+from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
 ADMIN_S = 10.0
+RESTORE_S = 45.0
 INIT_S = 60.0
 """A long timeout: the answer contains the only root token, which OpenBao never sends again."""
 SEAL_KEY = base64.b64encode(b"capsize's key seals nothing secret"[:32]).decode()
@@ -47,6 +53,7 @@ class OpenBao(System):
     default_faults = INFREQUENT_FAULTS
     start_timeout_s = 90.0
     downgrades = "settings"
+    restores_online = True
     options = {  # noqa: RUF012
         "version": "2.7.2, another release, docker://IMAGE, or a path or URL of a bao binary or its archive",
         "reads": "active: the leader answers, or standby: any node answers from its local data (OpenBao's default)",
@@ -76,6 +83,8 @@ class OpenBao(System):
         if self.users:
             self.lacks = frozenset({"get", "put", "cas", "delete", "append", "incr"})
         self.token = ""
+        self._first_token = ""
+        """The root token of the first cluster, which every backup contains."""
         self._complete = False
         self._lock = threading.Lock()
 
@@ -135,9 +144,51 @@ class OpenBao(System):
             last_index=answer.get("raft_committed_index"),  # despite its name: it decreases when a log is truncated
         )
 
+    def set_up_cluster(self, node: Node) -> None:
+        """Let the next `status` initialise the nodes again, if all have lost their data."""
+        with self._lock:
+            if self._complete and not self.ask(node, "GET", "sys/init")["initialized"]:
+                self.token, self._complete = "", False
+        self.status(node)
+
     def members(self, node: Node) -> tuple[str, ...]:
+        return self._servers(node, voting=True)
+
+    def learners(self, node: Node) -> tuple[str, ...]:
+        return self._servers(node, voting=False)
+
+    def _servers(self, node: Node, *, voting: bool) -> tuple[str, ...]:
         answer = self.ask(node, "GET", "sys/storage/raft/configuration")
-        return tuple(server["node_id"] for server in answer["data"]["config"]["servers"] if server["voter"])
+        return tuple(server["node_id"] for server in answer["data"]["config"]["servers"] if server["voter"] == voting)
+
+    def force_alone(self, node: Node) -> None:
+        """Write `peers.json`, which the server reads once and deletes. Empty nodes join by `retry_join`."""
+        host, port = node.reach("peer", frm=node)
+        alone = [{"id": node.name, "address": f"{host}:{port}", "non_voter": False}]
+        node.upload(json.dumps(alone).encode(), f"{node.data_dir}/raft/peers.json")
+
+    def backup(self, node: Node) -> bytes:
+        self._first_token = self._first_token or self.token
+        return self._transfer(node, "GET", "snapshot", None)
+
+    def restore(self, node: Node, backup: bytes) -> None:
+        """Restore into the running cluster. It answers at once, and is done when it accepts the backup's root token."""
+        self._transfer(node, "POST", "snapshot-force", backup)
+        self.token = self._first_token
+        for _ in attempts(RESTORE_S, 0.2):
+            with contextlib.suppress(OSError, HTTPException, HttpStatusError, DefiniteError):
+                self.ask(node, "GET", "sys/mounts")
+                return
+        raise AdapterError(f"{node.name} does not accept the root token of the backup after {RESTORE_S:g} s")
+
+    def _transfer(self, node: Node, method: str, path: str, body: bytes | None) -> bytes:
+        """Send or receive a snapshot, which is no JSON."""
+        with contextlib.closing(HttpConnection(node.reach("client"), ADMIN_S)) as connection:
+            path, token = f"/v1/sys/storage/raft/{path}", {"X-Vault-Token": self.token}
+            answer = connection.request(method, path, token, body, time.monotonic() + RESTORE_S)
+        if not 200 <= answer.status < 300:
+            raise HttpStatusError(answer.status, answer.body.decode(errors="replace").strip())
+        return bytes(answer.body)
 
     def snapshot(self, node: Node) -> None:
         """Save a backup, as `bao operator raft snapshot save` does."""

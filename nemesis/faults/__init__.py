@@ -43,6 +43,7 @@ FAMILIES = (
     "scenarios.late_transfer",
     "scenarios.snapshot_kill",
     "scenarios.lead_after_restart",
+    "recovery",
 )
 """The modules of this package, in the order in which their faults are listed."""
 for _family in FAMILIES:

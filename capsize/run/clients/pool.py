@@ -6,8 +6,9 @@ import itertools
 
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
-from capsize.errors import CapsizeError
+from capsize.errors import CapsizeError, DefiniteError
 from capsize.history.clock import MonotonicClock
+from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
 from capsize.run.clients.load import Load
 from capsize.run.clients.worker import Worker, close_clients
@@ -71,4 +72,30 @@ class ClientPool:
         close_clients(self._workers)
 
     def _connect(self, node: str, process: int) -> Client:
-        return self._plan.system.client(self._cluster.node(node), process)
+        client = self._plan.system.client(self._cluster.node(node), process)
+        return HeldBackClient(client, self._cluster) if self._plan.system.restores_online else client
+
+
+class HeldBackClient(Client):
+    """A client that sends nothing to a cluster that waits for its backup: an operator would keep users away, too."""
+
+    def __init__(self, client: Client, cluster: Cluster) -> None:
+        self.start_s, self.keeps_s = client.start_s, client.keeps_s
+        self._client = client
+        self._cluster = cluster
+
+    def open(self) -> None:
+        self._admit()
+        self._client.open()
+
+    def invoke(self, op: Invocation) -> Reply:
+        self._admit()
+        return self._client.invoke(op)
+
+    def close(self) -> None:
+        self._client.close()
+
+    def _admit(self) -> None:
+        if self._cluster.is_restoring:
+            raise DefiniteError("not sent: the cluster is being restored")
+        self._client.timeout_s = self.timeout_s

@@ -189,7 +189,9 @@ def create_cluster(plan: RunPlan, label: str) -> CreatedCluster:
 
 def prepare_systems(plan: RunPlan, backend: Backend) -> None:
     """Prepare both adapters of a plan. The first one comes last: if both build a client, its build counts."""
+    plan.system.planned_hooks = frozenset[str]().union(*(step.fault.hooks for step in plan.schedule.steps))
     if plan.upgraded is not None:
+        plan.upgraded.planned_hooks = plan.system.planned_hooks
         with blaming_then():
             prepare_system(plan.upgraded, backend)
     prepare_system(plan.system, backend)

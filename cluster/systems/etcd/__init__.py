@@ -27,7 +27,7 @@ from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, g
 from capsize.cluster.simulated_libraries import etcd_raft
 from capsize.cluster.system import NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
-from capsize.cluster.systems.etcd import flags
+from capsize.cluster.systems.etcd import backups, flags
 from capsize.cluster.systems.etcd.bugs import KNOWN_BUGS
 from capsize.cluster.systems.etcd.client import EtcdClient
 from capsize.cluster.systems.etcd.lock import EtcdLockClient
@@ -67,7 +67,10 @@ class Etcd(System):
         "lease_s": "how long a lock outlives a lost client, default 2; 0: locks have no lease and never expire",
     }
     known_bugs = KNOWN_BUGS
-    left_out = dict.fromkeys(("failpoints", "arm"), "released etcd has no failpoints")
+    left_out = {  # noqa: RUF012
+        **dict.fromkeys(("failpoints", "arm"), "released etcd has no failpoints"),
+        "restore": "it needs etcdutl, which releases have from 3.5 on; put it beside a binary of your own",
+    }
     states = {  # noqa: RUF012
         "no follower installed a snapshot": RareState("applied snapshot", {"snapshot_count": "20"}, ("remove-member",)),
         "no node took a snapshot": RareState("saved snapshot", {"snapshot_count": "20"}),
@@ -100,6 +103,8 @@ class Etcd(System):
         """New member -> the --initial-cluster that it must start with."""
         self._learners: dict[str, bool] = {}
         """Members that capsize added and that do not vote yet -> whether a request to change that had no answer."""
+        self._forced: dict[str, int | None] = {}
+        """Member that was forced to go on alone -> the pid of its last process before that."""
         self._members: dict[str, str] = {}
         """Member id -> node name, learnt from each node's status."""
         self._entries: dict[str, tuple[str, Sequence[str]]] = {}
@@ -112,6 +117,12 @@ class Etcd(System):
 
     def prepare(self) -> None:
         self.binary()
+        if "restore" in self.planned_hooks:
+            releases.etcdutl(self.version)
+
+    def capabilities(self) -> frozenset[str]:
+        hooks = super().capabilities()
+        return hooks if releases.has_etcdutl(self.version) else hooks - {"restore"}
 
     @cached_property
     def catch_up_flag(self) -> tuple[str, ...]:
@@ -193,6 +204,8 @@ class Etcd(System):
             "--log-outputs",
             "stderr",
         ]
+        if self._starts_alone(node):
+            argv.append("--force-new-cluster")
         env = {"ETCD_UNSUPPORTED_ARCH": "arm64"} if is_before(self.version, 3, 5) else {}  # else it exits on arm64
         return Command(tuple(argv if self.fsync else [*argv, "--unsafe-no-fsync"]), env)
 
@@ -258,6 +271,10 @@ class Etcd(System):
         voters = [self._node_name(member) for member in self._listed(node) if not member.get("isLearner")]
         return tuple(name for name in voters if name is not None and name not in self._learners)
 
+    def learners(self, node: Node) -> tuple[str, ...]:
+        names = [self._node_name(member) for member in self._listed(node) if member.get("isLearner")]
+        return tuple(name for name in names if name is not None)
+
     def add_member(self, through: Node, node: Node) -> None:
         """Add a node as a learner, which gets the data before it votes; once it runs, make it a voter."""
         client, name = through.reach("client"), node.name
@@ -308,6 +325,8 @@ class Etcd(System):
                 post_json(through.reach("client"), "/v3/cluster/member/remove", body, timeout_s=5.0)
 
     def joined(self, node: Node, command: Command) -> Command:
+        if self._starts_alone(node):
+            return flags.forced(command)
         members = self._joining.get(node.name)
         return flags.joining(command, members) if members else command
 
@@ -340,6 +359,29 @@ class Etcd(System):
             with contextlib.suppress(Exception):  # this node is down
                 self.status(peer)
         return self._members.get(member)
+
+    # -- recoveries ----------------------------------------------------------------------------------------------
+    def force_alone(self, node: Node) -> None:
+        self._forced[node.name] = node.process().pid
+        self._forget_cluster()
+
+    def _starts_alone(self, node: Node) -> bool:
+        return node.name in self._forced and node.process().pid == self._forced[node.name]
+
+    def backup(self, node: Node) -> bytes:
+        return backups.save(node)
+
+    def restore(self, node: Node, backup: bytes) -> None:
+        self._forget_cluster()
+        members = ",".join(map(_member, self.nodes))
+        backups.restore(node, backup, releases.etcdutl(self.version), peer_url=_peer_url(node), members=members)
+
+    def _forget_cluster(self) -> None:
+        """Forget what was true of the lost cluster: its leases may be gone, and its revisions come again."""
+        for name in list(self._monitors):
+            for monitor in self._monitors.pop(name, ()):
+                monitor.stop()
+        self._learners.clear()
 
     # -- snapshots and replicas ----------------------------------------------------------------------------------
     def snapshot(self, node: Node) -> None:

@@ -10,6 +10,7 @@ from capsize.cluster.node import Command
 FOUNDING = re.compile(r"--?initial-cluster(?:-state)?[=\s]+(?:\"[^\"]*\"|'[^']*'|[^\s\"']+)")
 """The flags for the members and the state of a new cluster, with their values, in a word or a line of a shell."""
 IN_A_FILE = "etcd ignores flags beside its configuration file, so capsize cannot make it join a running cluster"
+OWN_RESTORE = "capsize has no etcdutl for your own servers; a client program can answer `restore`"
 WITH_TLS = "etcd's members talk over TLS, so capsize cannot ask them for the hash of their data"
 
 
@@ -37,6 +38,11 @@ def joining(command: Command, members: str) -> Command:
     return replace(command, argv=tuple(kept), env=env)
 
 
+def forced(command: Command) -> Command:
+    """Return the command with which a server drops all other members."""
+    return replace(command, env={**command.env, "ETCD_FORCE_NEW_CLUSTER": "true"})
+
+
 def data_folder(command: Command) -> str:
     """Return the folder for the data, perhaps relative to the working folder; "" if only a file or a shell knows it."""
     if setting("config-file", command):
@@ -47,6 +53,7 @@ def data_folder(command: Command) -> str:
 
 def impossible(command: Command) -> dict[str, str]:
     """Return the optional hooks that do not work with such a server: hook -> why."""
+    hooks = {"restore": OWN_RESTORE}
     if setting("config-file", command):  # etcd then ignores all flags and variables
-        return dict.fromkeys(("add_member", "remove_member"), IN_A_FILE)
-    return {"replica": WITH_TLS} if setting("listen-peer-urls", command).startswith("https:") else {}
+        return hooks | dict.fromkeys(("add_member", "remove_member", "force_alone"), IN_A_FILE)
+    return hooks | ({"replica": WITH_TLS} if setting("listen-peer-urls", command).startswith("https:") else {})

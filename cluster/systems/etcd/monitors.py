@@ -60,6 +60,10 @@ class Monitor(ABC):
             self._thread.start()
         return self.observations
 
+    def stop(self) -> None:
+        """End after the current step."""
+        self._polled_s = -IDLE_TIMEOUT_S
+
     def observe(self, kind: str, **values: Any) -> None:
         """Add an observation. Its number distinguishes it from an equal earlier one."""
         observation = {"kind": kind, "number": next(self._numbers), **values}

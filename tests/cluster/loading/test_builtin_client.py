@@ -50,9 +50,13 @@ def test_a_system_lends_its_hooks_and_says_which_cannot_work_here(tmp_path: Path
     assert "administrator" in zookeeper.left_out["add_member"]
     ports = 'ports = ["client", "peer"]'
     every = load(described(tmp_path, 'system = "etcd"', ports))().capabilities()
-    assert every == load("etcd")().capabilities() - {"library"}, "the user's server may have another version of it"
+    assert every == load("etcd")().capabilities() - {"library", "restore"}, "the user's server may be another release"
     for start, missing, why in (
-        ('["etcd", "--config-file", "/etc/etcd.yml"]', {"add_member", "remove_member"}, "its configuration file"),
+        (
+            '["etcd", "--config-file", "etcd.yml"]',
+            {"add_member", "remove_member", "force_alone"},
+            "its configuration file",
+        ),
         ('["sh", "-c", "etcd --listen-peer-urls https://0.0.0.0:1"]', {"replica"}, "TLS"),
     ):
         file = Path(described(tmp_path, 'system = "etcd"', ports))

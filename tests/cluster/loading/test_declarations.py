@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -76,7 +77,7 @@ def test_each_attribute_of_a_built_in_system_can_be_written_as_data(word: str) -
 
 
 def test_a_class_has_nothing_that_a_toml_file_cannot_say() -> None:
-    derived = {"nodes", "capabilities", "has_own_client"}
+    derived = {"nodes", "planned_hooks", "capabilities", "has_own_client"}
     only_of_fetched_programs = {"provenance"}
     public = {name for name in (*vars(System), *System.__annotations__) if not name.startswith("_")}
     assert public - TOP_KEYS.keys() - HOOKS.keys() == derived | only_of_fetched_programs
@@ -216,6 +217,96 @@ def test_the_log_of_a_stopped_node_is_read_from_a_copy_of_its_data(tmp_path: Pat
     node = Stopped(1)
     assert list(system.dump_log(node)) == entries
     assert json.loads((tmp_path / "request.json").read_text()) == ["n1", "dump_log", str(node.copy)]
+
+
+class WithData(Peer):
+    """A stopped node whose data is a folder of this machine."""
+
+    def __init__(self, data: Path) -> None:
+        super().__init__(1)
+        self.data, self.state = data, SimpleNamespace(alive=False, pid=7)
+        data.mkdir()
+
+    def process(self) -> SimpleNamespace:
+        return self.state
+
+    def download(self, source: str, target: Path) -> None:
+        shutil.copytree(self.data, target)
+
+    def upload(self, source: Path, target: str) -> None:
+        shutil.copytree(source, self.data)
+
+    def wipe(self) -> None:
+        shutil.rmtree(self.data)
+
+    def run(self, argv: list[str]) -> None: ...
+
+
+OPERATOR = """
+import json, os, pathlib, shutil, sys
+for line in sys.stdin:
+    request = json.loads(line)
+    f, value = request["f"], request["value"]
+    if f == "backup":
+        pathlib.Path(value).write_bytes(bytes(range(256)))
+    elif f == "restore":
+        shutil.copy(value["backup"], f"{value['data']}/db" if value["data"] else "restored-online")
+    elif f == "force_alone":
+        os.rename(f"{value}/members", f"{value}/old-members")
+    refused = f == "open" and os.path.exists("down")
+    print(json.dumps({"id": request["id"], "type": "fail" if refused else "ok"}), flush=True)
+"""
+
+
+def test_a_client_program_takes_a_backup_and_changes_the_data_of_a_stopped_node(tmp_path: Path) -> None:
+    system = described(tmp_path, client="backup = true\nrestore = true\nforce_alone = true")
+    (tmp_path / "client.py").write_text(OPERATOR)
+    node = WithData(tmp_path / "data")
+    backup = system.backup(node)
+    assert backup == bytes(range(256))
+    node.state.alive = True
+    system.restore(node, backup)
+    assert (tmp_path / "restored-online").read_bytes() == backup
+    node.state.alive = False
+    (tmp_path / "down").touch()
+    (node.data / "members").touch()
+    system.restore(node, backup)
+    system.force_alone(node)
+    assert {file.name: file.read_bytes() for file in node.data.iterdir()} == {"db": backup, "old-members": b""}
+
+
+def test_a_client_that_writes_no_backup_is_an_error(tmp_path: Path) -> None:
+    system = described(tmp_path, client="backup = true")
+    with pytest.raises(AdapterError, match="did not write the file"):
+        system.backup(system.nodes[0])
+
+
+def test_the_arguments_that_force_a_node_to_go_on_alone_are_for_one_start(tmp_path: Path) -> None:
+    described(tmp_path)
+    file = tmp_path / "mine.toml"
+    file.write_text(file.read_text().replace("[node]", '[node]\nalone = ["--force"]'))
+    system: Any = from_toml(file)()
+    node = WithData(tmp_path / "data")
+    system.nodes = (node, Peer(2))
+    assert "--force" not in system.command(node).argv
+    system.force_alone(node)
+    assert [system.command(node).argv.count("--force") for _ in range(2)] == [1, 1]
+    assert "--force" not in system.command(system.nodes[1]).argv
+    node.state.pid = 8
+    assert "--force" not in system.command(node).argv
+
+
+def test_an_older_adapter_may_have_other_things_by_the_names_of_new_hooks(tmp_path: Path) -> None:
+    base: Any = type(described(tmp_path))
+
+    class Older(base):
+        learners = 2
+
+        def restore(self) -> None: ...
+
+        def backups(self) -> None: ...
+
+    assert (validate(Older), Older().capabilities()) == ([], frozenset())
 
 
 def test_a_class_extends_a_toml_file(tmp_path: Path) -> None:

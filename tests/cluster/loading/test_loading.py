@@ -132,7 +132,7 @@ def test_what_an_optional_hook_returns_is_checked(hook: str, arguments: int, ret
 def test_every_hook_that_may_hang_is_bounded_and_each_that_returns_is_checked() -> None:
     assert HOOKS.keys() - guard_file.WITHIN_S.keys() == {"status"}  # its callers have their own limit
     nothing = {"prepare", "install", "transfer_leadership", "add_member", "remove_member", "snapshot", "arm"}
-    assert HOOKS.keys() - guard_file.RETURNS.keys() == nothing | {"set_up_cluster"}
+    assert HOOKS.keys() - guard_file.RETURNS.keys() == nothing | {"set_up_cluster", "force_alone", "restore"}
 
 
 @pytest.mark.parametrize(

@@ -112,7 +112,7 @@ class Bench:
         nemesis = Nemesis(
             Schedule((replace(step, at_s=0.0, duration_s=IN_A_ROW.get(name, HOLD_S)),), 7),
             ActiveFaults(self.cluster.nodes, self.cluster.restart, self.admin),
-            record=lambda kind, value: lines.append(value),
+            record=lambda kind, value: lines.append(value) if "phase" in value else None,
             leader=self.admin.leader,
             clock=MonotonicClock(),
         )
