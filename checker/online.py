@@ -3,6 +3,8 @@
 If a history is legal, so is each of its prefixes, with open operations taken as pending. So prefixes are checked as
 they grow, each key by itself (locality: Herlihy & Wing 1990, theorem 1); a key without new operations costs nothing.
 Once a prefix is illegal, every longer one is, so a binary search finds the first.
+
+A rollback ends this for the keys that were used before it: what they may lose is checked after the run.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from capsize.checker.checker import Checker
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import Model
 from capsize.history.columns import History
+from capsize.history.rollbacks import WORD as ROLLBACK
 from capsize.history.value_table import NONE, ValueTable
 from capsize.history.verdict import Verdict
 
@@ -38,6 +41,8 @@ class Prefix:
     """The budget ran out, so the key is not checked again."""
     dropped: bool = False
     """Its events were dropped, so the key becomes undecided if it is used again."""
+    rolled_back: bool = False
+    """It was used before a rollback, so it is not checked again."""
 
 
 class PrefixChecker:
@@ -71,6 +76,8 @@ class PrefixChecker:
     def event(self, event: Mapping[str, Any]) -> Verdict | None:
         """Take one event; return the verdict if the history so far is known to be illegal."""
         process, ends = event.get("process"), event.get("type") != "invoke"
+        if type(process) is not int and event.get("f") == ROLLBACK:
+            self._roll_back()
         if self.verdict is not None or type(process) is not int:
             return self.verdict
         if ends and process in self._open:
@@ -81,6 +88,8 @@ class PrefixChecker:
             self._prefixes[code] = prefix  # the most recently used key comes last
             self._open[process] = prefix, row
             self._operations += 1
+        if prefix.rolled_back:
+            return None
         prefix.undecided |= prefix.dropped
         if prefix.undecided:
             return None
@@ -104,6 +113,12 @@ class PrefixChecker:
                 if rest():
                     break
         return self.verdict
+
+    def _roll_back(self) -> None:
+        self.check_now()
+        for prefix in self._prefixes.values():
+            self._forget(prefix)
+            prefix.rolled_back = True
 
     def _drop_old_keys(self) -> None:
         """Drop a tenth of the events, those of the least recently used keys."""

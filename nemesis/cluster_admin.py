@@ -66,6 +66,8 @@ class ClusterAdmin:
         self.timeout_s = max(timeout_s, MIN_TIMEOUT_S)
         """How long the system may refuse a removed member after all faults are healed."""
         self.system = cluster.system
+        self.unanswered_removals: set[str] = set()
+        """Nodes with a removal whose outcome is unknown: it may take effect at any later time."""
         self._cluster = cluster
         self._hooks = cluster.system.capabilities()
         self._lock = threading.Lock()
@@ -192,9 +194,16 @@ class ClusterAdmin:
         The list of members proves nothing: nodes use a new configuration before it is committed, and it may be rolled
         back. Raises the error of the last attempt.
         """
-        self._through_others(
-            name, lambda through: self.system_of(name).remove_member(through, self.node(name)), lambda: False, within_s
-        )
+
+        def ask(through: Node) -> None:
+            try:
+                self.system_of(name).remove_member(through, self.node(name))
+            except Exception as error:  # a client call
+                if not is_refusal(error):
+                    self.unanswered_removals.add(name)
+                raise
+
+        self._through_others(name, ask, lambda: False, within_s)
 
     def wipe(self, name: str) -> None:
         """Delete the data of a removed node. It stays down until a request to add it is accepted."""

@@ -16,6 +16,7 @@ from capsize.checker.cluster.alarms import check_alarms
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.durability import check_durability
 from capsize.checker.cluster.health import Health
+from capsize.checker.cluster.members import check_members
 from capsize.checker.cluster.observations import check_observations
 from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.cluster.readmission import check_readmission
@@ -42,6 +43,11 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
 
 def _check_observations(evidence: Evidence) -> list[Verdict]:
     verdict = check_observations(evidence.history)
+    return [] if verdict is None else [verdict]
+
+
+def _check_members(evidence: Evidence) -> list[Verdict]:
+    verdict = check_members(evidence.history)
     return [] if verdict is None else [verdict]
 
 
@@ -124,6 +130,7 @@ CHECKERS: Mapping[str, RunChecker] = {
     "observations": _check_observations,
     "replicas": lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)],
     "readmission": lambda evidence: [check_readmission(evidence.history)],
+    "members": _check_members,
     "progress": lambda evidence: [check_progress(evidence.history, evidence.nodes, evidence.reads)],
     WORKLOAD: _check_workload,
     "raft-invariants": raft_checks.check_invariants,

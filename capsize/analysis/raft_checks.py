@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 
 from capsize.analysis.evidence import Evidence
+from capsize.analysis.raft_eras import TraceOfEra, logs_of_eras, of_all_eras, shows_eras
 from capsize.checker.cluster import dumped_logs
 from capsize.checker.cluster.durability import check_votes
 from capsize.checker.invariants import RaftInvariants
 from capsize.errors import HistoryError, in_words
 from capsize.gc_pause import uncollected
+from capsize.history.rollbacks import is_recovering, rollbacks_of
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.trace.election_log import RULES, election_traces, read_log
+from capsize.trace.events import TraceEvent
 
 RAFT = "raft-invariants"
 ELECTIONS = "Raft's rules for elections"
+NO_ERAS = "the nodes' records do not show what came before a recovery, and what after it"
 MAX_HELD_BYTES = 32 << 20
 """Traces up to this size, all together, are kept in memory instead of being read twice, which is faster."""
 
@@ -30,6 +35,9 @@ def check_dumped_logs(evidence: Evidence) -> list[Verdict]:
     """Compare the Raft logs that were dumped after the nodes had stopped, if there are any."""
     try:
         logs = evidence.dumped_logs()
+        if logs and is_recovering(evidence.timeline, evidence.history.last_ns):
+            why = "a recovery did not finish, so some may be of the old cluster"
+            return [Verdict(dumped_logs.NAME, {}, figures={"unchecked": {"the nodes' dumped logs": why}})]
         return [dumped_logs.check_dumped_logs(logs)] if logs else []
     except (ValueError, LookupError, TypeError, OSError) as error:
         reason = f"the nodes' dumped logs could not be read: {in_words(error)}"
@@ -43,10 +51,20 @@ def _check_traces(evidence: Evidence) -> list[Verdict]:
     held = sum(trace.path.stat().st_size for trace in traces) <= MAX_HELD_BYTES
     try:
         with uncollected() if held else nullcontext():
-            return [RaftInvariants(map(list, traces) if held else traces).check(evidence.history, evidence.budget)]
+            return [_check_eras([list(trace) for trace in traces] if held else traces, evidence)]
     except HistoryError as error:
         reason = f"the nodes' traces could not be read: {error}"
         return [Verdict(RAFT, {Axis.HARNESS: Finding("unknown", (reason,))})]
+
+
+def _check_eras(traces: Sequence[Iterable[TraceEvent]], evidence: Evidence) -> Verdict:
+    rollbacks, origin_ns = rollbacks_of(evidence.timeline), evidence.origin_ns
+    if not rollbacks:
+        return RaftInvariants(traces).check()
+    if not shows_eras(traces, origin_ns):
+        return Verdict(RAFT, {}, figures={"unchecked": {"Raft's invariants": NO_ERAS}})
+    eras = ([TraceOfEra(trace, era, rollbacks, origin_ns) for trace in traces] for era in range(len(rollbacks) + 1))
+    return of_all_eras([RaftInvariants(era).check() for era in eras])
 
 
 def _check_elections(evidence: Evidence) -> list[Verdict]:
@@ -58,8 +76,14 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
     offset_ns, origin_ns = evidence.wall_offset_ns(), evidence.origin_ns
     logs = [read_log(node, lines) for node, lines in lines_by_node.items()]
     wiped = {node for fault in faults if fault.may("forgets") for node in fault.targets}
-    traces = election_traces(logs, offset_ns=offset_ns, wiped=wiped)
-    verdict = RaftInvariants(traces, only=RULES).check()
+    logs_by_era = [logs]
+    if rollbacks := rollbacks_of(evidence.timeline):
+        if offset_ns is None or origin_ns is None or not all(line.wall for log in logs for line in log):
+            return [_skip_elections(NO_ERAS)]
+        logs_by_era = list(logs_of_eras(logs, rollbacks, origin_ns + offset_ns))
+    eras = [election_traces(era, offset_ns=offset_ns, wiped=wiped) for era in logs_by_era]
+    traces = [trace for era in eras for trace in era]
+    verdict = of_all_eras([RaftInvariants(era, only=RULES).check() for era in eras])
     if not verdict.figures["judged"]:
         return [_skip_elections("the nodes' logs show no election of one cluster")]
     if offset_ns is None or origin_ns is None:

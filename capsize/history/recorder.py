@@ -32,6 +32,8 @@ class Recorder:
         """All requested keys in order of first appearance, by their text, because 1 == True in Python."""
         self.listeners: list[Callable[[Invocation, str, Outcome, str | None], object]] = []
         """Called with the operation, node, outcome and error of each completion."""
+        self.nemesis_lines: list[Mapping[str, Any]] = []
+        """The lines about faults and phases so far."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -78,8 +80,11 @@ class Recorder:
 
     def nemesis(self, word: str, value: Mapping[str, Any]) -> None:
         """Record a fault, a phase of the run, or a change of leader."""
+        event = {"index": 0, "time_ns": 0, "process": NEMESIS, "type": "info", "f": word, "value": dict(value)}
         with self._lock:
-            self._event({"index": 0, "time_ns": 0, "process": NEMESIS, "type": "info", "f": word, "value": dict(value)})
+            self._event(event)
+            if "phase" in value:
+                self.nemesis_lines.append(event)
 
     def phase(self, name: str, **more: Any) -> None:
         """Record that a phase of the run begins."""

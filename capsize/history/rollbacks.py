@@ -14,6 +14,8 @@ from capsize.history.node_status import integer
 from capsize.history.timeline import Timeline
 
 WORD = "rollback"
+FAULTS = frozenset({"recover-quorum", "restore"})
+"""The faults that end in a rollback."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +72,15 @@ def rollbacks_of(timeline: Timeline) -> list[Rollback]:
             Rollback(kind, earliest_ns, latest_ns, stopped_ns, resumed_ns, source if isinstance(source, str) else None)
         )
     return sorted(rollbacks, key=lambda rollback: rollback.resumed_ns)
+
+
+def is_recovering(timeline: Timeline, time_ns: int) -> bool:
+    """Return whether a fault that ends in a rollback was under way: some nodes may have belonged to the old cluster."""
+    return any(
+        fault.start_ns <= time_ns and (fault.over_ns is None or time_ns <= fault.over_ns or fault.healed is False)
+        for fault in timeline.faults.values()
+        if fault.name in FAULTS and not fault.skipped
+    )
 
 
 def era_at(rollbacks: Sequence[Rollback], time_ns: int) -> int:

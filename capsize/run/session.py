@@ -25,6 +25,7 @@ from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.clients.pool import ClientPool
+from capsize.run.final_members import ask_members, record_members
 from capsize.run.interrupts import Interruption
 from capsize.run.library_process import LibrarySimulation
 from capsize.run.plan.missing_hooks import is_users_own
@@ -138,6 +139,7 @@ class ClusterSession:
 
     def _start_recording(self) -> None:
         cluster = self.cluster
+        self._first_members = ask_members(cluster)
         self.clock = MonotonicClock()
         self.record.add_clock(self.clock.origin_ns)
         self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock)
@@ -336,11 +338,21 @@ class ClusterSession:
             if not self.interruption.is_set():
                 detect_starvation(self.cluster, self.recorder)
         recovery_s = self.config.recovery_timeout_s
-        if self.recorder.outcomes["ok"] > answered or not keys:  # otherwise it is clear that nothing serves
+        serves = self.recorder.outcomes["ok"] > answered or not keys
+        if serves:
             self.show("last write")
             if not self.service.serve_finally(interrupted=self.interruption, healed_ns=healed_ns):
                 recovery_s = 0.0  # the replicas have had their time
         compare_replicas(self.cluster, self.recorder, interrupted=self.interruption, recovery_s=recovery_s)
+        if serves:  # without a leader, no node can learn of a change
+            record_members(
+                self.cluster,
+                self._active,
+                self.recorder,
+                self._first_members,
+                interrupted=self.interruption,
+                within_s=recovery_s,
+            )
         for problem in unreachable(self.cluster):
             self.nemesis.report(problem)
 

@@ -9,7 +9,8 @@ was allowed:
     lease-ended-early   the lease ended before its time was over
     duplicate-event     the watch did not jump forwards. Gaps are allowed: the system may have compacted them
 
-Observations of other kinds, or without these fields, are ignored: later releases may add some.
+Observations of other kinds, or without these fields, are ignored: later releases may add some. So are those
+that are first seen during a restore or a forced recovery, which may take back leases and revisions.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.node_status import Status
+from capsize.history.rollbacks import is_recovering
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Facts, Verdict
 
@@ -31,13 +33,15 @@ def check_observations(history: History) -> Verdict | None:
     """Return the verdict, with the first anomaly of each name and node; None if nothing was observed."""
     anomalies: dict[tuple[str, str], Anomaly] = {}
     counts: dict[str, int] = {}
-    for status in Timeline.of(history).statuses:
+    timeline = Timeline.of(history)
+    for status in timeline.statuses:
         for observation in JsonObject.of(status.line).children("observations"):
             kind = observation.text("kind")
             if kind not in CHECKS:
                 continue
             counts[kind] = counts.get(kind, 0) + 1
-            if (anomaly := CHECKS[kind](observation, status)) is not None:
+            anomaly = CHECKS[kind](observation, status)
+            if anomaly is not None and not is_recovering(timeline, status.time_ns):
                 anomalies.setdefault((status.node, anomaly.name), anomaly)
     return safety_verdict(NAME, tuple(anomalies.values()), counts) if counts else None
 

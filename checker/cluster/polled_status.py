@@ -15,7 +15,7 @@ if both nodes also accepted a write as leaders; otherwise the verdict is unknown
 A node may lose a term in a power failure before it promised anything in it. Such cases are only counted
 (`terms_lower_after_restart`). A node that was wiped, or that left and came back as a new member, starts afresh. If the
 polled term is that of the last applied entry (`term_lags`; etcd), a new leader may still report an old term, so terms
-prove nothing.
+prove nothing. After a restore or a forced recovery all nodes start afresh: the new cluster may use terms again.
 
 A line may be recorded long after its answer, so the time between two answers runs from the call of the older one to
 the return of the newer one. If only a fault with undeclared effects could excuse a violation, the verdict is unknown.
@@ -23,6 +23,7 @@ the return of the newer one. If only a fault with undeclared effects could excus
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -35,6 +36,7 @@ from capsize.checker.checker import safety_verdict
 from capsize.history.active_faults import ActiveFault, at, faults_between, may_have
 from capsize.history.columns import OK, History
 from capsize.history.node_status import Status, proven_roles
+from capsize.history.rollbacks import rollbacks_of
 from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
@@ -83,7 +85,7 @@ class PolledState:
         anomalies = (*checker.anomalies.values(), *reported.values())
         figures = {
             "polls": len(polls),
-            "terms_led": len(checker.leaders),
+            "terms_led": checker.terms_led,
             "highest_term": max((status.term for status in polls if status.term is not None), default=None),
             "terms_lower_after_restart": checker.lower,
         }
@@ -123,13 +125,23 @@ class _PollChecker:
         self.leaders: dict[int, Status] = {}
         self.highest: Status | None = None
         """The leader of the highest term so far."""
-        self.lower = 0
+        self.lower = self.terms_led = 0
         self.anomalies: dict[tuple[str, str], Anomaly] = {}
 
     def process_all(self, polls: Iterable[Status]) -> _PollChecker:
         """Process all polls in order; return self."""
+        rollbacks = rollbacks_of(self.timeline)
+        borders = sorted(time_ns for each in rollbacks for time_ns in (each.stopped_ns, each.resumed_ns))
+        eras: list[list[Status]] = [[] for _ in range(len(borders) + 1)]
         for status in polls:
-            self.process(status)
+            era = bisect_left(borders, status.time_ns)
+            if not status.call_ns or bisect_left(borders, status.call_ns) == era:  # else either cluster answered
+                eras[era].append(status)
+        for statuses in eras:
+            self.nodes, self.leaders, self.highest = {}, {}, None
+            for status in statuses:
+                self.process(status)
+            self.terms_led += len(self.leaders)
         return self
 
     def process(self, status: Status) -> None:

@@ -3,7 +3,8 @@
     older-revision   an answer names an older revision of its key than one that ended before the request
 
 A system that counts its changes shows more by these numbers than by its values. If two writes overlap, both orders of
-their values are possible, but the answers tell which one the system had chosen.
+their values are possible, but the answers tell which one the system had chosen. After a restore or a
+forced recovery revisions go back, so each era is checked apart.
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from capsize.checker.checker import safety_verdict
 from capsize.history.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.rollbacks import era_at, rollbacks_of
+from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "revisions"
@@ -19,7 +22,19 @@ NAME = "revisions"
 
 def check_revisions(history: History) -> Verdict:
     """Compare each answer with those that had arrived when its request was sent; for `System.revisions`."""
-    answers = [op for op in history if op.outcome == "ok" and op.key is not None and _revision(op)]
+    rollbacks = rollbacks_of(Timeline.of(history))
+    eras: list[list[Operation]] = [[] for _ in range(len(rollbacks) + 1)]
+    for op in history:
+        if op.outcome == "ok" and op.key is not None and _revision(op):
+            era = era_at(rollbacks, op.call_ns) if rollbacks else 0
+            if not rollbacks or era == era_at(rollbacks, op.return_ns or 0):
+                eras[era].append(op)
+    old = [pair for answers in eras for pair in _too_old(answers)]
+    return safety_verdict(NAME, [_anomaly(*old[0], len(old) - 1)]) if old else Verdict(NAME, {})
+
+
+def _too_old(answers: list[Operation]) -> list[tuple[Operation, Operation]]:
+    """Return the answers with an old revision, each after one that had shown a newer one."""
     arrived = sorted(answers, key=lambda op: op.return_ns or 0)
     newest: dict[Value, Operation] = {}
     old: list[tuple[Operation, Operation]] = []
@@ -32,7 +47,7 @@ def check_revisions(history: History) -> Verdict:
             count += 1
         if op.key in newest and _revision(op) < _revision(newest[op.key]):
             old.append((newest[op.key], op))
-    return safety_verdict(NAME, [_anomaly(*old[0], len(old) - 1)]) if old else Verdict(NAME, {})
+    return old
 
 
 def _revision(op: Operation) -> int:

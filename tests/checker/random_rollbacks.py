@@ -120,7 +120,7 @@ class _Cluster:
         held = dict(self.states[moment])
         if bug in ("mixed", "garbage"):
             other = dict(dice.choice(self.states[first : last + 1]))
-            key, source = (1, 1) if bug == "mixed" or self.name == "kv" else (1, 2)
+            key, source = (1, 1) if bug == "mixed" or self.name in ("kv", "txn-register") else (1, 2)
             held = {name: value for name, value in held.items() if name != key}
             held |= {key: other[source]} if source in other else {}
         self.state = frozenset(held.items())

@@ -16,8 +16,9 @@ from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
-from capsize.history import store
+from capsize.history import rollbacks, store
 from capsize.history.verdict import Axis, Verdict
+from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import add_rollout, other_kinds
@@ -31,6 +32,7 @@ from capsize.run.plan.planner import (
     list_default_workloads,
     plan_run,
     supports_workload,
+    takes_rollbacks,
 )
 from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.triggered_faults import add_triggered_faults
@@ -85,6 +87,8 @@ class RealNodes(Testbed):
         if sampled := {name: value for name, value in settings.items() if name not in self.base.options}:
             options["options"] = sampled
         kinds = list(choose(self.base.faults or ("none",)))
+        if any(map(_rolls_back, kinds)) and not takes_rollbacks(self._config_for(seed, options)):
+            kinds = [kind for kind in kinds if not _rolls_back(kind)] or list(choose(("none",)))
         if any("monotonic" in kind.needs for kind in kinds) and stream(seed, "clocks").random() < 0.5:
             kinds = [kind for kind in kinds if "clock" not in kind.needs or "monotonic" in kind.needs]
         else:  # a process decides at its start whether its timers follow the wall clock
@@ -149,7 +153,15 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else list_default_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:
         choices.pop("nodes", None)
-    base = replace(base, workload=choices["workload"][0])
+    sized = replace(base, nodes=min(choices.get("nodes", (base.nodes,))))
+    for_rollbacks = tuple(name for name in choices["workload"] if takes_rollbacks(replace(sized, workload=name)))
+    if (
+        "workload" not in given
+        and base.faults != (DEFAULT,)
+        and any(map(_rolls_back, choose(base.faults or ("none",))))
+    ):
+        choices["workload"] = for_rollbacks or choices["workload"]
+    base = replace(base, workload=(for_rollbacks or choices["workload"])[0])
     plan = plan_run(replace(base, faults=(DEFAULT,), nodes=min(choices.get("nodes", (base.nodes,)))))
     for word in choices["workload"]:
         plan_run(replace(base, workload=word, faults=(DEFAULT,)))
@@ -161,6 +173,10 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
         return RealNodes(base, choices, root), why
     faults, left_out = list_default_faults(plan, backend)
     return RealNodes(replace(base, faults=faults), choices, root, left_out), why
+
+
+def _rolls_back(kind: type[Fault]) -> bool:
+    return any(fault.word in rollbacks.FAULTS for fault in kind.drawn or (kind,))
 
 
 # -- results ---------------------------------------------------------------------------------------------------

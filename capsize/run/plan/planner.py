@@ -237,6 +237,11 @@ def supports_workload(config: RunConfig) -> bool:
     return bool(plan.system.isolation) or "txn" not in plan.workload.needs
 
 
+def takes_rollbacks(config: RunConfig) -> bool:
+    """Return whether the workload can be checked after a restore or a forced recovery. Raises as `plan_run`."""
+    return plan_run(replace(config, faults=(), schedule="")).workload.takes_rollbacks()
+
+
 def list_default_workloads(config: RunConfig) -> tuple[str, ...]:
     """Return the workloads to test this system with if the user names none. Raises as `plan_run` if there is none."""
     named = make(config.system, config.options).workloads
@@ -368,6 +373,7 @@ def _validate(plan: RunPlan) -> RunPlan:
             )
     requirements.check_hooks(plan.config, plan.system, plan.schedule)
     check_upgrades(plan.config, plan.system, plan.upgraded, plan.schedule)
+    requirements.check_rollbacks(plan.config, plan.workload, plan.schedule)
     requirements.check_clocks(plan.schedule)
     return plan
 

@@ -10,6 +10,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import BackendError, Refused, UsageError, no_such
+from capsize.history import rollbacks
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Schedule
 from capsize.nemesis.target import asks_for_status
@@ -76,6 +77,16 @@ def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
             )
         if isinstance(when, Failpoint) and when.place not in system.failpoints():
             raise no_such(f"failpoint of {config.system}", when.place, system.failpoints(), flag=flag)
+
+
+def check_rollbacks(config: RunConfig, workload: Workload, schedule: Schedule) -> None:
+    """Raise Refused for a restore or a forced recovery if the workload would take what they may lose for an anomaly."""
+    for step in schedule.steps:
+        if step.fault.word in rollbacks.FAULTS and not workload.takes_rollbacks():
+            raise Refused(
+                f"--faults: {step.kind} may lose writes, which the checkers of the workload {config.workload} do not "
+                "allow for; use another one, such as register (docs/verdicts.md)"
+            )
 
 
 def check_clocks(schedule: Schedule) -> None:

@@ -131,7 +131,7 @@ def recorded(
     system = SimpleNamespace(capabilities=lambda: {"replica"}, replica=ask)
     lines: list[Mapping[str, Any]] = []
     recorder = SimpleNamespace(nemesis=nemesis)
-    cluster = cast(Cluster, SimpleNamespace(system=system, at_once=at_once, nodes=()))
+    cluster = cast(Cluster, SimpleNamespace(system=system, system_of=lambda node: system, at_once=at_once, nodes=()))
     compare_replicas(
         cluster, cast(Recorder, recorder), interrupted=threading.Event(), within_s=within_s, recovery_s=recovery_s
     )

@@ -1,0 +1,93 @@
+"""Record the members that each node names at the end of a run; `checker/cluster/members.py` checks them."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from capsize.checker.cluster.members import LINE, compare_members
+from capsize.checker.cluster.replica_digests import STILL_S
+from capsize.cluster.cluster import Cluster
+from capsize.cluster.node import Node
+from capsize.history.json_object import JsonObject
+from capsize.history.recorder import Recorder
+from capsize.history.timeline import Timeline
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.faults.membership import MembershipNotes
+from capsize.run.teardown import detect_starvation
+
+MIN_WAIT_S = 2 * STILL_S
+AGAIN_S = 0.3
+Answer = dict[str, list[str]]
+
+
+def ask_members(cluster: Cluster) -> dict[str, Answer]:
+    """Return the voters and learners according to each node that answers; nothing if the system does not tell."""
+    hooks = cluster.system.capabilities()
+    if "members" not in hooks:
+        return {}
+
+    def ask(node: Node) -> Answer:
+        system = cluster.system_of(node)
+        voters = sorted(map(str, system.members(node)))
+        return {"voters": voters, "learners": sorted(map(str, system.learners(node))) if "learners" in hooks else []}
+
+    return {name: answer for name, answer in sorted(cluster.at_once(ask).items()) if not isinstance(answer, Exception)}
+
+
+def record_members(
+    cluster: Cluster,
+    active: ActiveFaults,
+    recorder: Recorder,
+    at_start: Mapping[str, Answer],
+    *,
+    interrupted: threading.Event,
+    within_s: float,
+) -> None:
+    """Wait until the nodes name the members that were ordered, at most `within_s`, and record their last answers.
+
+    `at_start` are the answers before the first fault. Some systems make a node a voter by themselves, after a while.
+    """
+    if "members" not in cluster.system.capabilities():
+        return
+    line: dict[str, Any] = {"nodes": list(active.names), "ordered": _orders(active, at_start)}
+    timeline = Timeline(recorder.nemesis_lines)
+    goal = max(_applied(active).values(), default=0)
+    began = changed = time.monotonic()
+    while True:
+        behind = sorted(name for name, index in _applied(active).items() if index < goal)
+        seen = {"answers": ask_members(cluster), "behind": behind}
+        if any(line.get(name) != value for name, value in seen.items()):
+            changed = time.monotonic()
+        line |= seen | {"still_s": round(time.monotonic() - changed, 1)}
+        if compare_members(JsonObject.of(line), timeline)[1] is None:
+            if not behind or time.monotonic() - began >= 3 * AGAIN_S:  # other checkers report a node that is stuck
+                break
+        elif time.monotonic() - began >= max(within_s, MIN_WAIT_S):
+            detect_starvation(cluster, recorder)
+            break
+        if interrupted.wait(AGAIN_S):
+            return
+    recorder.nemesis(LINE, line)
+
+
+def _applied(active: ActiveFaults) -> dict[str, int]:
+    """Return how far the nodes have applied the log, as far as they tell."""
+    statuses = active.admin.statuses() if active.admin.has("status") else {}
+    return {name: status.applied_index for name, status in statuses.items() if status.applied_index is not None}
+
+
+def _orders(active: ActiveFaults, at_start: Mapping[str, Answer]) -> dict[str, Any]:
+    """Return the members of the start, the nodes that were ever removed, and those whose membership is open."""
+    notes = active.notes(MembershipNotes)
+    unsettled = {*notes.rejoining, *notes.refused, *active.admin.unanswered_removals}
+    unsettled |= {name for name in active.names if active.admin.is_emptied(name)}
+    orders: dict[str, Any] = {"removed": sorted(notes.removed)}
+    if at_start:  # the cluster may still have been forming
+        voters = {name for answer in at_start.values() for name in answer["voters"]}
+        learners = {name for answer in at_start.values() for name in answer["learners"]} - voters
+        orders |= {"voters": sorted(voters), "learners": sorted(learners)}
+        unsettled |= {*active.names, *learners} - voters | voters - set(active.names)
+    return orders | {"open": sorted(unsettled)}
