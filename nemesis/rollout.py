@@ -11,7 +11,6 @@ from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.seed import stream
 
 QUEUE = "upgrade"
-UPGRADES = (Upgrade.word, Downgrade.word)
 STEP_S = 1.0
 """The planned duration of a step. It really lasts until its node is back."""
 MIN_GAP_S = 2.0

@@ -9,6 +9,8 @@ from typing import Any
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
 
+UPGRADES = ("upgrade", "downgrade")
+
 
 @dataclass(frozen=True, slots=True)
 class Change:
@@ -20,6 +22,8 @@ class Change:
     release: str
     """What the node reported then; "" if nothing."""
     landed: bool
+    stopped_ns: int
+    """When capsize began to stop the node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,10 +41,10 @@ def list_changes(timeline: Timeline) -> list[Change]:
     changes: list[Change] = []
     for fault in timeline.faults.values():
         word, time_ns = fault.plan.get("fault"), fault.time_ns("inject")
-        if word in ("upgrade", "downgrade") and time_ns is not None:
+        if word in UPGRADES and time_ns is not None:
             for node in fault.targets:
                 release = JsonObject.of(fault.detail("probe").get(node)).text("release")
-                changes.append(Change(time_ns, node, word == "upgrade", release, bool(fault.landed)))
+                changes.append(Change(time_ns, node, word == "upgrade", release, bool(fault.landed), fault.start_ns))
     return sorted(changes, key=lambda change: change.time_ns)
 
 

@@ -16,6 +16,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.node_status import Status
 from capsize.history.timeline import Timeline
+from capsize.history.upgrades import UPGRADES, list_changes
 from capsize.text.formatting import count, visible
 from capsize.trace.events import ROLES
 from capsize.trace.outages import ended_process
@@ -183,8 +184,10 @@ def _from_timeline(node: NodeTimeline, timeline: Timeline, last_us: int) -> None
             -1,
         )
         for fault in timeline.faults.values()
-        if ended_process(fault, node.name)
+        if ended_process(fault, node.name) and fault.plan.get("fault") not in UPGRADES
     ]
+    changes = [change for change in list_changes(timeline) if change.node == node.name]
+    down += [Span(change.stopped_ns // 1000, change.time_ns // 1000, "down", -1) for change in changes]
     statuses = [status for status in timeline.statuses if status.node == node.name]
     if statuses:
         for (start, role, term), (end, _, _) in pairwise([*_read_polls(node, statuses), (last_us, "", 0)]):

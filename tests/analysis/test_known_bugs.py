@@ -171,3 +171,15 @@ def test_the_example_of_the_page_is_a_known_bug_of_a_toml_file(tmp_path: Path) -
     (bug,) = load(str(file)).known_bugs
     assert matches(bug)
     assert not matches(bug, run={"release": "1.5.3"})
+
+
+def test_a_bug_of_the_new_release_matches_only_after_the_upgrade_began() -> None:
+    def upgraded_at(at_s: int) -> Timeline:
+        fault = {"id": 1, "targets": ["n1"], "fault": {"fault": "upgrade"}}
+        phases = [{"phase": "inject"}, {"phase": "probe", "landed": True, "detail": {"n1": {"release": "2.0.1"}}}]
+        return Timeline({"time_ns": at_s * S, "f": "upgrade", "value": fault | phase} for phase in phases)
+
+    run = RUN | {"config": {"then": {"version": "./newer"}}}
+    old, new = replace(BUG, fixed_in=("1.6.0",)), replace(BUG, since="2.0.0")
+    assert [matches(bug, upgraded_at(5), run) for bug in (old, new)] == [True, True]
+    assert [matches(bug, upgraded_at(20), run) for bug in (old, new)] == [True, False]

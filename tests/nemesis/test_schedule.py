@@ -16,10 +16,10 @@ import pytest
 
 from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import StoreError, UsageError
+from capsize.history.upgrades import UPGRADES
 from capsize.nemesis.faults import FAULTS, choose, fault_from_json
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
-from capsize.nemesis.rollout import UPGRADES
 from capsize.nemesis.schedule import draw, parse
 from capsize.run.plan.planner import plan_run
 from capsize.simulator.nemesis import conditions_of

@@ -26,12 +26,13 @@ from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, DEFAULT_RUNS, FaultProfile, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.store import read_given
+from capsize.history.upgrades import UPGRADES
 from capsize.nemesis.brisk import paced
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.nemesis.rollout import UPGRADES, add_rollout, other_kinds
+from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.schedule import Schedule, Step, draw, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader

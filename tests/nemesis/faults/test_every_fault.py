@@ -22,11 +22,11 @@ from capsize.cluster.node import Node
 from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
+from capsize.history.upgrades import UPGRADES
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.rollout import UPGRADES
 from capsize.nemesis.schedule import Schedule, draw
 
 pytestmark = pytest.mark.realtime

@@ -1,0 +1,106 @@
+"""`--then` in the plans of runs, campaigns and hunts."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from fake_cluster import FakeBackend, World
+from fake_releases import ADAPTER
+
+from capsize.campaign.matrix import matrix
+from capsize.campaign.testbeds.real_nodes import CHOICES, RealNodes
+from capsize.cli.invocation import invoke
+from capsize.config import DEFAULT, RunConfig
+from capsize.errors import Refused, UsageError
+from capsize.nemesis.schedule import Schedule, parse
+from capsize.run.plan.planner import list_default_faults, plan_for_backend, plan_run, prepare_systems
+
+BACKEND: Any = FakeBackend(World(3))
+
+
+def config(**settings: Any) -> RunConfig:
+    usual: dict[str, Any] = {"seed": 1, "system": ADAPTER, "nodes": 3, "then": {"version": "1.0.1"}}
+    return RunConfig(**usual | settings)
+
+
+def rollout(schedule: Schedule) -> list[str]:
+    return [step.kind for step in schedule.steps if step.queue == "upgrade" and not step.optional]
+
+
+def test_the_stored_config_and_the_command_repeat_it() -> None:
+    assert RunConfig.from_json(config().to_json()) == config()
+    assert "--then version=1.0.1" in config().command()
+    assert RunConfig.from_json({"seed": 1}).then == {}
+
+
+def test_a_default_run_upgrades_every_node_and_keeps_its_other_faults() -> None:
+    upgraded, plain = (plan_for_backend(plan_run(each), BACKEND).schedule for each in (config(), config(then={})))
+    assert (rollout(upgraded), rollout(plain)) == (["upgrade"] * 3, [])
+    assert tuple(step for step in upgraded.steps if step.kind != "upgrade") == plain.steps
+    assert parse(upgraded.to_text(), where="schedule") == upgraded
+
+
+def test_a_downgrade_takes_back_as_many_nodes_as_were_upgraded() -> None:
+    for seed in range(6):
+        order = rollout(plan_run(config(seed=seed, faults=("upgrade", "downgrade"), time_limit_s=120)).schedule)
+        count = order.count("downgrade")
+        assert count
+        assert order == ["upgrade"] * count + ["downgrade"] * count + ["upgrade"] * 3
+
+
+@pytest.mark.parametrize(
+    ("settings", "error", "message"),
+    [
+        ({"then": {"verison": "2"}}, UsageError, "^--then: .*'version'"),
+        ({"then": {"version": "1.0.0"}}, UsageError, "changes nothing"),
+        ({"options": {"sync": "off"}, "then": {"sync": "off"}}, UsageError, "changes nothing"),
+        ({"then": {}, "faults": ("upgrade",)}, Refused, "add --then version="),
+        ({"then": {"version": "2.0.0"}, "faults": ("downgrade",)}, Refused, "not from 2.0.0 to 1.0.0"),
+        ({"system": "raft", "then": {"pre_vote": "maybe"}}, UsageError, "^--then pre_vote"),
+    ],
+)
+def test_what_cannot_work_is_refused(settings: dict[str, Any], error: type[Exception], message: str) -> None:
+    with pytest.raises(error, match=message):
+        plan_run(config(**settings))
+
+
+def test_a_release_that_cannot_be_had_is_refused_as_that_of_then() -> None:
+    backend: Any = FakeBackend(World(3))
+    backend.platform = None
+    with pytest.raises(UsageError, match=r"^--then version=9\.9\.9"):
+        prepare_systems(plan_run(config(then={"version": "9.9.9"})), backend)
+
+
+@pytest.mark.parametrize("command", ["run", "campaign", "hunt"])
+def test_named_faults_must_use_it(command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    arguments = ["--then", "pre_vote=off", "--faults", "kill", "--backend", "local", "--store", str(tmp_path)]
+    assert invoke([command, *arguments]) == UsageError.exit_code
+    assert "--faults upgrade,kill" in capsys.readouterr().err
+
+
+def test_a_mixed_cluster_promises_only_what_both_parts_do() -> None:
+    assert plan_run(config()).system.durable
+    assert not plan_run(config(then={"sync": "off"})).system.durable
+
+
+def test_a_campaign_gives_each_system_its_own_upgrade() -> None:
+    base = config(then={"raft.pre_vote": "off"})
+    configs = matrix(base, systems=["raft", ADAPTER], workloads=["register"], faults=[(DEFAULT,)], runs=1)
+    assert [dict(each.then) for each in configs] == [{"pre_vote": "off"}, {}]
+
+
+def test_hunts_put_other_faults_before_and_after_the_upgrade(tmp_path: Path) -> None:
+    faults, _ = list_default_faults(plan_run(config()), BACKEND)
+    assert {"upgrade", "downgrade"} <= {*faults}
+    assert "upgrade" not in "".join(map(str, list_default_faults(plan_run(config(then={})), BACKEND)))
+    testbed = RealNodes(config(faults=("kill", "upgrade", "downgrade")), {"nodes": CHOICES["nodes"]}, tmp_path)
+    seen: set[str] = set()
+    for trial in map(testbed.draw, range(30)):
+        order = rollout(trial.schedule)
+        assert "downgrade" in order or len(order) == trial.options["nodes"]
+        times = [step.at_s for step in trial.schedule.steps if step.queue]
+        kills = [step.at_s for step in trial.schedule.steps if step.kind == "kill"]
+        seen |= {"before" if at < min(times) else "after" if at > max(times) else "mixed" for at in kills} | {*order}
+    assert seen == {"before", "mixed", "after", "upgrade", "downgrade"}
