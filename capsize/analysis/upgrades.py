@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
-from capsize.history.upgrades import list_changes, stage_names, stages
+from capsize.history.upgrades import list_changes, stage_names
 from capsize.history.verdict import Verdict
 
 
@@ -15,7 +15,7 @@ def describe_upgrade(run: Mapping[str, Any], timeline: Timeline, nodes: Sequence
     """Return a verdict with figures only; none for a run without `--then`."""
     if not JsonObject.of(run).child("config").child("then"):
         return []
-    before, after = stage_names(*stages(run, timeline))
+    before, after = stage_names(run, timeline)
     changes = [
         {
             "at_s": round(change.time_ns / 1e9, 3),

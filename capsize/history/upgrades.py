@@ -65,18 +65,22 @@ def _version(facts: JsonObject) -> str:
     return version if name else ""
 
 
-def stage_names(before: Stage, after: Stage) -> tuple[str, str]:
+def stage_names(run: Mapping[str, Any], timeline: Timeline) -> tuple[str, str]:
     """Return a short name for each stage: its release, and the options that differ.
 
-    >>> stage_names(Stage("3.6.17", {"version": "3.6.17"}), Stage("3.7.5", {"version": "3.7.5", "fsync": "off"}))
+    >>> then = {"version": "3.7.5", "fsync": "off"}
+    >>> stage_names({"release": "3.6.17", "upgraded": {"tested": "etcd 3.7.5"}, "config": {"then": then}}, Timeline())
     ('3.6.17 default fsync', '3.7.5 fsync=off')
     """
+    before, after = stages(run, timeline)
+    defaults = JsonObject.of(run).child("upgraded").child("replaces")
     changed = [name for name, value in after.options.items() if before.options.get(name) != value]
     if before.release and after.release and before.release != after.release:
         changed = [name for name in changed if name != "version"]
 
     def name_of(stage: Stage) -> str:
-        words = [f"{name}={stage.options[name]}" if name in stage.options else f"default {name}" for name in changed]
+        values = {name: stage.options.get(name, defaults.get(name)) for name in changed}
+        words = [f"default {name}" if value is None else f"{name}={value}" for name, value in values.items()]
         return " ".join(filter(None, [stage.release, *words]))
 
     return name_of(before), name_of(after)

@@ -24,6 +24,7 @@ from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.possible_faults import build_simulate_command, list_possible_faults
 from capsize.run.plan.rare_states import find_unreached, list_reachable_states
 from capsize.run.plan.requirements import refused_while_running
+from capsize.run.plan.upgrade import option_value
 from capsize.run.provenance import origin, product, tested_program, users_program
 from capsize.run.teardown import dump_logs
 
@@ -83,7 +84,7 @@ class RunRecord:
             possible=list_possible_faults(plan, backend),
             library=build_simulate_command(plan),
             program=tested_program(system),
-            upgraded=plan.upgraded and {"tested": product(plan.upgraded), "program": tested_program(plan.upgraded)},
+            upgraded=_describe_upgraded(plan),
             attributes=stored_attributes(system),
         )
 
@@ -129,6 +130,14 @@ class RunRecord:
         else:
             with contextlib.suppress(StoreError):  # the user sees the first error
                 self.update(error=str(error) if isinstance(error, CapsizeError) else in_words(error))
+
+
+def _describe_upgraded(plan: RunPlan) -> dict[str, Any] | None:
+    """Return what is tested after the upgrade, and the values that `--then` replaces, as far as they are known."""
+    if plan.upgraded is None:
+        return None
+    replaces = {name: option_value(plan.system, name) for name in plan.config.then}
+    return {"tested": product(plan.upgraded), "program": tested_program(plan.upgraded), "replaces": replaces}
 
 
 def _list_required_faults(schedule: Schedule) -> list[str]:

@@ -26,6 +26,7 @@ COMMAND_LINE = "tr '\\0' ' ' 2>/dev/null < /proc/$0/cmdline || ps -ww -o args= -
 class Running:
     """What a node shows of its process; "" for what it does not show."""
 
+    alive: bool
     pid: int | None
     release: str
     command_line: str
@@ -82,30 +83,27 @@ class Upgrade(StateFault):
         return errors | active.release(self.state, number, [name])
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        """Probe whether a new process runs, and shows the release or the command line that it should have now."""
+        """Probe whether a new process runs, and shows the release or the command line that it should have now.
+
+        A new process that ends by itself counts, too: that is the effect of the change, and another checker reports it.
+        """
         (name,) = plan.targets
         wait_settled(active, name)
-        seen: list[Probe] = []
-
-        def observe() -> Probe:
-            seen[:] = [self._observe(name, active)]
-            has_ended = not active.node(name).process().alive and not active.may_have_ended(name)
-            return Probe(seen[0].holds or has_ended, {})  # another checker reports a node that ends by itself
-
-        probe_until(observe, SHOWN_WITHIN_S, every_s=0.1)
-        return seen[0]
+        return probe_until(lambda: self._observe(name, active), SHOWN_WITHIN_S, every_s=0.1)
 
     def _observe(self, name: str, active: ActiveFaults) -> Probe:
         notes, now = active.notes(UpgradeNotes), _running(active, name)
         before = notes.before[name]
         is_new = now.pid is not None and now.pid != before.pid
-        if active.admin.changes_release() or (before.release and now.release not in ("", before.release)):
+        if not now.alive:
+            shows, changed = "its end", not active.may_have_ended(name) and not active.node(name).process().alive
+        elif active.admin.changes_release() or (before.release and now.release not in ("", before.release)):
             shows, changed = "release", now.release not in ("", before.release)
         elif notes.argv_changed[name]:
             shows, changed = "command line", now.command_line not in ("", before.command_line)
         else:  # its files or variables differ, which a process reads when it starts
             shows, changed = "new process", True
-        seen: dict[str, Any] = {"shows": shows, "alive": now.pid is not None, "pid": now.pid, "pid_before": before.pid}
+        seen: dict[str, Any] = {"shows": shows, "alive": now.alive, "pid": now.pid, "pid_before": before.pid}
         seen |= {"release": now.release, "release_before": before.release, "command_line": now.command_line}
         return Probe(is_new and changed, {name: seen})
 
@@ -129,6 +127,6 @@ def _running(active: ActiveFaults, name: str) -> Running:
     node = active.node(name)
     process = node.process()
     if not process.alive:
-        return Running(None, "", "")
+        return Running(False, process.pid, "", "")
     command_line = node.run(["sh", "-c", COMMAND_LINE, str(process.pid)]).out.strip()
-    return Running(process.pid, active.admin.release(name), command_line)
+    return Running(True, process.pid, active.admin.release(name), command_line)

@@ -24,7 +24,7 @@ def make_upgraded(config: RunConfig, system: System) -> System | None:
         raise UsageError(f"--then: {config.system} has no options; add one for what changes (docs/hooks.md)")
     with blaming_then():
         upgraded = make(config.system, {**config.options, **config.then})
-    if all(_value(system, name) == _value(upgraded, name) for name in config.then):
+    if all(option_value(system, name) == option_value(upgraded, name) for name in config.then):
         name, value = next(iter(config.then.items()))
         raise UsageError(
             f"--then {name}={value}: changes nothing, because the nodes start with that; "
@@ -44,7 +44,7 @@ def blaming_then() -> Generator[None, None, None]:
         raise type(error)(f"--then{text[len('--opt') :]}" if text.startswith("--opt") else f"--then: {text}") from error
 
 
-def _value(system: System, name: str) -> str | None:
+def option_value(system: System, name: str) -> str | None:
     """Return the value of an option, also if it is the default; None if that is unknown."""
     if name == "version" and isinstance(version := getattr(system, name, None), str):
         return version

@@ -64,6 +64,16 @@ def test_it_has_landed_only_if_the_node_reports_another_release(stale: bool, mon
     assert Upgrade().probe(plan, active).holds is not stale
 
 
+def test_a_new_process_that_ends_by_itself_shows_that_it_landed() -> None:
+    world = World(3)
+    active, plan = active_faults(world), Plan(("n2",))
+    Upgrade().inject(1, plan, active)
+    world.alive["n2"] = False
+    probe = Upgrade().probe(plan, active)
+    assert (probe.holds, probe.seen["n2"]["shows"]) == (True, "its end")
+    assert not active.may_have_ended("n2")  # so it is a crash
+
+
 def test_the_last_old_node_is_not_removed_from_the_members() -> None:
     active = active_faults(World(3))
     for number, name in enumerate(("n2", "n3")):

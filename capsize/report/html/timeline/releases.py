@@ -9,7 +9,7 @@ from typing import Any
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.timeline import Timeline
-from capsize.history.upgrades import list_changes, stage_names, stages
+from capsize.history.upgrades import list_changes, stage_names
 from capsize.text.formatting import visible
 
 
@@ -19,7 +19,7 @@ def release_spans(run: Mapping[str, Any], history: History) -> dict[str, list[tu
     if not facts.child("config").child("then"):
         return {}
     timeline = Timeline.of(history)
-    names, changes = stage_names(*stages(run, timeline)), list_changes(timeline)
+    names, changes = stage_names(run, timeline), list_changes(timeline)
     spans: dict[str, list[tuple[int, int, str, bool]]] = {}
     for node in map(str, facts.array("nodes")):
         own = [(change.time_ns // 1000, change.upgraded) for change in changes if change.node == node]
