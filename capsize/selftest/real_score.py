@@ -51,6 +51,8 @@ class Profile:
     timeout_s: float = 1.5
     """Client timeout. A short one leaves more time for reads while writes are blocked."""
     disk: str = "auto"
+    then: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The options after an upgrade."""
 
     def config(self, mutant: str, seed: int, backend: str) -> RunConfig:
         """Return the config of a run with a mutant, or with the clean core."""
@@ -70,6 +72,7 @@ class Profile:
             timeout_s=self.timeout_s,
             recovery_timeout_s=15.0,
             disk=self.disk,
+            then=self.then,
         )
 
 
@@ -100,6 +103,9 @@ PROFILES = (
     Profile("patience", 5, ("flapping", "isolate-leader", "crash-loop"),
          {"check_quorum": "off", "own_settings": "n2:snapshot_every=10", "snapshot_every": "0"}, timeout_s=6.0),
     Profile("folders", 3, ("power-loss:directories", "power-loss:reordered"), {"snapshot_every": "20"}, disk="fuse"),
+    Profile("upgrades", 3, ("upgrade", "downgrade", "kill"), {"snapshot_every": "100"}, then={"disk_format": "2"}),
+    Profile("recoveries", 3, ("recover-quorum",), {"snapshot_every": "0"}),
+    Profile("restores", 3, ("restore",), {"snapshot_every": "100"}),
 )  # fmt: skip
 
 

@@ -189,7 +189,7 @@ class ReferenceRaft(System):
             "node": node.name,
             "listen": list(node.listen("raft")),
             "peers": peers,
-            "data_dir": _data_dir(node),
+            "data_dir": f"{node.data_dir}/raft",
             "trace": f"{node.log_dir}/{TRACE}" if self.trace else None,
             "fsync": self.fsync,
             "disk_format": self.disk_format,
@@ -267,7 +267,7 @@ class ReferenceRaft(System):
         for peer in self.nodes:  # the lost nodes, too: they start again only after `add_member` or `restore`
             self._pasts[peer.name] = replace(self._past(peer), era=era)
         self._set_past(node, Past(self._past(node).wipes, era))
-        node.upload(b"", f"{_data_dir(node)}/{FORCE_ALONE}")
+        node.upload(b"", f"{self.config(node)['data_dir']}/{FORCE_ALONE}")
 
     def backup(self, node: Node) -> bytes:
         with RaftClient(node.reach("raft"), client_id="operator", timeout_s=5.0) as client:
@@ -275,7 +275,7 @@ class ReferenceRaft(System):
 
     def restore(self, node: Node, backup: bytes) -> None:
         self._set_past(node, Past(self._past(node).wipes + 1, self._past(node).era + 1))
-        node.upload(backup, f"{_data_dir(node)}/{RESTORE}")
+        node.upload(backup, f"{self.config(node)['data_dir']}/{RESTORE}")
 
     def failpoints(self) -> Mapping[str, str]:
         return FAILPOINTS
@@ -310,10 +310,6 @@ class ReferenceRaft(System):
         """Keep `past`, and write it to the node for its next start."""
         self._pasts[node.name] = past
         node.upload(json.dumps(past.config(), indent=1).encode(), _past_path(node))
-
-
-def _data_dir(node: Node) -> str:
-    return f"{node.data_dir}/raft"
 
 
 def _check_mutants(names: Sequence[str]) -> None:
