@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.diagnosis.kinds import line
+from capsize.diagnosis.recovery import describe_recovery, rollback_before
 from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
 from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
 from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
@@ -92,6 +93,7 @@ class _Parts:
         return [
             lambda: cause_of_headline(self.root_cause, self.traces),
             self.broken_rule,
+            lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),
             lambda: circumstances(self.root_cause.problems[0].lead, self.traces),
             self.applied_entries,
             self.responses,
@@ -136,7 +138,8 @@ class _Parts:
     def transfers(self) -> Iterator[Diagnosis]:
         for anomalies in main_anomalies(self.root_cause):
             for anomaly in anomalies:
-                if anomaly.name == "wrong-total":
+                # The search would blame transfers that a rollback was allowed to lose.
+                if anomaly.name == "wrong-total" and rollback_before(anomaly, self.traces.history) is None:
                     from capsize.diagnosis.bank.wrong_total import explain_wrong_total  # only banks need its imports
 
                     yield from explain_wrong_total(anomaly, self.traces.history)

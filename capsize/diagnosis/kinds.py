@@ -18,6 +18,7 @@ LABELS = {
     "in-common": "In common",
     "related-problem": "Also, perhaps from the same bug",
     "other-problem": "Also",
+    "recovery": "After a recovery",
     # crashes and disks
     "crash-time": "When",
     "failing-disk": "Disk fault before the crash",

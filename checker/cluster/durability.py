@@ -31,7 +31,7 @@ INACCURATE_NS = 1_100_000
 """Some servers log only milliseconds."""
 WRITES = frozenset({"write", "put", "add", "append", "incr", "enqueue"})
 """Operations that change something whenever they succeed."""
-FEWER_MEMBERS = frozenset({"remove-member", "shrink", "wipe-rejoin", "recover-quorum"})
+FEWER_MEMBERS = frozenset({"remove-member", "shrink", "wipe-rejoin", "recover-quorum", "restore"})
 """Faults during which another number of nodes may be a majority. The writes of that time are not checked."""
 
 

@@ -102,3 +102,17 @@ def test_without_a_promise_or_a_common_clock_votes_are_not_compared_with_disks(
 def test_damaged_disks_and_other_systems_are_not_judged_by_their_logs(tmp_path: Path) -> None:
     assert "raft-invariants" not in judged(tmp_path / "damaged", (25, 24), (50, 45), fault="bit-flip")
     assert "raft-invariants" not in judged(tmp_path / "other", (25, 24), (50, 45), election_log="")
+
+
+@pytest.mark.parametrize(("stopped_ms", "found"), [(50, []), (200, ["two-leaders-in-a-term"])])
+def test_a_new_cluster_may_elect_another_leader_in_the_same_term(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stopped_ms: int, found: list[str]
+) -> None:
+    monkeypatch.setitem(LOGS, "n2", (*LOGS["n2"], (90, "a2 became leader at term 2")))
+    judged(tmp_path)
+    line = {"time_ns": stopped_ms * MS, "process": "nemesis", "type": "info", "f": "rollback", "value": {}}
+    (tmp_path / "history.jsonl").write_text(f"{json.dumps(HEADER)}\n{json.dumps(line)}\n")
+    verdict = check_invariants(Evidence(tmp_path, RUN))[0]
+    assert [anomaly.name for anomaly in verdict.anomalies] == found
+    (unsplit,) = check_invariants(Evidence(tmp_path, {**RUN, "wall_offsets_ns": []}))
+    assert (unsplit.axes, list(unsplit.figures)) == ({}, ["unchecked"])

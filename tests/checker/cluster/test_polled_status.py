@@ -224,3 +224,9 @@ def test_a_commit_index_that_went_back_after_a_restart_is_told() -> None:
     killed = fault("kill", "n1")
     back = says("n1", "follower", 2, commit_index=7, before={"commit_index": 9}, last_call_ns=(2 + len(killed)) * S)
     assert names(judged(before, *killed, *write("n1"), back)) == ["commit-went-back"]
+
+
+def test_a_new_cluster_may_use_a_term_again_but_only_once() -> None:
+    rollback = {"f": "rollback", "value": {"kind": "restore"}}
+    assert judged(*leads("n1", 5), rollback, *leads("n2", 5), *leads("n1", 2)[:1]).valid is True
+    assert judged(*leads("n1", 5), rollback, *leads("n2", 2), *leads("n3", 2)).valid is False

@@ -1,0 +1,100 @@
+"""The members that nodes name at the end of a run."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capsize.checker.cluster.members import check_members
+from capsize.history.columns import History
+from capsize.history.verdict import Verdict
+
+ALL = "n1 n2 n3"
+
+
+def check(*answers: str, open: str = "", before: tuple[tuple[str, Any], ...] = (), **more: Any) -> Verdict:
+    """Each answer lists voters and, after a slash, learners."""
+    lists = [answer.partition("/") for answer in answers]
+    value = {
+        "nodes": ALL.split(),
+        "ordered": {"voters": ALL.split(), "learners": [], "removed": [], "open": open.split()},
+        "answers": {
+            f"n{at}": {"voters": one.split(), "learners": other.split()} for at, (one, _, other) in enumerate(lists, 1)
+        },
+        "still_s": 10.0,
+        **more,
+    }
+    lines = [
+        {"time_ns": 1, "process": "nemesis", "type": "info", "f": f, "value": v}
+        for f, v in (*before, ("final-members", value))
+    ]
+    verdict = check_members(History.from_events(lines))
+    assert verdict is not None
+    return verdict
+
+
+def test_all_nodes_name_the_ordered_members() -> None:
+    assert check(ALL, "n3 n2 n1", ALL).valid is True
+    assert check(ALL, ALL).figures == {"compared": 2, "not_compared": ["n3"]}
+
+
+def test_a_run_without_the_line_has_no_verdict() -> None:
+    assert check_members(History.of([])) is None
+
+
+@pytest.mark.parametrize("odd", ["n2 n3", "n1 n2/n3", f"{ALL} n4"])
+def test_a_node_names_other_members(odd: str) -> None:
+    (anomaly,) = check(ALL, odd, ALL).anomalies
+    assert anomaly.facts is not None
+    assert (anomaly.name, anomaly.facts.nodes) == ("members-differ", ("n2",))
+
+
+@pytest.mark.parametrize(
+    ("answer", "kind", "node"),
+    [
+        ("n1 n2", "missing-voter", "n3"),
+        ("n1 n2/n3", "voter-is-learner", "n3"),
+        (f"{ALL} lost", "unknown-member", "lost"),
+        (f"{ALL}/lost", "unknown-member", "lost"),
+        (f"{ALL} n2", "listed-twice", "n2"),
+    ],
+)
+def test_all_nodes_name_members_that_were_not_ordered(answer: str, kind: str, node: str) -> None:
+    verdict = check(answer, answer, answer)
+    (anomaly,) = verdict.anomalies
+    assert anomaly.facts is not None
+    assert (verdict.valid, anomaly.name, anomaly.facts.kind, anomaly.facts.nodes) == (
+        False,
+        "wrong-members",
+        kind,
+        (node,),
+    )
+
+
+@pytest.mark.parametrize("answer", [ALL, "n1 n2", "n1 n2/n3"])
+def test_after_an_order_with_unknown_outcome_a_node_may_be_anything(answer: str) -> None:
+    assert check(answer, answer, ALL, open="n3").valid is True
+
+
+def test_a_node_whose_return_failed_may_be_missing() -> None:
+    fault = {"id": 1, "targets": ["n3"], "does": ["forgets"]}
+    lines = tuple(
+        ("wipe-rejoin", {**fault, "phase": phase, "landed": phase == "probe"}) for phase in ("probe", "heal-probe")
+    )
+    assert check("n1 n2", "n1 n2", "", before=lines).valid is True
+
+
+def test_a_node_that_is_catching_up_is_not_compared() -> None:
+    assert check(ALL, ALL, "n1 n2", behind=["n3"]).valid is True
+
+
+def test_a_fault_of_the_user_may_change_the_members_but_the_nodes_must_agree() -> None:
+    fault = (("mine:Shrink", {"id": 1, "phase": "intend", "targets": []}),)
+    assert check("n1 n2", "n1 n2", before=fault).valid is True
+    assert check("n1 n2", ALL, before=fault).valid is False
+
+
+def test_members_that_still_change_or_a_starved_machine_give_unknown() -> None:
+    assert check(ALL, ALL, "n1 n2", still_s=1.0).valid == "unknown"
+    assert check(ALL, ALL, "n1 n2", before=(("starved", {"node": "n1"}),)).valid == "unknown"
