@@ -220,8 +220,9 @@ def meaning_of_finding(name: str) -> str:
     >>> meaning_of_finding("crashed-panic-index-out-of-range")
     'A server exited with an error of its own, while it ran or at its start.'
     """
-    kinds = ("crashed", "never-succeeded", "violation")
-    kind = next((kind for kind in kinds if name.startswith(f"{kind}-")), anomaly_name(name))
+    if name.startswith("violation-"):
+        return f'A node broke the rule "{name.removeprefix("violation-")}", which its driver checks.'
+    kind = next((kind for kind in ("crashed", "never-succeeded") if name.startswith(f"{kind}-")), anomaly_name(name))
     return meaning_of(kind, {}).sentence
 
 

@@ -68,6 +68,8 @@ FROM_ANOMALIES = frozenset(
 )
 """These lines quote the verdict's anomalies and axes. A report that lists those anyway leaves the lines out."""
 UNAVAILABILITY = frozenset({"last-response", "requests-since", "last-fault", "final-roles", "last-leader", "members"})
+FROM_DRIVERS = frozenset({"reported", "advice", "caused-by"})
+"""These lines quote a driver, whose text may look like markup."""
 PARTIAL_TRANSFERS = "partial-transfers"
 
 

@@ -10,11 +10,13 @@ from pathlib import Path
 
 from capsize.config import RunConfig
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.kinds import FROM_DRIVERS
 from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause import Problem, RootCause
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.report.github_summary import plain
 from capsize.report.stored_run import Files, StoredRun, files_in
 from capsize.report.text import counted_names, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
@@ -153,14 +155,19 @@ def _evidence(problem: Problem) -> Iterator[str]:
 def diagnosis_paragraphs(verdict: Verdict) -> Iterator[str]:
     """Yield a paragraph for each sentence of the diagnosis."""
     for line in verdict.added_diagnosis:
-        yield from ("", f"**{visible(line.label, 100)}:** {visible(line.text, 600)}")
+        text = visible(line.text, 600)
+        yield from (
+            "",
+            f"**{visible(line.label, 100)}:** {plain(line.text) if line.kind in FROM_DRIVERS else text}",
+        )
 
 
 def proof(anomaly: Anomaly) -> Iterator[str]:
     """Yield the reasons that prove an anomaly as a list, and the last lines of a server that crashed."""
     yield ""
     for reason in anomaly.because[:MAX_REASONS]:
-        yield f"- {visible(reason, 600)}"
+        text = visible(reason, 600)
+        yield f"- {plain(reason) if anomaly.name == 'violation' else text}"
     if lines := several_lines(anomaly.details.get("last_lines")):
         yield from ("", "The end of the server's log:", "", "```", lines, "```")
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import multiprocessing
+import shlex
 import signal
+import sys
 from collections.abc import Generator, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -183,3 +185,26 @@ def test_a_finding_is_a_failed_test_case_unless_it_is_ignored(tmp_path: Path, ca
     assert invoke([*words, "--ignore", "stale-read"]) == 0
     assert 'tests="1" failures="0" errors="0"' in junit.read_text()
     assert "1 ignored" in capsys.readouterr().out
+
+
+@pytest.mark.slow
+def test_a_rule_that_the_core_reports_is_a_finding_that_can_be_ignored(capsys: pytest.CaptureFixture[str]) -> None:
+    core = shlex.join([sys.executable, str(Path(__file__).parents[1] / "fakes" / "primary_core.py")])
+    command = [*SMALL, "--core", core, "--opt", "mistake=rule", "--faults", "none", "--json"]
+    assert invoke(command) == 1
+    (anomaly,) = json.loads(capsys.readouterr().out)["found"][0]["anomalies"]
+    assert (anomaly["name"], anomaly["nodes"], anomaly["advice"]) == ("violation-too-much", ["n1"], "Send fewer.")
+    assert [invoke([*command, "--ignore", name]) for name in ("violation-too-much", "violation")] == [0, 0]
+
+
+def test_a_list_of_scripts_may_be_longer_than_a_file_name() -> None:
+    assert invoke(["simulate", "--scripts", ",".join(["first_election"] * 20), "--runs", "1"]) == 0
+
+
+@pytest.mark.parametrize("command", [["check"], ["replay"], ["simulate", "--scripts"], ["simulate", "--system"]])
+def test_a_name_that_is_too_long_for_a_file_is_refused_in_one_line(
+    command: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert invoke([*command, "a" * 300]) > 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert line.startswith("capsize: ")

@@ -73,6 +73,8 @@ class Primary:
             return {"died": str(error)}
         if node.mistake == "clock" and steps:
             steps.append(["write", {"time": time.time()}])
+        if node.mistake == "rule" and node.done > 20:
+            steps.append(["violation", "too-much", "It got more than 20 requests.", "Send fewer."])
         return {"do": steps} if steps else {}
 
     def _request(self, node: Node, request: list[Any]) -> list[Any]:

@@ -21,7 +21,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from capsize.analysis.ignoring import finding_name
+from capsize.analysis.ignoring import finding_name, names_of
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
@@ -379,6 +379,7 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
         seconds,
         missing=doubts[0] if doubts and verdict.valid == "unknown" else "",
         reasons=_reasons(verdict),
+        aliases=names_of(*verdict.anomalies),
         script=run.played,
         succeeded=tuple(sorted(run.successes.succeeded)),
         never_succeeded=tuple(run.successes.never_succeeded),
