@@ -126,6 +126,7 @@ class StatusPoller:
 
     def _find_ended(self) -> dict[str, ProcessState]:
         free = {name for name in self._active.names if not self._active.may_have_ended(name)}
+        free -= self._cluster.emptied  # capsize ended them, and they stay down until they are members again
         states = self._cluster.at_once(lambda node: node.process())
         return {
             name: state

@@ -202,19 +202,19 @@ def _votes(name: str, active: ActiveFaults) -> bool:
     return name in (active.admin.voters() or ())
 
 
-def _time_kept_by(survivor: str, active: ActiveFaults) -> int:
-    """Return a time such that the survivor has applied every operation that completed before; 0 if that is unknown.
+def _time_kept_by(source: str, active: ActiveFaults) -> int:
+    """Return a time such that `source` has applied every operation that completed before; 0 if that is unknown.
 
     A write that begins at this time follows all those operations in the log. A second write follows it, because a
-    node may store how far the log is committed only with the next entry. Raises Declined if the survivor lags.
+    node may store how far the log is committed only with the next entry. Raises Declined if it lags.
     """
     kept_ns = active.clock.now_ns()
-    proofs = [_applies_a_write(survivor, active) for _ in range(2)]
+    proofs = [_applies_a_write(source, active) for _ in range(2)]
     return kept_ns if all(proofs) else 0
 
 
-def _applies_a_write(survivor: str, active: ActiveFaults) -> bool:
-    """Write through the leader, and wait until the survivor has applied that; return False if it cannot show it."""
+def _applies_a_write(source: str, active: ActiveFaults) -> bool:
+    """Write through the leader, and wait until `source` has applied that; return False if it cannot show it."""
     admin = active.admin
     leader, _ = admin.leader()
     if leader is None:
@@ -227,13 +227,13 @@ def _applies_a_write(survivor: str, active: ActiveFaults) -> bool:
         raise Declined(f"the cluster takes no write: {in_words(error)}") from error
     goal = _applied(admin.statuses().get(leader))
     if goal is None:
-        return survivor == leader == admin.leader()[0]
+        return source == leader == admin.leader()[0]
 
     def observe() -> Probe:
-        return Probe((_applied(admin.statuses().get(survivor)) or 0) >= goal, {})
+        return Probe((_applied(admin.statuses().get(source)) or 0) >= goal, {})
 
     if not probe_until(observe, CAUGHT_UP_WITHIN_S).holds:
-        raise Declined(f"{survivor} has not caught up with {leader}")
+        raise Declined(f"{source} has not caught up with {leader}")
     return True
 
 
@@ -265,7 +265,9 @@ class Restore(Recovery):
         return super().plan(situation, rng, active)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        notes, began_ns = active.notes(RecoveryNotes), active.clock.now_ns()
+        notes = active.notes(RecoveryNotes)
+        kept_ns = _time_kept_by(plan.targets[0], active) if active.admin.has("status") else 0
+        began_ns = kept_ns or active.clock.now_ns()  # other nodes may have acknowledged what it has not applied yet
         try:
             notes.backup = active.admin.backup(plan.targets[0])
         except Exception as error:  # a client call

@@ -58,6 +58,8 @@ class Etcd(System):
         "confirmed by a transaction",
         "rewrites": "off, or on: every second write deletes all keys and writes them again, in one transaction",
         "refusals": "off, or on: every third write is in a transaction that etcd must reject",
+        "learner_update": "on, or off: the address of a new learner is set again before it is promoted",
+        "value_kb": "pad each value to this size in kilobytes, default 0",
         "fsync": "on, or off: acknowledge writes before they are on disk (3.5; to see what power loss then does)",
         "heartbeat_ms": "the leader's heartbeat interval, default 100",
         "election_ms": "the election timeout, default 1000",
@@ -81,6 +83,7 @@ class Etcd(System):
         "election_ms": ("1000", "500"),
         "refusals": ("off", "on"),
         "rewrites": ("off", "on"),
+        "learner_update": ("on", "off"),
     }
 
     def __init__(self, **options: Any) -> None:
@@ -89,6 +92,8 @@ class Etcd(System):
         self.reads = choice(options, "reads", ("linearizable", "serializable", "compared"))
         self.rewrites = choice(options, "rewrites", ("off", "on")) == "on"
         self.refusals = choice(options, "refusals", ("off", "on")) == "on"
+        self.updates_learners = choice(options, "learner_update", ("on", "off")) == "on"
+        self.value_kb = number(options, "value_kb", 0, least=0, most=500)
         self.fsync = choice(options, "fsync", ("on", "off")) == "on"
         self.heartbeat_ms = number(options, "heartbeat_ms", 100, least=1, most=10_000)
         self.election_ms = number(options, "election_ms", 1000, least=5 * self.heartbeat_ms, most=50_000)
@@ -211,7 +216,9 @@ class Etcd(System):
 
     def client(self, node: Node, process: int) -> Client:
         turns = self._turns.setdefault(process, itertools.count(process))
-        return EtcdClient(node, reads=self.reads, refusals=self.refusals, rewrites=self.rewrites, turns=turns)
+        return EtcdClient(
+            node, reads=self.reads, refusals=self.refusals, rewrites=self.rewrites, turns=turns, value_kb=self.value_kb
+        )
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
         if workload != "lock" or not self.lease_s:
@@ -268,12 +275,14 @@ class Etcd(System):
 
     # -- members -------------------------------------------------------------------------------------------------
     def members(self, node: Node) -> tuple[str, ...]:
-        voters = [self._node_name(member) for member in self._listed(node) if not member.get("isLearner")]
-        return tuple(name for name in voters if name is not None and name not in self._learners)
+        voters = [self._shown_name(member) for member in self._listed(node) if not member.get("isLearner")]
+        return tuple(name for name in voters if name not in self._learners)
 
     def learners(self, node: Node) -> tuple[str, ...]:
-        names = [self._node_name(member) for member in self._listed(node) if member.get("isLearner")]
-        return tuple(name for name in names if name is not None)
+        return tuple(self._shown_name(member) for member in self._listed(node) if member.get("isLearner"))
+
+    def _shown_name(self, member: Mapping[str, Any]) -> str:
+        return self._node_name(member) or f"unknown member {int(member['ID']):x}"
 
     def add_member(self, through: Node, node: Node) -> None:
         """Add a node as a learner, which gets the data before it votes; once it runs, make it a voter."""
@@ -297,6 +306,7 @@ class Etcd(System):
         self._joining[name] = self._initial_cluster(answer["members"])
         if learner:
             self._learners[name] = False
+        if learner and self.updates_learners:
             update = {"ID": answer["member"]["ID"], "peerURLs": urls}  # a new address must not make it a voter
             post_json(client, "/v3/cluster/member/update", update, timeout_s=5.0)
 

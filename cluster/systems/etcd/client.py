@@ -65,6 +65,7 @@ class EtcdClient(Client):
         refusals: bool = False,
         rewrites: bool = False,
         turns: Iterator[int] | None = None,
+        value_kb: int = 0,
     ) -> None:
         """Connect to `node`. `turns` counts the requests, also those of earlier clients of the same process."""
         self.node = node
@@ -72,6 +73,7 @@ class EtcdClient(Client):
         self.compared = reads == "compared"
         self.refusals = refusals
         self.rewrites = rewrites
+        self.value_bytes = value_kb << 10
         self.writes = itertools.count(1)
         self.turns = itertools.count() if turns is None else turns
         self.http = FastHttpClient(node.reach("client"))
@@ -94,7 +96,7 @@ class EtcdClient(Client):
                 held = _versioned(answer)
                 return Reply(held.value, self._meta(answer, held.revision))
             case "write" | "put":
-                put = {"key": _text(op.key), "value": _text(op.value)}
+                put = {"key": _text(op.key), "value": _text(op.value, self.value_bytes)}
                 number = next(self.writes)
                 if self.refusals and number % 3 == 0:
                     return Reply(None, self._meta(self.refused(put)))
@@ -189,7 +191,10 @@ class EtcdClient(Client):
             "compare": [
                 {"key": _text(key), "target": "MOD", "mod_revision": str(revision)} for key, revision in held.items()
             ],
-            "success": [{"request_put": {"key": _text(key), "value": _text(value)}} for key, value in changed.items()],
+            "success": [
+                {"request_put": {"key": _text(key), "value": _text(value, self.value_bytes)}}
+                for key, value in changed.items()
+            ],
             "failure": [],
         }
         answer = self._ask("/v3/kv/txn", body)
@@ -198,14 +203,14 @@ class EtcdClient(Client):
     def _cas(self, op: Invocation) -> Reply:
         assert isinstance(op.value, tuple)
         old, new = op.value
-        compare = {"key": _text(op.key), "target": "VALUE", "value": _text(old)}
+        compare = {"key": _text(op.key), "target": "VALUE", "value": _text(old, self.value_bytes)}
         if old is None:
             compare = {"key": _text(op.key), "target": "CREATE", "create_revision": "0"}
         answer = self._txn(compare, op.key, new)
         return Reply(bool(answer.get("succeeded", False)), self._meta(answer))
 
     def _txn(self, compare: Mapping[str, str], key: Value, value: Value) -> Any:
-        put = {"request_put": {"key": _text(key), "value": _text(value)}}
+        put = {"request_put": {"key": _text(key), "value": _text(value, self.value_bytes)}}
         return self._ask("/v3/kv/txn", {"compare": [compare], "success": [put], "failure": []})
 
     def _range(self, key: Value, *, serializable: bool, at: Value = 0) -> Any:
@@ -251,7 +256,10 @@ def _versioned(answer: Any) -> Versioned:
     return Versioned(value, int(entry["mod_revision"]))
 
 
-def _text(value: Value) -> str:
-    """Return the JSON of a key or value in base64. Most are integers, for which `json` takes ten times as long."""
+def _text(value: Value, size: int = 0) -> str:
+    """Return the JSON of a key or value in base64. Most are integers, for which `json` takes ten times as long.
+
+    Spaces pad the JSON to `size` bytes.
+    """
     text = str(value) if type(value) is int else json.dumps(value)
-    return binascii.b2a_base64(text.encode(), newline=False).decode()
+    return binascii.b2a_base64(text.encode().ljust(size), newline=False).decode()
