@@ -38,7 +38,7 @@ def test_a_shared_protocol_file_stays_short() -> None:
     shared = [path for path in TEMPLATES.rglob("[pP]rotocol.*") if path.suffix != ".pyc"]
     lengths = {path.name: len(path.read_text().splitlines()) for path in shared}
     assert len(lengths) == len(CORES)
-    assert lengths.pop("protocol.h") <= 175, "C has no JSON and no exceptions of its own"
+    assert lengths.pop("protocol.h") <= 170, "C has no JSON and no exceptions of its own"
     assert max(lengths.values()) <= 135
 
 
