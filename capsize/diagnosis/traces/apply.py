@@ -48,6 +48,11 @@ class Applied:
     def request(self) -> Request | None:
         return self.entry.session
 
+    @property
+    def application(self) -> tuple[int, Request | None, str]:
+        """What was applied to what. The index alone does not tell: after a restore, another entry may have it."""
+        return self.index, self.request, self.before
+
 
 def what_was_applied(problem: Problem, effect: Anomaly | None, traces: Traces) -> Iterator[Diagnosis]:
     """Yield what tells the possible reasons for wrong data apart; nothing if the traces are too long to read."""
@@ -150,12 +155,12 @@ def _equal_inputs(anomaly: Anomaly, applied: TraceEvent) -> str:
 
 def _skipped(applications: _Applications) -> str:
     """Return when entries had no effect, although they changed equal data on another node or in another boot."""
-    effective = {(entry.index, entry.before) for entry in applications.everywhere if entry.changed}
+    effective = {entry.application for entry in applications.everywhere if entry.changed}
     skips = [
         (node, entry)
         for node in applications.traces.files
         for entry in applications.of(node)
-        if entry.changed is False and (entry.index, entry.before) in effective
+        if entry.changed is False and entry.application in effective
     ]
     if not skips:
         return ""
