@@ -23,7 +23,7 @@ from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.faults.process import probe_gone, probe_running
 from capsize.nemesis.target import no_match
 
-LEADS_WITHIN_S = 30.0
+LEADS_WITHIN_S = 20.0
 """How long a new cluster may take to start and to elect a leader."""
 CAUGHT_UP_WITHIN_S = 3.0
 VOTES_WITHIN_S = 20.0
@@ -50,7 +50,6 @@ class Recovery(Fault):
     does = frozenset({"restarts", "forgets"})
     claims = "members"
     exclusive = True
-    heal_within_s = 25.0
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         if why := _why_not_whole(active):
@@ -58,7 +57,8 @@ class Recovery(Fault):
         sources = replace(situation, quorum="").resolve(self.target, rng)
         if not sources:
             return Skip(no_match(self.target), passing=True)
-        source = rng.choice(sources)
+        # A replay names all targets of the recorded fault, in their order.
+        source = rng.choice(sources) if isinstance(self.target, str) else self.target[0]
         return Plan((source, *(name for name in situation.nodes if name != source)))
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
@@ -189,6 +189,8 @@ class RecoverQuorum(Recovery):
             return active.release("down", number, [name for name in plan.targets if active.held("down", name)])
         if not active.node(survivor).process().alive:
             return {survivor: "its process has ended"}
+        if not wait_until(lambda: not active.has_no_leader(), active.admin.system.election_s, POLL_S):
+            return {survivor: no_match("leader")}
         for name in lost:
             for state in ("out", "wiped", "down"):
                 if errors := active.release(state, number, [name]):

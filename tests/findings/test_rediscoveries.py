@@ -240,6 +240,6 @@ def test_a_bug_is_repeated_by_its_name_and_the_plain_commands_are_printed() -> N
     argv = [sys.executable, str(script), "--runs", "0", "--only", "etcd-two-majorities"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True)
     faulty, control = done.stdout.splitlines()
-    assert faulty.startswith("cd findings/etcd; capsize run --system grown_etcd:GrownEtcd ")
-    assert faulty.endswith(" --opt snapshot_count=100")
-    assert control.endswith(" --opt snapshot_count=10000")
+    assert faulty.startswith("cd findings/etcd; capsize run --system etcd ")
+    assert faulty.endswith(" --then snapshot_count=230")
+    assert control.endswith(" --then snapshot_count=10000")

@@ -25,6 +25,8 @@ INSTALLED = "installed-snapshot"
 EVENTS = {
     INSTALLED: "installed a snapshot",
     "rejoined": "was added as a member again",
+    "restored": "started from a backup",
+    "forced": "was forced to go on alone",
     "lost-power": "restarted from a power loss",
     "restarted": "restarted",
     "took-snapshot": "took a snapshot",
@@ -110,12 +112,17 @@ def events_of(timeline: Timeline) -> Iterator[NodeEvent]:
         # A heal is recorded when it is complete, but the node may answer before that.
         healed_ns = max(injected_ns, (fault.time_ns("heal") or 0) - POLLED_LATE_NS)
         kinds = {
-            "rejoined": "forgets" in does,
+            "restored": word == "restore",
+            "rejoined": "forgets" in does and word != "restore",
             "lost-power": word.startswith("power-loss"),
             "restarted": "restarts" in does and "forgets" not in does,
             "resumed": bool(effect and effect.paused),
         }
-        for node in fault.targets:
+        others = fault.targets
+        if word == "recover-quorum" and others:  # the first target is the survivor
+            yield NodeEvent(others[0], "forced", injected_ns)
+            others = others[1:]
+        for node in others:
             yield from (NodeEvent(node, kind, healed_ns) for kind, happened in kinds.items() if happened)
             if word in ("snapshot", "kill-after-snapshot"):
                 yield NodeEvent(node, "took-snapshot", fault.start_ns)

@@ -168,7 +168,6 @@ class Recoverable(System):
 @pytest.fixture
 def system(monkeypatch: pytest.MonkeyPatch) -> Recoverable:
     monkeypatch.setattr(recovery, "CAUGHT_UP_WITHIN_S", 0.0)
-    monkeypatch.setattr(recovery.Recovery, "heal_within_s", 0.0)
     monkeypatch.setattr(recovery, "probe_running", lambda names, active, wait_s: recovery.Probe(True, {}))
     return Recoverable()
 
@@ -189,6 +188,12 @@ def test_a_survivor_goes_on_alone_and_empty_nodes_join_one_after_the_other(syste
 def test_a_survivor_that_is_to_miss_writes_is_killed_first(system: Recoverable) -> None:
     system.play(RecoverQuorum("n2", behind_s=0.01))
     assert system.done[0] == "kill n2"
+
+
+@pytest.mark.parametrize("survivor", ALL)
+def test_a_replay_has_the_same_survivor(system: Recoverable, survivor: str) -> None:
+    recorded = (survivor, *(name for name in ALL if name != survivor))
+    assert system.play(RecoverQuorum(recorded, outlives_s=0.0))["rollback"]["source"] == survivor
 
 
 def test_a_lost_member_that_the_survivor_still_lists_is_removed_before_any_joins(system: Recoverable) -> None:
