@@ -20,6 +20,7 @@ from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, O
 from capsize.checker.models.model import Model, typed
 from capsize.checker.rollbacks.eras import floats, parent_era, unanswered
 from capsize.checker.rollbacks.model import ATTEMPT, BACKUP, RESTORE, WithBackups
+from capsize.checker.rollbacks.unread import without_unread
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.rollbacks import Rollback, era_at
@@ -27,7 +28,8 @@ from capsize.history.verdict import Validity
 
 TICKS = 4
 SHARED_BUDGETS = 8
-"""All checks of one history together may cost as much as this many keys."""
+"""All checks of one history together may cost as much as this many keys, and `STEPS_PER_OPERATION`."""
+STEPS_PER_OPERATION = 200
 
 
 class Window(NamedTuple):
@@ -68,10 +70,10 @@ class SharedBudget:
     left: int
 
     @classmethod
-    def of(cls, budget: Budget) -> SharedBudget:
+    def of(cls, budget: Budget, operations: int) -> SharedBudget:
         """Return the budget of a history, from that of a key."""
         steps = STEPS_DEFAULT_IN_PYTHON if budget.steps == STEPS_DEFAULT else budget.steps_or_all
-        return cls(budget, SHARED_BUDGETS * steps)
+        return cls(budget, SHARED_BUDGETS * steps + STEPS_PER_OPERATION * operations)
 
 
 class KeyAcrossRollbacks:
@@ -80,12 +82,13 @@ class KeyAcrossRollbacks:
     def __init__(
         self, key: Value, history: History, model: Model[Any], rollbacks: Sequence[Rollback], budget: SharedBudget
     ) -> None:
-        self.key, self.model, self.rollbacks, self.budget = key, model, rollbacks, budget
+        self.key, self.rollbacks, self.budget = key, rollbacks, budget
         self.operations = [
             op for op in history if op.outcome == "ok" or (op.outcome == "info" and not model.observes(op))
         ]
         self.at_tick = {tick: op for op in self.operations for tick in _ticks(op) if tick is not None}
-        self.events = sorted(self.at_tick)
+        self._searched, self.model = without_unread(self.operations, model, rollbacks)
+        self.events = sorted(tick for op in self._searched for tick in _ticks(op) if tick is not None)
         self._outcomes: dict[Hashable, tuple[Outcome, Operation | None]] = {}
 
     def outcome(self, windows: Windows) -> Outcome:
@@ -121,7 +124,7 @@ class KeyAcrossRollbacks:
             resumed = TICKS * self.rollbacks[number].resumed_ns
             added.append(Operation(-1 - len(added), BACKUP, None, number, *window, "ok"))
             added.append(Operation(-1 - len(added), RESTORE, None, number, resumed, resumed, "ok"))
-            for op in self.operations:
+            for op in self._searched if self._is_used(number) else ():
                 if self._floats_over(op, number):
                     kind = (op.f, typed(op.key), typed(op.value)) if self.model.anonymous else op.identity
                     if numbers.setdefault(kind, len(attempted)) == len(attempted):
@@ -135,6 +138,14 @@ class KeyAcrossRollbacks:
             return outcome, None
         return outcome, self.at_tick.get(history[outcome.rows[0]].return_ns or 0)
 
+    def _is_used(self, number: int) -> bool:
+        """Return whether anything depends on the states that rollback `number` may lose: an answer, or a backup."""
+        earliest_ns, resumed_ns = self.rollbacks[number].earliest_ns, self.rollbacks[number].resumed_ns
+        others = (*self.rollbacks[:number], *self.rollbacks[number + 1 :])
+        spans = [(op.call_ns, op.return_ns) for op in self.operations if op.return_ns is not None]
+        spans += [(other.earliest_ns, other.latest_ns) for other in others]
+        return any(first_ns <= resumed_ns and last_ns >= earliest_ns for first_ns, last_ns in spans)
+
     def _floats_over(self, op: Operation, number: int) -> bool:
         """Return whether a change was called before rollback `number`, and may have taken effect after it."""
         resumed_ns = self.rollbacks[number].resumed_ns
@@ -144,7 +155,7 @@ class KeyAcrossRollbacks:
     def _in_ticks(self, last_era: int) -> list[Operation]:
         """Return the operations up to the end of an era, with their times in ticks."""
         operations: list[Operation] = []
-        for op in self.operations:
+        for op in self._searched:
             if era_at(self.rollbacks, op.call_ns) <= last_era:
                 is_open = floats(self.rollbacks[last_era : last_era + 1], op)
                 known = unanswered(op) if is_open else op

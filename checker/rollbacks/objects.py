@@ -63,7 +63,7 @@ def check_across_rollbacks(
     first_era = {typed(item.key): item for item in check_keys(surviving(history, rollbacks, 0), model, budget)}
     easy = _check_easy_keys(history, parts, model, rollbacks, budget)
     windows = tuple(allowed_window(rollbacks, number) for number in range(len(rollbacks)))
-    outcomes, shared, legal = Outcomes(), SharedBudget.of(budget), list[KeyAcrossRollbacks]()
+    outcomes, shared, legal = Outcomes(), SharedBudget.of(budget, len(history)), list[KeyAcrossRollbacks]()
     for key, part in parts:
         before = first_era.get(typed(key))
         if before is not None and not isinstance(before.outcome, Legal):
@@ -146,7 +146,8 @@ def _refute_quickly(
 ) -> KeyOutcome | None:
     """Return the outcome of a key that is illegal even if all its doubtful operations may or may not have happened."""
     quick = Budget(min(budget.steps_or_all, QUICK_STEPS), budget.bytes)
-    for era in range(1, len(rollbacks) + 1):
+    used = eras_of(rollbacks, part.columns.call_ns)
+    for era in np.unique(used[used > 0]).tolist():
         for item in check_keys(surviving(part, rollbacks, era), model, quick):
             if isinstance(item.outcome, Illegal):
                 return _in_era(item, era)
@@ -189,20 +190,31 @@ def _check_moments(
     keys: Sequence[KeyAcrossRollbacks], windows: Windows, rollbacks: Sequence[Rollback], outcomes: Outcomes
 ) -> None:
     """Add an anomaly for each rollback whose keys have no moment in common."""
+    concerned = [[key for key in keys if key.inside(window)] for window in windows]
     each = [[number] for number in range(len(windows))]
-    together = [list(range(len(windows)))] if len(windows) > 1 else []
-    for numbers in (*each, *together):
+    for numbers in (*each, *_linked(concerned)):
         if len(numbers) > 1 and outcomes.anomalies:
             return
-        agreed, rollback = agree(keys, windows, numbers), rollbacks[numbers[-1]]
+        theirs = list(dict.fromkeys(key for number in numbers for key in concerned[number]))
+        agreed, rollback = agree(theirs, windows, numbers), rollbacks[numbers[-1]]
         if agreed is False:
-            outcomes.anomalies.append(_mixed_moments(keys, windows, numbers, rollback))
+            outcomes.anomalies.append(_mixed_moments(theirs, windows, numbers, rollback))
         elif agreed == "unknown":
             outcomes.undecided.append(
                 f"the budget ran out before it was clear whether the {rollback.kind} at {at(rollback.resumed_ns)} "
                 "left all keys in the state of one moment; try a larger --budget"
             )
             return
+
+
+def _linked(concerned: Sequence[Sequence[KeyAcrossRollbacks]]) -> list[list[int]]:
+    """Return the groups of rollbacks whose moments depend on each other, because a key was used in their windows."""
+    groups: list[list[int]] = []
+    for number, keys in enumerate(concerned):
+        linked = [group for group in groups if any(key in concerned[other] for other in group for key in keys)]
+        groups = [group for group in groups if group not in linked]
+        groups.append(sorted([number, *(other for group in linked for other in group)]))
+    return [group for group in groups if len(group) > 1]
 
 
 def _mixed_moments(

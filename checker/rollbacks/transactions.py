@@ -10,7 +10,7 @@ rollback, which the ordinary checker decides:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -110,23 +110,26 @@ class _Eras:
         later = [other for other in range(era, len(self.own)) if era in ancestors(self.rollbacks, other)]
         readers = [op for other in later for op in self.own[other] if op.outcome == "ok"]
         before = {op.identity: op for op in self.lineage[parent] if op.call_ns <= rollback.latest_ns}
-        for reader in readers:
-            for key, writer in self._seen(reader):
-                is_old = writer.call_ns <= rollback.resumed_ns and writer.identity not in before
-                if is_old and writer.outcome == "ok" and not floats(self.rollbacks, writer):
-                    return anomalies.late_write(rollback, writer, reader, key)
+        for reader, key, writer in self._seen(readers):
+            is_old = writer.call_ns <= rollback.resumed_ns and writer.identity not in before
+            if is_old and writer.outcome == "ok" and not floats(self.rollbacks, writer):
+                return anomalies.late_write(rollback, writer, reader, key)
         failed = [op for own in self.own[:era] for op in own if op.outcome == "fail"]
         kept = self._kept([op for op in before.values() if op.outcome != "fail"], readers, rollback)
         self.lineage[era] = [*kept, *failed, *self.own[era]]
         restored = self._restored(readers, {op.identity for op in kept})
         return self._check_restored(restored, parent, rollback) if restored else None
 
-    def _seen(self, op: Operation) -> Iterator[tuple[Value, Operation]]:
-        """Yield each key that `op` read, with each transaction whose write it saw there."""
-        for key, value in _reads(op):
-            for element in self._elements(key, value):
-                if (writer := self.writer.get((typed(key), typed(element)))) is not None:
-                    yield key, writer
+    def _seen(self, readers: Iterable[Operation]) -> Iterator[tuple[Operation, Value, Operation]]:
+        """Yield a reader, a key, and a transaction whose write it saw there: at least once for each such write."""
+        last: dict[Hashable, tuple[Value, ...]] = {}
+        for reader in readers:
+            for key, value in _reads(reader):
+                code, elements = typed(key), self._elements(key, value)
+                known, last[code] = last.get(code, ()), elements
+                for element in elements[len(known) :] if elements[: len(known)] == known else elements:
+                    if (writer := self.writer.get((code, typed(element)))) is not None:
+                        yield reader, key, writer
 
     def _elements(self, key: Value, value: Value) -> tuple[Value, ...]:
         if isinstance(value, tuple) and (typed(key) in self.lists or not value):
@@ -135,7 +138,7 @@ class _Eras:
 
     def _kept(self, before: Sequence[Operation], readers: Sequence[Operation], rollback: Rollback) -> list[Operation]:
         """Return `before`, with an unknown outcome for those that may have been lost."""
-        seen = {writer.identity for op in readers for _, writer in self._seen(op)}
+        seen = {writer.identity for *_, writer in self._seen(readers)}
         kept: set[tuple[int, int]] = set()
         until_ns = rollback.earliest_ns
         while more := [
@@ -144,7 +147,7 @@ class _Eras:
             if op.return_ns is not None and op.identity not in kept and (op.return_ns < until_ns or op.identity in seen)
         ]:
             kept.update(op.identity for op in more)
-            seen.update(writer.identity for op in more for _, writer in self._seen(op))
+            seen.update(writer.identity for *_, writer in self._seen(more))
             until_ns = max(until_ns, *(op.call_ns for op in more))
         # A new cluster may count its revisions from another number.
         return [replace(op, meta={}) if op.identity in kept else unanswered(op) for op in before]

@@ -37,7 +37,7 @@ def whole(name: str) -> Play:
 
 
 def _request(name: str, dice: random.Random, number: int, reads: float) -> tuple[str, Any, Any]:
-    key = dice.choice([1, 2])
+    key = number % 2 + 1 if reads == 1 else dice.choice([1, 2])
     if name.startswith("txn"):
         parts: list[Any] = []
         for key in dice.sample([1, 2, 3], dice.randrange(1, 3)):
@@ -71,6 +71,8 @@ class _Cluster:
     open: dict[int, list[Any]] = field(default_factory=dict[int, list[Any]])
     """By process: the request, and its answer once it took effect."""
     late: list[Asked] = field(default_factory=list[Asked])
+    applied: dict[int, int] = field(default_factory=dict[int, int])
+    """By process: the first line whose state had its request."""
     requests: int = 0
 
     def write(self, **line: Any) -> int:
@@ -79,6 +81,7 @@ class _Cluster:
         return len(self.lines) - 1
 
     def apply(self, op: Asked) -> Any:
+        self.applied.setdefault(op.process, len(self.lines))
         self.state, answer = whole(self.name)(self.state, op)[0]
         return None if answer is UNKNOWN else answer
 
@@ -115,17 +118,20 @@ class _Cluster:
         earliest, moment, latest = sorted(dice.randint(first, last) for _ in range(3))
         if bug == "mixed":
             earliest, latest = first, last
-        ranges = {"older": (first, earliest), "newer": (latest, last)}
-        moment = dice.randint(*ranges[bug]) if bug in ranges else moment
+        elif bug == "older":
+            moment, earliest, latest = earliest, latest, last
+        elif bug == "newer":
+            earliest, latest, moment = first, earliest, latest
         held = dict(self.states[moment])
         if bug in ("mixed", "garbage"):
-            other = dict(dice.choice(self.states[first : last + 1]))
+            other = dict(self.states[first if moment - first > last - moment else last])
             key, source = (1, 1) if bug == "mixed" or self.name in ("kv", "txn-register") else (1, 2)
             held = {name: value for name, value in held.items() if name != key}
             held |= {key: other[source]} if source in other else {}
         self.state = frozenset(held.items())
-        for request in self.open.values():  # a client may send it again
-            del request[1 if dice.random() < 0.3 else 2 :]
+        for process, request in self.open.items():
+            if self.applied.get(process, 0) > moment and dice.random() < 0.3:  # it is lost, and is sent again
+                del request[1:]
         times = {"earliest_ns": earliest, "latest_ns": latest, "stopped_ns": now, "resumed_ns": now + 1}
         self.write(process="nemesis", type="info", f="rollback", value={"kind": "restore", **times})
         return self.write(process="nemesis", type="info", f="up", value={})
@@ -137,12 +143,13 @@ def lines_with_rollbacks(name: str, dice: random.Random, bug: str | None) -> lis
     count = dice.choice([1, 1, 2])
     begins, buggy = [cluster.write(process="nemesis", type="info", f="up", value={})], dice.randrange(count)
     for number in range(count):
-        cluster.serve(dice.randrange(2, 8 - count), 0.25, drain=dice.random() < 0.7)
+        cluster.serve(dice.randrange(3, 9 - 2 * count), 0.2, drain=dice.random() < 0.7)
         begins.append(cluster.roll_back(begins, bug if number == buggy else None))
-    cluster.serve(dice.randrange(1, 4), 0.7, drain=True)
+    cluster.serve(dice.choice([0, 2, 2]), 1.0, drain=False)
+    cluster.serve(dice.randrange(3), 0.4, drain=True)
     if bug == "stale":
         cluster.state = dice.choice(cluster.states)
-    cluster.serve(3, 1.0, drain=True)
+    cluster.serve(2, 1.0, drain=True)
     return cluster.lines
 
 
