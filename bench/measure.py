@@ -466,7 +466,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("part", choices=["check", "core", "harness", *PARTS])
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
-    parser.add_argument("--core", default="raft", help="core: the program around a Raft library (docs/simulate.md)")
+    parser.add_argument(
+        "--core", default="raft", help="core: the program around a Raft library (docs/how-to/simulate-a-library.md)"
+    )
     parser.add_argument("--against", metavar="PYTHON", help="harness: the interpreter of another capsize")
     asked = parser.parse_args()
     if asked.part == "core":

@@ -1,7 +1,7 @@
 """The settings of one run. The same config, seed and code repeat the same schedule and requests.
 
 Each field is declared once, here, together with its command-line option: the commands, the command that repeats a run
-and the table in docs/cli.md are made from it.
+and the table in docs/reference/commands.md are made from it.
 """
 
 from __future__ import annotations
@@ -125,11 +125,11 @@ class Ssh:
 
 @dataclass(frozen=True, slots=True)
 class SchedulePattern:
-    """When faults are injected; docs/schedules.md describes the mixes."""
+    """When faults are injected; docs/reference/schedules.md describes the mixes."""
 
     mix: str = option(
         "overlap",
-        "How faults follow each other: overlap, turns, brisk, storm, bursts or swarm (docs/schedules.md).",
+        "How faults follow each other: overlap, turns, brisk, storm, bursts or swarm (docs/reference/schedules.md).",
         words=("overlap", "turns", "brisk", "storm", "bursts", "swarm"),
         left_out="overlap; without --faults, brisk",
     )

@@ -1,4 +1,4 @@
-"""Checkers of a history: functions, or classes with a name and a budget (docs/extending.md).
+"""Checkers of a history: functions, or classes with a name and a budget (docs/how-to/extend.md).
 
 A function takes the history and yields an `Anomaly` for each violation, the most severe first, or returns a whole
 `Verdict`. The first line of its docstring explains its anomalies to users; they need no registration anywhere.

@@ -1,4 +1,4 @@
-"""How an adapter declares the known bugs of its system (docs/known-bugs.md)."""
+"""How an adapter declares the known bugs of its system (docs/how-to/ignore-known-bugs.md)."""
 
 from __future__ import annotations
 

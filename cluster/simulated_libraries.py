@@ -1,4 +1,4 @@
-"""Builds the drivers of Raft libraries, which simulate a system's library alone (docs/simulate.md).
+"""Builds the drivers of Raft libraries, which simulate a system's library alone (docs/how-to/simulate-a-library.md).
 
 An adapter returns one from `System.library`. The sources are in systems/drivers/.
 """

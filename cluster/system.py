@@ -55,7 +55,7 @@ class NodeStatus:
 
 @dataclass(frozen=True, slots=True)
 class Library:
-    """The Raft library of a system, for the simulator (docs/simulate.md)."""
+    """The Raft library of a system, for the simulator (docs/how-to/simulate-a-library.md)."""
 
     core: str
     """The command that starts its driver."""
@@ -100,11 +100,14 @@ class System(ABC):
     election_s: float = 3.0
     """How long an election may take. A leader that is cut off stays so until another one leads, but not longer.
 
-    A majority that works must serve after three such times, but has at least 5 s (docs/verdicts.md).
+    A majority that works must serve after three such times, but has at least 5 s (docs/explanation/verdicts.md).
     0: the fault lasts for its random duration, with or without a new leader, and stalls under faults are not checked.
     """
     survives_partial_partitions: bool = False
-    """Whether a connected majority serves although another node reaches only some of its nodes (docs/verdicts.md)."""
+    """Whether a connected majority serves although another node reaches only some of its nodes.
+
+    See docs/explanation/verdicts.md.
+    """
     survives_stalled_disks: bool = False
     """Whether a majority with working disks serves although another node's disk hangs, even the leader's."""
     lacks: frozenset[str] = frozenset()
@@ -115,14 +118,17 @@ class System(ABC):
     "create": a `cas` that expects None writes only if the key does not exist. `register` then sends such requests.
     """
     isolation: str = ""
-    """The isolation level that its transactions promise (docs/transactions.md); "" if it has no transactions."""
+    """The isolation level that its transactions promise; "" if it has no transactions.
+
+    See docs/reference/transactions.md.
+    """
     lock_lease_s: float = 0.0
     """The lease of the locks of its own clients: some clients of the workload `lock` then keep one for longer.
 
-    They send `acquire` with a number of seconds as the value (docs/workloads.md). 0: its locks have no lease.
+    They send `acquire` with a number of seconds as the value (docs/reference/workloads.md). 0: its locks have no lease.
     """
     durable: bool = False
-    """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/disks.md)."""
+    """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/explanation/disks.md)."""
     restores_online: bool = False
     """Whether `restore` needs a running cluster. capsize then starts an empty one, and calls it for its leader only."""
     downgrades: str = ""
@@ -143,7 +149,8 @@ class System(ABC):
     synced_files: Mapping[str, str] = {}
     """Patterns of files that the system must sync before it goes on -> what they hold, such as "its term and vote".
 
-    Paths are relative to the data disk, such as `data/…`. `*` matches any text, also with slashes (docs/disks.md).
+    Paths are relative to the data disk, such as `data/…`. `*` matches any text, also with slashes
+    (docs/explanation/disks.md).
     """
     alarms: Mapping[str, str] = {}
     """Regular expressions for log lines with which a node reports that its own data is wrong -> what they say.
@@ -151,7 +158,10 @@ class System(ABC):
     For instance {"checksum mismatch": "an entry of its log is damaged"}. A sound system never logs them.
     """
     known_bugs: Sequence[KnownBug] = ()
-    """Bugs that its releases are known to have. An anomaly that matches one says so (docs/known-bugs.md)."""
+    """Bugs that its releases are known to have. An anomaly that matches one says so.
+
+    See docs/how-to/ignore-known-bugs.md.
+    """
     first_node: int = 1
     """The number of its first node: 1 gives n1, n2 …"""
     node_names: tuple[str, ...] = ()
@@ -264,8 +274,8 @@ class System(ABC):
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
         """Return a client with native operations for this workload, not opened yet; None to use `client`.
 
-        By default, capsize builds sets, queues and locks from `read` and `cas` (docs/workloads.md). Unless `lacks`
-        contains "write", the client must also support `write`, which shows that the cluster is ready.
+        By default, capsize builds sets, queues and locks from `read` and `cas` (docs/reference/workloads.md). Unless
+        `lacks` contains "write", the client must also support `write`, which shows that the cluster is ready.
         """
         return None
 

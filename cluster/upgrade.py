@@ -38,7 +38,7 @@ def why_no_downgrade(first: System, then: System) -> str:
     """Return why a node may not go back from `then` to `first`; "" if it may."""
     old, new = (str(getattr(system, "version", system.chosen.get("version", ""))) for system in (first, then))
     if not then.downgrades:
-        return 'its adapter does not allow it; if the system does, add downgrades = "always" (docs/hooks.md)'
+        return 'its adapter does not allow it; if the system does, add downgrades = "always" (docs/reference/hooks.md)'
     if then.downgrades == "always" or old == new:
         return ""
     if then.downgrades == "settings":

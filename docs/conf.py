@@ -8,7 +8,7 @@ from sphinx.application import Sphinx
 project = "capsize"
 extensions = ["myst_parser"]
 root_doc = "README"
-include_patterns = ["*.md", "docs/*.md", "docs/how-to/*.md", "docs/decisions/*.md", "docs/findings/*.md"]
+include_patterns = ["*.md", "docs/*.md", "docs/*/*.md"]
 myst_heading_anchors = 4
 myst_enable_extensions = ["attrs_inline"]
 html_theme = "furo"
@@ -20,9 +20,10 @@ CONTENTS = """
 ```{toctree}
 :hidden:
 :glob:
-docs/plug-in
-docs/*
 docs/how-to/*
+docs/explanation/*
+docs/reference/*
+docs/*
 docs/findings/*
 docs/decisions/*
 ARCHITECTURE

@@ -5,7 +5,7 @@ schedule  generates or reads the `step`s of a run; `brisk` generates the mix of 
 executor  runs a schedule; for each step, `targeting` chooses the nodes, and `injection` injects, probes and heals
 active    the faults that are active now, with `state/`; `cluster_admin` calls the adapter's optional hooks
 
-To write your own fault (docs/extending.md): `from capsize.nemesis import Node, NodeFault`.
+To write your own fault (docs/how-to/extend.md): `from capsize.nemesis import Node, NodeFault`.
 """
 
 from capsize.cluster.node import Node

@@ -21,10 +21,10 @@ DATA = PAGE.with_suffix("")
 
 TEXT = """# Regression suite: the mutants of the reference Raft
 
-A mutant is one small deviation from correct Raft, planted in the [reference Raft](reference-raft.md#mutants). The
-checkers do not know which one they face, but **capsize was tuned on the mutants**: checkers, faults and scenarios were
-developed with them. The scores show that capsize still finds these bugs, and not how likely it is to find yours. For
-that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
+A mutant is one small deviation from correct Raft, planted in the [reference Raft](reference/reference-raft.md#mutants).
+The checkers do not know which one they face, but **capsize was tuned on the mutants**: checkers, faults and scenarios
+were developed with them. The scores show that capsize still finds these bugs, and not how likely it is to find yours.
+For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
 
 The first recorded scores, of the 67 bugs that the suite had then, were 66 in the simulator (49 by random runs) and 52
 on containers. They were not independent of the development either.

@@ -1,6 +1,6 @@
 """Workloads: what clients request, and which checkers check the answers.
 
-To write your own (docs/extending.md): `from capsize.workloads import Anomaly, Invocation, Workload`.
+To write your own (docs/how-to/extend.md): `from capsize.workloads import Anomaly, Invocation, Workload`.
 
 `WORKLOADS` is imported on first use, because all workloads with their checkers take a while.
 """

@@ -143,7 +143,7 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
 
     There are several if weaker and stronger objects have the same operations. Then only what all of them forbid is
     certainly wrong. `own_format`: the history is in capsize's own format, in which a queue weaker than first in, first
-    out is marked (docs/history-format.md).
+    out is marked (docs/reference/history-format.md).
 
     Raises UsageError if nothing fits.
     """
@@ -272,6 +272,6 @@ def _load_model(word: str) -> Model[Any]:
 
     cls = load_class(word, flag="--model", what="model")
     if not (isinstance(cls, type) and issubclass(cls, Model | NondeterministicModel)):
-        raise UsageError(f"--model: {word} is neither a Model nor a NondeterministicModel (docs/models.md)")
+        raise UsageError(f"--model: {word} is neither a Model nor a NondeterministicModel (docs/reference/models.md)")
     model: Model[Any] | NondeterministicModel[Any] = cls()
     return model.to_model() if isinstance(model, NondeterministicModel) else model

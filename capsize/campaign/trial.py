@@ -72,7 +72,10 @@ class Trial:
 
 @dataclass(frozen=True, slots=True)
 class ScriptTrial(Trial):
-    """A simulated run of a script (docs/scripts.md). Its seed is only its number among the runs of that script."""
+    """A simulated run of a script. Its seed is only its number among the runs of that script.
+
+    See docs/reference/scripts.md.
+    """
 
     @property
     def script_name(self) -> str:

@@ -88,7 +88,7 @@ workers = click.option(
     "--workers",
     default="1",
     metavar="N|ADDRESS",
-    help="Number of processes, or the address of a Dask scheduler: tcp://host:8786 (docs/scale.md).",
+    help="Number of processes, or the address of a Dask scheduler: tcp://host:8786 (docs/how-to/scale.md).",
 )
 quiet = click.option("--quiet", "-q", is_flag=True, help="Print warnings only, no progress.")
 

@@ -175,7 +175,7 @@ ROWS = (
         meaning="A lease for reads did not exclude a second leader for as long as it was used."),
     Row("refused-request-appended", "dirty read", invariant="I26", stage=Stage.DATA,
         meaning='A request took effect although the answer to its client was "fail".'),
-    # transactions (docs/transactions.md)
+    # transactions (docs/reference/transactions.md)
     Row("dirty-write", "", "These transactions overwrote each other, so no serial order explains the result."),
     Row("circular-information-flow", "", "These transactions saw each other's writes, so each must have come first."),
     Row("read-skew", "", "A transaction saw one part of another transaction and missed another part."),

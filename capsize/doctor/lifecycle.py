@@ -172,7 +172,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield note(
             "logs",
             f"`election_log` names {election_log}, but no node has a line of etcd's Raft library about an election "
-            "there, so elections are not checked (docs/hooks.md has the formats)",
+            "there, so elections are not checked (docs/reference/hooks.md has the formats)",
         )
     if problems:
         yield bad("logs", "; ".join(problems))

@@ -1,4 +1,4 @@
-"""What the function of `capsize check LOG --read FILE.py:convert` returns for a record (docs/own-logs.md).
+"""What the function of `capsize check LOG --read FILE.py:convert` returns for a record (docs/how-to/check-a-log.md).
 
 >>> def convert(record):
 ...     return operation(record["verb"], value=record.get("arg"), start=record["t0"], end=record["t1"])

@@ -73,7 +73,7 @@ class Recording:
     faults      the events of the nemesis; those of other tools are translated to capsize's form
     truncated   the file ends in an incomplete line, because the run was killed
     timed       False if the recording has no times, or only one; then times are made from the order of its events
-    backwards   number of events at which the clock went back (docs/history-format.md)
+    backwards   number of events at which the clock went back (docs/reference/history-format.md)
     tied        some events share a nanosecond, so that operations of one process may seem to overlap (`own_order`)
     gave_up     row of an `info` operation -> when its client stopped waiting (ns); checkers ignore it
     source      the file it came from, or ""

@@ -1,4 +1,6 @@
-"""What happened to the cluster during a run: the nemesis lines of its history, read once (docs/history-format.md).
+"""What happened to the cluster during a run: the nemesis lines of its history, read once.
+
+See docs/reference/history-format.md.
 
 Lines may come from other tools or from a damaged file, so reading never fails: a line without an object as its value
 is skipped, and a field of the wrong type counts as missing.

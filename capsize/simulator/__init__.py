@@ -1,4 +1,6 @@
-"""Deterministic simulation of any Raft library (docs/simulate.md): virtual time, disks, network, clients and faults.
+"""Deterministic simulation of any Raft library: virtual time, disks, network, clients and faults.
+
+See docs/how-to/simulate-a-library.md.
 
 Each group imports only from the groups below it.
 

@@ -1,4 +1,4 @@
-"""A majority that works must serve, in a simulated run (docs/verdicts.md, "Liveness").
+"""A majority that works must serve, in a simulated run (docs/explanation/verdicts.md, "Liveness").
 
 Some runs first heal only a majority, as TigerBeetle's simulator does: the other nodes stay down or cut off, and the
 majority must serve alone. After the last heal, every member must take writes and reach the leader's index. A core

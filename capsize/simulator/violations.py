@@ -47,7 +47,9 @@ def parse_violation(step: Sequence[Any], node: str, at_us: int) -> Violation:
 
     def refuse(expected: str, value: object) -> AdapterError:
         got = visible(repr(value), 120)
-        return AdapterError(f"{node} reported a violation, but {expected}; got {got}. See docs/simulate.md")
+        return AdapterError(
+            f"{node} reported a violation, but {expected}; got {got}. See docs/how-to/simulate-a-library.md"
+        )
 
     if not 3 <= len(step) <= 5:
         raise refuse('the step must be ["violation", name, sentence, advice, messages]', step)

@@ -298,7 +298,9 @@ class World:
                 self.recorder.record_violation(node, self.now, self.violation.name)
                 raise Violated
             else:
-                raise AdapterError(f"the core's answer has the unknown step {step!r:.200}; see docs/simulate.md")
+                raise AdapterError(
+                    f"the core's answer has the unknown step {step!r:.200}; see docs/how-to/simulate-a-library.md"
+                )
         return self._finish(node)
 
     def _dies_after_write(self, node: SimulatedNode, batch: Mapping[str, Any]) -> bool:

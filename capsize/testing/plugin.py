@@ -1,7 +1,7 @@
 """The pytest plugin: the fixture `capsize` is a real cluster, whose history is checked when the test ends.
 
 pytest loads this module wherever capsize is installed. So it imports nothing else of capsize until a test uses the
-fixture, and defines no other fixture. The manual is docs/pytest.md.
+fixture, and defines no other fixture. The manual is docs/how-to/pytest.md.
 """
 
 from __future__ import annotations
@@ -76,7 +76,9 @@ def pytest_configure(config: pytest.Config) -> None:
 # -- fixtures ------------------------------------------------------------------------------------------------------
 @pytest.fixture
 def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest, None, None]:
-    """A running cluster of the system under test: `.client()`, `.nemesis("kill-leader")`, `.history` (docs/pytest.md).
+    """A running cluster of the system under test: `.client()`, `.nemesis("kill-leader")`, `.history`.
+
+    See docs/how-to/pytest.md.
 
     All operations of its clients are recorded, and checked when the test ends.
     """
@@ -114,7 +116,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         if name in STEP_FIXTURES:
             text = f"""the fixture {error.argname!r} is in an extra plugin; add this line to conftest.py:
     pytest_plugins = ["capsize.testing.step_fixtures"]
-or use `capsize` (docs/pytest.md)"""
+or use `capsize` (docs/how-to/pytest.md)"""
             report.sections.append(("capsize", text))
     return report
 

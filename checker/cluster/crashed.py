@@ -124,7 +124,9 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         because.append(f"Faults that had restarted {node} before: {'; '.join(map(str, restarted.values()))}.")
         if any(name.startswith("power-loss") for name in restarted):
             because += _files_in_words(node, cut_files)
-            because.append("A power loss takes away what a server had not synced, and nothing else (docs/disks.md).")
+            because.append(
+                "A power loss takes away what a server had not synced, and nothing else (docs/explanation/disks.md)."
+            )
     around = [fault for fault in faults_between(faults, when, when) if fault not in restarted.values()]
     if around:
         active = "; ".join(dict.fromkeys(map(str, around)))

@@ -4,7 +4,7 @@
 `liveness`  the system answered again, within its bound, after all faults were healed
 `harness`   every fault went as planned and was healed, the recording is complete, and the tool never stopped
 
-docs/verdicts.md has each rule with the history that justifies it.
+docs/explanation/verdicts.md has each rule with the history that justifies it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Check what an adapter's monitors observed through each node, whatever the clients did.
 
-The `observations` of `status` lines are the evidence (docs/history-format.md). They state what happened, not whether it
-was allowed:
+The `observations` of `status` lines are the evidence (docs/reference/history-format.md). They state what happened, not
+whether it was allowed:
 
     lease-ended   `lease` was gone `after_s` after the last confirmed renewal was sent; a renewal lasts for `ttl_s`
     watch-jumped  a watch of all keys showed `revision` directly after `previous`, although it is not the next one

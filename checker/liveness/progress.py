@@ -1,4 +1,4 @@
-"""A majority that works must serve (docs/verdicts.md, "Liveness").
+"""A majority that works must serve (docs/explanation/verdicts.md, "Liveness").
 
     majority-stalled      no write succeeded for several election times, although a working majority existed
     node-stalled          a node of that majority no longer took writes, and did not say that it is not the leader

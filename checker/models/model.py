@@ -1,8 +1,8 @@
 """The interface of a model: the sequential behaviour that a linearizable object must appear to have.
 
-A model defines the object's first state and the effect of one operation; docs/models.md shows how to write one. The
-method names are Porcupine's (init, step, partition, describe), the outcomes are Jepsen's. If an operation may lead to
-several states, use `NondeterministicModel`.
+A model defines the object's first state and the effect of one operation; docs/reference/models.md shows how to write
+one. The method names are Porcupine's (init, step, partition, describe), the outcomes are Jepsen's. If an operation may
+lead to several states, use `NondeterministicModel`.
 """
 
 from __future__ import annotations

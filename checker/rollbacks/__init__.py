@@ -1,4 +1,6 @@
-"""Check histories with rollbacks: what a restore or a forced recovery may lose, and no more (docs/verdicts.md).
+"""Check histories with rollbacks: what a restore or a forced recovery may lose, and no more.
+
+See docs/explanation/verdicts.md.
 
 The old cluster is correct by itself. The new one starts from the state of one moment of it, the same for all keys.
 

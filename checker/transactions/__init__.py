@@ -3,7 +3,7 @@
 `table` reads the transactions, `versions` orders the versions of each key, `edges` derives which transaction must come
 before which, `decide` checks for each level that some kinds of edges form no cycle, and `anomalies` explains a small
 cycle. That is linear in the length of the history as long as reads show the order of the versions; the two
-transactional workloads ensure that. docs/transactions.md has the levels and what refutes them.
+transactional workloads ensure that. docs/reference/transactions.md has the levels and what refutes them.
 """
 
 from __future__ import annotations

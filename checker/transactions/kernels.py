@@ -7,7 +7,7 @@ from typing import Any
 from capsize.checker.linearizability.jit.compiled import Kernel
 
 INTERNAL, FUZZY, FUTURE = 1, 2, 3
-"""Contradictions inside one transaction; docs/transactions.md describes them."""
+"""Contradictions inside one transaction; docs/reference/transactions.md describes them."""
 COMPILE_FROM = 5_000
 """Fewest micro-operations or edges for which loading the compiled loops pays off."""
 

@@ -1,7 +1,7 @@
 """Samples the state of a disk after a power failure, from all states that are allowed after the last syncs.
 
-`MODES` says which states are possible; docs/disks.md has the rules and their sources. The outcome for a file depends on
-the seed and its path only, not on other files.
+`MODES` says which states are possible; docs/explanation/disks.md has the rules and their sources. The outcome for a
+file depends on the seed and its path only, not on other files.
 """
 
 from __future__ import annotations

@@ -37,5 +37,5 @@ def load_checked(name: str) -> type[System]:
     problems = validate(cls)
     if problems or not (isinstance(cls, type) and issubclass(cls, System)):
         count = "1 problem" if len(problems) == 1 else f"{len(problems)} problems"
-        raise AdapterError(f"the adapter {name} has {count}: {'; '.join(problems)} (see docs/hooks.md)")
+        raise AdapterError(f"the adapter {name} has {count}: {'; '.join(problems)} (see docs/reference/hooks.md)")
     return cls

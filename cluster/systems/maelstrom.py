@@ -58,9 +58,11 @@ class Maelstrom(System):
 
     left_out = {  # noqa: RUF012
         **{hook: f"--opt hooks does not name {hook}" for hook in HOOKS},
-        "status": "no message of the program shows a leader (docs/maelstrom.md)",
+        "status": "no message of the program shows a leader (docs/how-to/maelstrom.md)",
     }
-    if_ended = "a program may end at a request that it does not know: name its workload with -w (docs/maelstrom.md)"
+    if_ended = (
+        "a program may end at a request that it does not know: name its workload with -w (docs/how-to/maelstrom.md)"
+    )
     election_s = 8.0  # Maelstrom's own Raft takes up to 4 s
 
     def __init__(self, **options: Any) -> None:

@@ -119,7 +119,7 @@ class MaelstromClient(Client):
             return self.first_request()
         except (NotSupportedError, UnexpectedAnswer) as error:
             supported = next(filter(self._supports, ("", *REQUESTS, "kafka")), None)
-            advice = "name its workload with -w, as in `capsize run -w broadcast` (docs/maelstrom.md)"
+            advice = "name its workload with -w, as in `capsize run -w broadcast` (docs/how-to/maelstrom.md)"
             if supported is not None:
                 advice = f"it seems to speak another one: -w {MAELSTROMS_NAMES.get(supported, supported)}"
             wanted = MAELSTROMS_NAMES.get(self.workload, self.workload)

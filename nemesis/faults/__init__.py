@@ -94,11 +94,11 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
         raise
     if not (isinstance(fault, type) and issubclass(fault, Fault)):
         raise UsageError(
-            f"{flag or 'fault'}: {name} is not a subclass of capsize.nemesis.NodeFault (docs/extending.md)"
+            f"{flag or 'fault'}: {name} is not a subclass of capsize.nemesis.NodeFault (docs/how-to/extend.md)"
         )
     problems = validate(fault)
     if problems:
-        raise AdapterError(f"the fault {name} cannot be used: {'; '.join(problems)} (docs/extending.md)")
+        raise AdapterError(f"the fault {name} cannot be used: {'; '.join(problems)} (docs/how-to/extend.md)")
     return fault
 
 

@@ -283,7 +283,7 @@ class ReorderedPowerLoss(PowerLoss):
 
     @property
     def mode(self) -> str:
-        """The crash states that the disk may be left in (docs/disks.md)."""
+        """The crash states that the disk may be left in (docs/explanation/disks.md)."""
         return "reordered"
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:

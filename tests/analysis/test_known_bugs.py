@@ -164,7 +164,7 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
 
 
 def test_the_example_of_the_page_is_a_known_bug_of_a_toml_file(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[2] / "docs" / "known-bugs.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "how-to" / "ignore-known-bugs.md").read_text()
     (example,) = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)
     file = tmp_path / "system.toml"
     file.write_text(f'name = "mine"\n[node]\ncommand = ["x"]\n[client]\ncommand = ["y"]\n{example}')

@@ -32,7 +32,10 @@ class Asked:
     ended: Moment | None
 
     def precedes(self, other: Asked) -> bool:
-        """Return whether this one was certainly over before the other began (docs/history-format.md, Order)."""
+        """Return whether this one was certainly over before the other began.
+
+        See docs/reference/history-format.md, Order.
+        """
         if self.ended is None:
             return False
         (time, line), (later, later_line) = self.ended, other.called
@@ -75,7 +78,7 @@ def asked(lines: Sequence[Line]) -> list[Asked]:
 
 
 def moments(lines: Sequence[Line]) -> list[Moment]:
-    """Return when each line happened, as docs/history-format.md has it (Order): an `info` line has no time."""
+    """Return when each line happened, as history-format.md has it (Order): an `info` line has no time."""
     if len({line["time_ns"] for line in lines if line["type"] != "info"}) == 1:
         return [((0, number), number) for number in range(len(lines))]
     set_back, latest, shown, found = 0, 0, dict[int, int](), list[Moment]()
@@ -114,7 +117,7 @@ def linearizable(operations: Sequence[Asked], play: Play, state: Any) -> bool:
     return False
 
 
-# --- objects, as docs/models.md has them; the answer is `op.answer` where any will do ---
+# --- objects, as docs/reference/models.md has them; the answer is `op.answer` where any will do ---
 
 
 def _register(state: Any, op: Asked) -> Outcomes:
@@ -213,7 +216,7 @@ def _mutex(state: Any, op: Asked) -> Outcomes:
 def _fenced_lock(state: Any, op: Asked) -> Outcomes:
     """Its latest token is not `known` when nobody was told: it may be the one before, or any larger one.
 
-    A grant that was never answered excludes nobody, and takes a token whenever it likes (docs/workloads.md).
+    A grant that was never answered excludes nobody, and takes a token whenever it likes (docs/reference/workloads.md).
     """
     holder, latest, known = state
     if op.f == "release":
@@ -266,7 +269,7 @@ def wrong_keys(name: str, lines: Sequence[Line]) -> set[Any]:
     return {key for key, operations in keys.items() if not linearizable(operations, play, state)}
 
 
-# --- what stopped nodes and replicas leave (docs/hooks.md) ---
+# --- what stopped nodes and replicas leave (docs/reference/hooks.md) ---
 
 
 def logs_are_right(logs: Mapping[str, Sequence[Line]]) -> bool:

@@ -154,7 +154,10 @@ def lines_with_rollbacks(name: str, dice: random.Random, bug: str | None) -> lis
 
 
 def is_right_across_rollbacks(name: str, lines: Sequence[Line]) -> bool:
-    """Return whether the first era is right by itself, and all of them together (docs/verdicts.md, Rollbacks)."""
+    """Return whether the first era is right by itself, and all of them together.
+
+    See docs/explanation/verdicts.md, Rollbacks.
+    """
     rollbacks = [line["value"] for line in lines if line["f"] == "rollback"]
     first_era = [line for line in lines if line["time_ns"] <= rollbacks[0]["resumed_ns"]]
     return _has_order(whole(name), asked(first_era), []) and _has_order(whole(name), asked(lines), rollbacks)

@@ -63,7 +63,7 @@ def later(lines: Lines) -> Lines:
 
 
 def times_of(lines: Lines) -> list[int]:
-    """Return what the clock showed; an `info` line has no time (docs/history-format.md)."""
+    """Return what the clock showed; an `info` line has no time (docs/reference/history-format.md)."""
     return [line["time_ns"] for line in lines if line["type"] != "info"]
 
 

@@ -1,4 +1,4 @@
-"""The runs of docs/verdicts.md, judged as they stand there; and random ones, by an oracle written from the page."""
+"""The runs of verdicts.md, judged as they stand there; and random ones, by an oracle written from the page."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from capsize.history.verdict import Axis, Validity
 
 from .small_runs import NODES, judged
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "verdicts.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "explanation" / "verdicts.md"
 ROW = re.compile(r"^\| (n1 write .*?) \| (.*?) ?\| (\w+) ?(\w*) \|", re.MULTILINE)
 RUNS = ROW.findall(PAGE.read_text(encoding="utf-8"))
 READS = ("5", "-", "fail", "refused", "broke")

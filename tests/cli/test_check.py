@@ -180,7 +180,7 @@ def test_a_folder_is_judged_although_one_file_is_unreadable(folder: Path, capsys
     errors = [line for line in told.err.splitlines() if line.startswith("capsize:")]
     assert errors == [
         f"capsize: {folder / 'rubbish.edn'}:1: starts with b'\\x00\\x01\\x02'; expected a history of capsize, "
-        "Jepsen, Porcupine, etcd's tests or dbcop (docs/history-format.md)"
+        "Jepsen, Porcupine, etcd's tests or dbcop (docs/reference/history-format.md)"
     ]
 
 

@@ -17,7 +17,7 @@ from capsize.config import RunConfig
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "extending.md").read_text()
+PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "extend.md").read_text()
 SECTIONS = dict(re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", PAGE, re.DOTALL | re.MULTILINE))
 
 

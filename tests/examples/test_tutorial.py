@@ -13,7 +13,7 @@ import pytest
 from retry import expect_exit
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs" / "plug-in.md").read_text()
+PAGE = (ROOT / "docs" / "how-to" / "test-your-server.md").read_text()
 PEBBLE = ROOT / "examples" / "pebble"
 COMMANDS = re.findall(r"^\$ (capsize .+)\n(\w+)", PAGE, re.MULTILINE)
 
@@ -35,14 +35,14 @@ def test_the_adapter_has_at_most_60_lines() -> None:
 def test_every_hook_is_in_the_reference() -> None:
     from capsize.cluster.loading.check import HOOKS
 
-    reference = (ROOT / "docs" / "hooks.md").read_text()
+    reference = (ROOT / "docs" / "reference" / "hooks.md").read_text()
     assert [name for name in HOOKS if f"`{name}(" not in reference] == []
 
 
 def test_the_reference_has_the_time_limits_of_hooks() -> None:
     from capsize.cluster.loading.guard import WITHIN_S
 
-    reference = (ROOT / "docs" / "hooks.md").read_text()
+    reference = (ROOT / "docs" / "reference" / "hooks.md").read_text()
     for name in ("install", "command", "client"):
         assert re.search(rf"^\| `{name}\(.*\| {WITHIN_S[name]:g} s \|$", reference, re.MULTILINE), name
     for name in ("prepare", "dump_log", "replica"):
@@ -69,7 +69,7 @@ def test_a_command_of_the_page_prints_what_it_says(command: str, says: str, tmp_
 
 
 def test_the_tests_of_the_page_on_pytest_are_the_examples() -> None:
-    (block,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "pytest.md").read_text(), re.DOTALL)
+    (block,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "how-to" / "pytest.md").read_text(), re.DOTALL)
     example = (PEBBLE / "test_pebble.py").read_text()
     for part in block.strip().split("\n\n\n"):
         assert part.strip() in example, part
@@ -90,7 +90,7 @@ def test_the_test_of_the_page_on_pytest_finds_the_stale_read(tmp_path: Path) -> 
 def test_every_setting_and_option_of_the_plugin_is_in_the_page() -> None:
     from capsize.testing import plugin as pytest_plugin
 
-    page = (ROOT / "docs" / "pytest.md").read_text()
+    page = (ROOT / "docs" / "how-to" / "pytest.md").read_text()
     assert [name for name in pytest_plugin.SETTINGS if f"`{name}`" not in page] == []
     source = Path(pytest_plugin.__file__).read_text()
     assert [name for name in re.findall(r"--capsize-[a-z-]+", source) if name.rstrip("-") not in page] == []

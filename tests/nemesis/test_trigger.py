@@ -99,7 +99,7 @@ def test_failpoints_and_hooks_the_system_does_not_have_are_refused_before_anythi
         plan_run(RunConfig(seed=1, system="nats", faults=("crash-after-append",)))
     for system, why in (("nats", "JetStream chooses"), ("pysyncobj", "PySyncObj changes members only with")):
         lacking = "remove-member needs members, add_member, remove_member, which the adapter of"
-        with pytest.raises(Refused, match=rf"{lacking} {system} does not have: {why} .* \(docs/systems.md\)"):
+        with pytest.raises(Refused, match=rf"{lacking} {system} does not have: {why} .* \(docs/reference/systems.md\)"):
             plan_run(RunConfig(seed=1, system=system, faults=("remove-member",)))
 
 

@@ -276,7 +276,7 @@ def test_every_rule_and_every_name_of_the_checkers_has_a_meaning() -> None:
         assert found.rule == rule.id
         assert found.source == rule.source
         assert found.sentence.endswith("."), rule.name
-    root = Path(__file__).resolve().parents[2] / "docs" / "report.md"
+    root = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "read-a-report.md"
     documented = re.findall(r"^\| ([a-z]+-[a-z-]+) \|", root.read_text(), re.M)
     assert len(documented) > 5
     for name in documented:

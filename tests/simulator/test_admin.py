@@ -111,7 +111,7 @@ def test_a_core_that_reports_roles_without_terms_is_not_accused_of_two_leaders_i
 
 
 class Anew(Primary):
-    """Node 2 applies two entries in term 3, and then forgets them in the way that docs/simulate.md describes."""
+    """Node 2 applies two entries in term 3, and then forgets them as the protocol of drivers allows."""
 
     def __init__(self, *later: dict[str, Any]) -> None:
         super().__init__()

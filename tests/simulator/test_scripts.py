@@ -185,7 +185,7 @@ def test_the_promising_runs_begin_with_each_script_as_it_is() -> None:
     every, plain = list(promising(core())), 2 * len(own_scripts())
     assert {trial.options["script"] for trial in every[: plain // 2]} == set(own_scripts())
     assert [bool(trial.options["wrong"]) for trial in every] == [False] * plain + [True] * (len(every) - plain)
-    assert len(every) == 234, "docs/scripts.md has this number; slow cores need a minute for 100 runs"
+    assert len(every) == 234, "docs/reference/scripts.md has this number; slow cores need a minute for 100 runs"
 
 
 @pytest.mark.parametrize(

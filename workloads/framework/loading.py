@@ -38,7 +38,7 @@ def make(name: str, seed: int, threads: int, *, flag: str = "--workload") -> Wor
         raise unknown_name("workload", name, WORKLOADS, flag=flag, listing="workloads")
     cls: Any = load_object(name, flag=flag, what="workload")
     if problem := _problem(cls):
-        raise UsageError(f"{flag}: {name}: {problem} (docs/extending.md)")
+        raise UsageError(f"{flag}: {name}: {problem} (docs/how-to/extend.md)")
     return _try_out(cls, f"{flag}: {name}", seed, threads)
 
 
@@ -63,7 +63,7 @@ def check_named(name: str, *, flag: str) -> Workload | Checker:
     try:
         return as_checker(found)
     except UsageError as error:
-        raise UsageError(f"{flag}: {name}: {error} (docs/extending.md)") from None
+        raise UsageError(f"{flag}: {name}: {error} (docs/how-to/extend.md)") from None
 
 
 def judges(name: str, *, flag: str) -> list[Checker]:

@@ -38,7 +38,7 @@ def simulated_library(
     if "library" not in adapter.capabilities():
         raise UsageError(
             f"--system: the adapter of {system} has no Raft library to simulate; use --core with a driver of your own "
-            "(docs/simulate.md)"
+            "(docs/how-to/simulate-a-library.md)"
         )
     library = adapter.library()
     known = driver(library.core).core.about.settings

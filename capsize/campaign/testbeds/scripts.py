@@ -1,4 +1,4 @@
-"""The runs of scripts: each as it is, and then with each single fault at each decision (docs/scripts.md)."""
+"""The runs of scripts: each as it is, and then with each single fault at each decision (docs/reference/scripts.md)."""
 
 from __future__ import annotations
 

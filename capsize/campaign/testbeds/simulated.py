@@ -1,4 +1,4 @@
-"""Any Raft library on the simulator as the testbed of a hunt (docs/simulate.md).
+"""Any Raft library on the simulator as the testbed of a hunt (docs/how-to/simulate-a-library.md).
 
 testbed = simulated_testbed("./driver")
 testbed.execute(testbed.draw(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
@@ -249,7 +249,7 @@ class SimulatedCore(Testbed):
 
         starts = [self.start(trial, record=True) for trial in trials]
         if difference := execute_twice(partial(open_core, self.core), starts, note):
-            problem = "the core is not deterministic, so nothing can be checked (docs/simulate.md)"
+            problem = "the core is not deterministic, so nothing can be checked (docs/how-to/simulate-a-library.md)"
             raise AdapterError(f"--core: {problem}: {difference}")
         return tuple(sorted(kinds))
 

@@ -87,7 +87,9 @@ class PathResult:
             lines += reading_lines(self.kinds)
         if back := figures.get("clock_ran_back"):
             events = count(back, "event")
-            lines.append(f"  note    the clock ran backwards at {events}; docs/history-format.md explains their order")
+            lines.append(
+                f"  note    the clock ran backwards at {events}; docs/reference/history-format.md explains their order"
+            )
         notes = [figures.get("also_possible", ""), *self.notes, *unchecked(self.verdict)]
         lines += [f"  note    {note}" for note in notes if note]
         lines += untested_lines(self.verdict)

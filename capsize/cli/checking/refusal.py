@@ -61,7 +61,7 @@ class Refusal:
         if any(blank("OPERATION") in option for option in self.options):
             lines.append(f"OPERATION is one of {', '.join(OPERATIONS)}; or ignore")
         command = shlex.join(["capsize", "init", "--reader", str(self.path)])
-        lines.append(f"a function can convert any log (docs/own-logs.md); to write one: {command}")
+        lines.append(f"a function can convert any log (docs/how-to/check-a-log.md); to write one: {command}")
         return [f"  {line}" for line in lines]
 
     def to_json(self) -> dict[str, Any]:

@@ -27,7 +27,8 @@ __all__ = ["check", "parse_budget"]
     "--level",
     default="",
     show_default=False,
-    help="Isolation level of transactions, e.g. strict-serializable (docs/transactions.md); for registers, sequential.",
+    help="Isolation level of transactions, e.g. strict-serializable "
+    "(docs/reference/transactions.md); for registers, sequential.",
 )
 @click.option(
     "--checker",
@@ -49,7 +50,7 @@ __all__ = ["check", "parse_budget"]
     metavar="PART=NAME",
     default=(),
     show_default=False,
-    help="Name a field of a log: result=output.value, key=reg, ignore=region (docs/own-logs.md).",
+    help="Name a field of a log: result=output.value, key=reg, ignore=region (docs/how-to/check-a-log.md).",
 )
 @click.option(
     "--word",

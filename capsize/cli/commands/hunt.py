@@ -92,7 +92,7 @@ SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
     "--core",
     metavar="COMMAND",
     show_default=False,
-    help="Hunt in your own Raft library behind this program, in virtual time (docs/simulate.md).",
+    help="Hunt in your own Raft library behind this program, in virtual time (docs/how-to/simulate-a-library.md).",
 )
 @options.of(RunConfig, without=WITHOUT, generated=GENERATED)
 @click.option("--name", default="", show_default="hunt-SYSTEM", help="Name of the folder in the store.")
@@ -210,7 +210,10 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
         if name in about and name not in known | {"recovery_timeout_s"}:
             raise UsageError(f"{flag_of(name, about[name])}: the simulator generates this itself; leave the option out")
     if core is None and config.system != "raft":
-        raise UsageError("--backend simulator: tests only --system raft; for other Raft libraries see docs/simulate.md")
+        raise UsageError(
+            "--backend simulator: tests only --system raft; for other Raft libraries see "
+            "docs/how-to/simulate-a-library.md"
+        )
     testbed = simulated_testbed(
         core or WORD,
         faults=config.faults if "faults" in given else None,

@@ -78,10 +78,10 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
     replaced.
 
     With --core, FOLDER (capsize-core) gets a program that `capsize simulate --core` can run at once. Put your Raft
-    library into it (docs/simulate.md).
+    library into it (docs/how-to/simulate-a-library.md).
 
     With --reader, FOLDER (this one) gets a Python file whose function converts the records of your own log
-    (docs/own-logs.md).
+    (docs/how-to/check-a-log.md).
     """
     if reader is not None:
         from capsize.cli.scaffold.reader import init_reader

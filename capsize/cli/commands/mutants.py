@@ -28,7 +28,10 @@ BACKENDS = ("docker", "local")
 @click.option("--runs", type=options.Number(int, 0), default=20, help="Random simulated runs per mutant.")
 @click.option("--seed", type=options.Number(int), default=0, help="Seed of the first run; the others count up from it.")
 @click.option(
-    "--scenario", type=options.Words(), default=(), help="Comma-separated scripts (docs/scripts.md); by default all."
+    "--scenario",
+    type=options.Words(),
+    default=(),
+    help="Comma-separated scripts (docs/reference/scripts.md); by default all.",
 )
 @options.workers
 @click.option("--backend", default="", show_default=False, help="Score on real nodes: docker or local.")

@@ -62,7 +62,7 @@ REPORT = Path("report.html")
     metavar="COMMAND",
     default=REFERENCE,
     show_default="the reference Raft",
-    help="Simulate your own Raft library behind this program (docs/simulate.md).",
+    help="Simulate your own Raft library behind this program (docs/how-to/simulate-a-library.md).",
 )
 @click.option(
     "--system", show_default=False, help="Simulate the Raft library of this system, as etcd; it is built once."
@@ -80,7 +80,8 @@ REPORT = Path("report.html")
     is_flag=False,
     flag_value="all",
     metavar="[NAMES|FILE]",
-    help="Play scripts instead of random runs: as they are, and with each single fault at each step (docs/scripts.md).",
+    help="Play scripts instead of random runs: as they are, and with each single fault at each step "
+    "(docs/reference/scripts.md).",
 )
 @click.option("--save-schedule", type=options.PATH, help="Write the schedule of the last run to this file.")
 @click.option(

@@ -22,7 +22,7 @@ from capsize.trace.events import TraceEvent, one_by_one, parse_trace
 @click.argument("folder", metavar="[DIR]", type=options.PATH, default=Path("store/latest"))
 @click.option("--index", type=options.Number(int), show_default="the last command", help="Log index of the entry.")
 @click.option("--term", type=options.Number(int), help="Term of the entry, if several leaders wrote at this index.")
-@click.option("--scenario", help="Play this script on the reference Raft, and trace that (docs/scripts.md).")
+@click.option("--scenario", help="Play this script on the reference Raft, and trace that (docs/reference/scripts.md).")
 @click.option("--html", type=options.PATH, help="Write a diagram of the messages to this HTML file.")
 @options.as_json
 def trace(

@@ -1,4 +1,7 @@
-"""Order the events of a recording whose clock may stand still or run back (docs/history-format.md, "Order")."""
+"""Order the events of a recording whose clock may stand still or run back.
+
+See docs/reference/history-format.md, "Order".
+"""
 
 from __future__ import annotations
 

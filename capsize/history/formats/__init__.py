@@ -6,7 +6,8 @@ a user's log mean. Each other format is one module.
 `read_history` recognises the format by the first bytes of the file. All readers return a `History`, and raise
 HistoryError with the file, the line and what was expected.
 
-A new format needs a module here, its line in `FORMATS`, perhaps a test in `recognise`, and docs/history-format.md.
+A new format needs a module here, its line in `FORMATS`, perhaps a test in `recognise`, and
+docs/reference/history-format.md.
 Its reader gives blocks of `Events` to a `Pairing`, or complete operations to `History.of`.
 `capsize --help` imports this module, so it imports the others only when it needs them.
 """
@@ -182,12 +183,13 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
         raise HistoryError(ONLY_RETURNS, where=f"{path}:1")
     problem = "the file is empty" if not head else f"starts with {first[:30]!r}"
     own = (
-        ", or JSON, EDN or a table with a header (docs/own-logs.md)"
+        ", or JSON, EDN or a table with a header (docs/how-to/check-a-log.md)"
         if first.isascii() and first.decode().isprintable()
         else ""
     )
     raise HistoryError(
-        f"{problem}; expected a history of capsize, Jepsen, Porcupine, etcd's tests or dbcop (docs/history-format.md)"
+        f"{problem}; expected a history of capsize, Jepsen, Porcupine, etcd's tests or dbcop "
+        "(docs/reference/history-format.md)"
         f"{own}",
         where=f"{path}:1",
     )

@@ -1,7 +1,8 @@
 """Read events as JSON objects, in an array or one after the other: Jepsen's histories and capsize's own.
 
-An event has `type`, `f` and `process`. With `time_ns` it is an event of `history.jsonl` (docs/history-format.md), else
-one of Jepsen's, whose `value` on an ok line is the answer. Names may begin with a colon, as in Clojure.
+An event has `type`, `f` and `process`. With `time_ns` it is an event of `history.jsonl`
+(docs/reference/history-format.md), else one of Jepsen's, whose `value` on an ok line is the answer. Names may begin
+with a colon, as in Clojure.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Read and write capsize's own `history.jsonl`, version 1 (docs/history-format.md), block by block."""
+"""Read and write capsize's own `history.jsonl`, version 1 (docs/reference/history-format.md), block by block."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ VERSION = 1
 
 
 def load_history(path: str | Path, *, strict: bool = True) -> History:
-    """Read capsize's own `history.jsonl` (docs/history-format.md).
+    """Read capsize's own `history.jsonl` (docs/reference/history-format.md).
 
     Raises HistoryError that names the file, the line and what was expected. With `strict=False` an incomplete last
     line, as a killed run leaves it, is dropped and sets `truncated`.

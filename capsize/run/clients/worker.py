@@ -1,7 +1,7 @@
 """One client of a run: it is pinned to a node, asks one operation at a time, and records each before and after.
 
-Outcomes are Jepsen's (docs/history-format.md). After `info` the client continues under a new process id, because the
-old process may still be carrying out the operation.
+Outcomes are Jepsen's (docs/reference/history-format.md). After `info` the client continues under a new process id,
+because the old process may still be carrying out the operation.
 """
 
 from __future__ import annotations

@@ -85,7 +85,7 @@ def check_rollbacks(config: RunConfig, workload: Workload, schedule: Schedule) -
         if step.fault.word in rollbacks.FAULTS and not workload.takes_rollbacks():
             raise Refused(
                 f"--faults: {step.kind} may lose writes, which the checkers of the workload {config.workload} do not "
-                "allow for; use another one, such as register (docs/verdicts.md)"
+                "allow for; use another one, such as register (docs/explanation/verdicts.md)"
             )
 
 

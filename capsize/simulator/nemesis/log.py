@@ -1,4 +1,4 @@
-"""Records the faults of a run as events of its history, like those of a real run (docs/history-format.md)."""
+"""Records the faults of a run as events of its history, like those of a real run (docs/reference/history-format.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs that follow a script (docs/scripts.md).
+"""Runs that follow a script (docs/reference/scripts.md).
 
 parser         reads the text of a script
 player         plays its lines: requests, elections, cuts

@@ -1,4 +1,4 @@
-"""The text of a script: what clients, operators and elections do, line by line (docs/scripts.md)."""
+"""The text of a script: what clients, operators and elections do, line by line (docs/reference/scripts.md)."""
 
 from __future__ import annotations
 

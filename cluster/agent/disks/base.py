@@ -100,7 +100,9 @@ class Disk:
 
     @request("disk", within_s=20.0)
     def power_off(self, mode: str = "strict", seed: int = 0) -> PowerCut:
-        """Simulate a power failure: unsynced data is lost, or a part of it with another `mode` (docs/disks.md).
+        """Simulate a power failure: unsynced data is lost, or a part of it with another `mode`.
+
+        See docs/explanation/disks.md.
 
         The process is stopped first. So it neither reacts to errors of the dead disk nor answers clients afterwards.
         Each step is confirmed before the next one begins: "stopped" (if it ran), "disk-cut", "killed", "unmounted".

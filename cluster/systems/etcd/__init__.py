@@ -2,7 +2,7 @@
 
 The class tells capsize how to install etcd on a node, how to start it, and how to read its status. `client.py` sends
 the operations of the workloads, through etcd's JSON gateway. Everything after `client` is optional: each further hook
-makes more faults or checks possible (docs/hooks.md).
+makes more faults or checks possible (docs/reference/hooks.md).
 """
 
 from __future__ import annotations

@@ -56,7 +56,7 @@ def test_a_power_loss_before_a_crash_is_named_also_when_it_is_over() -> None:
         (crash,) = judged(*fault("power-loss", "n1", 1, until), *fault("kill", "n2", 2, 4), ended("n1", 5)).anomalies
         assert crash.because[1:] == (
             f"Faults that had restarted n1 before: power-loss of n1 (from 1.000 s until {until}.000 s).",
-            "A power loss takes away what a server had not synced, and nothing else (docs/disks.md).",
+            "A power loss takes away what a server had not synced, and nothing else (docs/explanation/disks.md).",
         )
 
 

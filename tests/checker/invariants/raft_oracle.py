@@ -1,8 +1,8 @@
 """A slow judge of whole traces, written from the Raft paper's Figures 2 and 3.
 
 `broken(events)` names the properties that do not hold. `events` are those of all nodes in an order in which a message
-is sent before it is received; each holds its node's whole state, as docs/reference-raft.md describes it. Nothing here
-is shared with the rules in checker/invariants.
+is sent before it is received; each holds its node's whole state, as docs/reference/reference-raft.md describes it.
+Nothing here is shared with the rules in checker/invariants.
 """
 
 from __future__ import annotations

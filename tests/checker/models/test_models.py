@@ -193,7 +193,7 @@ def test_keys_are_judged_apart_but_not_those_of_a_multi_register() -> None:
 
 
 class Account(Model[int]):
-    """The example of docs/models.md."""
+    """The example of docs/reference/models.md."""
 
     name = "account"
     words = frozenset({"deposit", "withdraw", "balance"})

@@ -1,4 +1,4 @@
-"""The examples of docs/models.md, run in their order as they stand there."""
+"""The examples of docs/reference/models.md, run in their order as they stand there."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "models.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "reference" / "models.md"
 
 
 def asked(process: int, f: str, value: Any, call: int, ret: int, result: Any = None) -> Operation:

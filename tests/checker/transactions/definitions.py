@@ -2,7 +2,7 @@
 
 An interpretation says which unanswered transactions committed and in which order the versions of each key came. A level
 holds if one of them explains every read and has none of the cycles that the level forbids. Written from
-docs/transactions.md, not from the checker. Slow.
+docs/reference/transactions.md, not from the checker. Slow.
 """
 
 from __future__ import annotations

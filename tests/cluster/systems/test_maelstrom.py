@@ -376,7 +376,7 @@ def test_what_breaks_the_protocol_is_named_with_node_line_and_expectation_and_no
 @pytest.mark.realtime
 @pytest.mark.slow
 def test_the_store_of_the_page_is_invalid_as_the_page_says(tmp_path: Path) -> None:
-    page = (Path(__file__).resolve().parents[3] / "docs" / "maelstrom.md").read_text()
+    page = (Path(__file__).resolve().parents[3] / "docs" / "how-to" / "maelstrom.md").read_text()
     program, command = re.findall(r"```(?:python)?\n(.*?)```", page, re.DOTALL)[:2]
     (tmp_path / "kv.py").write_text(program)
     make_executable, run = command.splitlines()
@@ -470,7 +470,7 @@ def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_pa
     assert {step.kind for step in followed.schedule.steps} == {"partition"}
     assert "leader" not in {step.fault.target for step in followed.schedule.steps}
     assert not any(step.until for step in followed.schedule.steps)
-    assert followed.left_out == ("isolate-leader: no message of the program shows a leader (docs/maelstrom.md)",)
+    assert followed.left_out == ("isolate-leader: no message of the program shows a leader (docs/how-to/maelstrom.md)",)
 
 
 def test_the_repeated_command_names_a_timeout_that_is_not_the_usual_one() -> None:

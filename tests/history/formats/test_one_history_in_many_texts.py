@@ -1,7 +1,7 @@
 """The same history as our JSON and as EDN in several styles, in bulk and event by event: one verdict, the right one.
 
 The oracle tries every order. What happened before what it takes from the events as they were drawn, by the words of
-docs/history-format.md, and from no reader.
+docs/reference/history-format.md, and from no reader.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Runs a Raft with goroutines as a core: a Go program, compiled to WebAssembly (docs/goroutines.md).
+"""Runs a Raft with goroutines as a core: a Go program, compiled to WebAssembly (docs/how-to/simulate-goroutines.md).
 
     compiled     checks and compiles `driver.wasm`, and returns the command that hosts it
     signals      removes its wait for signals, which would never sleep

@@ -326,13 +326,13 @@ def test_a_large_table_is_read_like_a_small_one(tmp_path: Path) -> None:
 
 
 def test_the_example_of_the_manual_is_valid(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[4] / "docs" / "own-logs.md").read_text()
+    page = (Path(__file__).parents[4] / "docs" / "how-to" / "check-a-log.md").read_text()
     (example,) = (block for block in page.split("```\n") if block.startswith("client,op,"))
     assert verdict(tmp_path, example) == 0
 
 
 def test_the_manual_has_the_names_and_words_that_are_understood() -> None:
-    page = (Path(__file__).parents[4] / "docs" / "own-logs.md").read_text()
+    page = (Path(__file__).parents[4] / "docs" / "how-to" / "check-a-log.md").read_text()
     for title, known in (("| part | names | |", FIELDS), ("| meaning | words | |", WORDS)):
         rows = [line.split("|") for line in page.partition(title)[2].partition("\n\n")[0].splitlines()[2:]]
         assert {row[1].strip(" `"): tuple(filter(None, row[2].strip().split(", "))) for row in rows} == known
