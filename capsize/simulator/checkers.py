@@ -11,7 +11,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.explain.stalls import as_anomaly
 from capsize.checker.invariants import InvariantChecker
 from capsize.checker.invariants.application import AppliedAgreement
-from capsize.checker.invariants.elections import ElectionSafety
+from capsize.checker.invariants.elections import ElectedByMajority, ElectionSafety, VoteOnce
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.liveness.stall import DID_NOT_RECOVER
 from capsize.checker.models import MODELS
@@ -20,6 +20,7 @@ from capsize.diagnosis.disagreement import why_entries_differ
 from capsize.diagnosis.elections import why_both_led
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict, merge
+from capsize.simulator.recorder import VOTE
 from capsize.simulator.run import Run
 from capsize.simulator.violations import Violation
 from capsize.simulator.world import Crash
@@ -59,13 +60,30 @@ def _check_invariants(run: Run) -> Verdict:
             for single in one_by_one(event) if event.ev == "apply" else (event,):
                 checker.feed(single)
         return checker.verdict()
-    checker = InvariantChecker(kinds={node.name: REPORTED_EVENTS for node in run.nodes.values()})
+    has_votes = any(event.ev == VOTE for event in run.facts)
+    kinds = REPORTED_EVENTS | {("recv", "RVR")} if has_votes else REPORTED_EVENTS
+    checker = InvariantChecker(kinds={node.name: kinds for node in run.nodes.values()})
+    members = tuple(node.name for node in run.nodes.values()) if has_votes and not run.changes_members else None
     counts: Counter[tuple[str, int]] = Counter()
     for event in run.facts:
-        if event.ev not in ("send", "recv", VIOLATION):  # renumber the rest: a gap would mean that events were lost
+        if event.ev == VOTE:
+            own = event.x["from"] == event.node
+            message = {"type": "RVR", "granted": True, **event.x}
+            _feed_election(checker, replace(event, ev="send" if own else "recv", msg=message))
+        elif event.ev not in ("send", "recv", VIOLATION):  # renumber the rest: a gap would mean that events were lost
             counts[event.node, event.inc] += 1
             checker.feed(replace(event, lc=counts[event.node, event.inc]))
+            if members and event.ev == "become_leader":
+                _feed_election(checker, replace(event, state=event.state._replace(cfg=members)))
     return _add_causes(checker.verdict(), run)
+
+
+def _feed_election(checker: InvariantChecker, event: TraceEvent) -> None:
+    """Show an event only to the invariants that count votes. The others would also need the requests and refusals."""
+    for invariant in checker.invariants:
+        handler = invariant.handler(event.ev, event.msg.get("type"))
+        if handler is not None and isinstance(invariant, VoteOnce | ElectedByMajority):
+            handler(event, checker.cluster.replica(event.node))
 
 
 def _add_causes(verdict: Verdict, run: Run) -> Verdict:

@@ -12,6 +12,7 @@ from typing import Any
 
 from capsize.diagnosis.disagreement import Leadership, Loss, Reports
 from capsize.diagnosis.elections import Candidacy
+from capsize.errors import AdapterError
 from capsize.simulator.drivers.core import About, Answer
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.violations import Cause
@@ -22,6 +23,8 @@ APPLY_BATCH = 50
 """Applied entries in one trace event. Batches are faster to check."""
 MAY_HAVE_GAPS = {"what": SOME_APPLIED[1]}
 """Marks applied entries as incomplete: many libraries hide the entries that carry no client command."""
+VOTE = "vote"
+"""The event for a vote that a core has sent or received."""
 TRACE_ROLES = {"leader": "L", "follower": "F", "candidate": "C", "pre-candidate": "P", "learner": "N"}
 
 Message = Mapping[str, Any]
@@ -118,6 +121,13 @@ class Recorder:
         for (frm, to), incarnation in self.held_back.items():  # the voter may have restarted since it voted
             if f"n{to}" == candidacy.name and f"n{frm}" in candidacy.voters:
                 candidacy.voters[f"n{frm}"] = incarnation
+
+    def record_vote(self, node: SimulatedNode, now: int, step: Sequence[Any]) -> None:
+        """Record the step ["vote", term, voter, candidate] of a voter or a candidate. Raises AdapterError."""
+        if len(step) != 4 or any(type(number) is not int for number in step[1:]) or node.number not in step[2:]:
+            expected = '["vote", term, voter, candidate], with its own number as one of the last two'
+            raise AdapterError(f"{node.name} reported a vote, but the step must be {expected}; got {step!r:.200}")
+        self.add(node, now, VOTE, node.state, extra={"term": step[1], "from": f"n{step[2]}", "to": f"n{step[3]}"})
 
     # -- logs --------------------------------------------------------------------------------------------------------
     def record_applied(self, node: SimulatedNode, now: int, index: int, term: int, digest: str) -> None:

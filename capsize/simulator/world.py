@@ -293,6 +293,8 @@ class World:
                 self.recorder.record_applied(node, self.now, step[1], step[2], str(step[3]))
             elif effect == "restored":
                 self.recorder.record_snapshot(node, self.now, step[1], step[2])
+            elif effect == "vote":
+                self.recorder.record_vote(node, self.now, step)
             elif effect == "violation":
                 self.violation = parse_violation(step, node.name, self.now)
                 self.recorder.record_violation(node, self.now, self.violation.name)

@@ -130,3 +130,42 @@ def test_a_core_without_progress_shows_its_last_states_and_what_repeats(tmp_path
     assert list(diagnosis)[:2] == ["last-states", "repeats"]
     assert diagnosis["last-states"]["details"]["n2"] == {"role": "follower", "term": 1, "commit_index": 8}
     assert "n1 sent n2 48 × Ping, and got 48 × Pong back" in diagnosis["repeats"]["text"]
+
+
+def voting(votes: dict[int, list[list[int]]]) -> Callable[[Event], Answer]:
+    """Return the core `pinging`, whose nodes report these votes when they boot."""
+
+    def answer(event: Event) -> Answer:
+        usual = pinging(event)
+        if event[2] == "boot":
+            usual["do"] += [["vote", *vote] for vote in votes.get(event[0], ())]
+            usual["state"] = {"role": "follower", "term": 1}
+        return usual
+
+    return answer
+
+
+@pytest.mark.parametrize("record", [False, True])
+@pytest.mark.parametrize(
+    ("votes", "broken"),
+    [
+        ({}, []),
+        ({1: [[1, 1, 1], [1, 2, 1]], 2: [[1, 2, 1], [1, 2, 1], [2, 2, 3]]}, []),
+        ({1: [[1, 1, 1], [1, 2, 1]], 2: [[1, 2, 2], [1, 2, 1]]}, ["I2"]),
+        ({1: [[1, 1, 1], [0, 2, 1]]}, ["I21"]),
+    ],
+)
+def test_reported_votes_are_checked(
+    votes: dict[int, list[list[int]]], broken: list[str], record: bool, tmp_path: Path
+) -> None:
+    run = simulate(voting(votes), record=record)
+    details = [anomaly.details for anomaly in check_simulation(run).anomalies]
+    assert [detail["invariant"] for detail in details if "invariant" in detail] == broken
+    if record and broken:
+        assert diagnosis_of(run, tmp_path)
+
+
+@pytest.mark.parametrize("vote", [[1, 2], [1, 2, 3], [1, "n1", 1]])
+def test_a_malformed_vote_is_refused(vote: list[Any]) -> None:
+    with pytest.raises(AdapterError, match="n1 reported a vote"):
+        simulate(voting({1: [vote]}))
