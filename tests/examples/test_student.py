@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import importlib
+import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 import pytest
 
@@ -18,15 +21,19 @@ from capsize.campaign.trial import TrialResult
 from capsize.simulator.nemesis import load
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "cores" / "student"
+MODULES = ("build", "simulation", "explain", "check")
 MISTAKES = {
-    "election-restriction": ("", "at least as up-to-date", "already had entry"),
-    "persist-after-reply": ("", "before responding to RPCs", "saved nothing before it replied"),
-    "stale-replies": ("late", "votes from a majority", "A late vote of"),
-    "apply-under-lock": ("", "Deadlock", "sends on a channel: applier (raft.go:"),
-    "timer-reset": ("nagging", "start an election after a timeout", "candidates that it refused"),
-    "figure-8": ("", "log[N].term == currentTerm", "before a majority had an entry of term"),
+    "election-restriction": ("", "election-restriction", "answered success for entry"),
+    "persist-after-reply": ("", "persist", "saved nothing before it replied"),
+    "stale-replies": ("late", "majority", "A late vote"),
+    "apply-under-lock": ("", "deadlock", "has not returned from"),
+    "timer-reset": ("nagging", "timer", "candidates that it refused"),
+    "figure-8": ("", "figure-8", "before a majority had answered success for an entry of term"),
+    "success-without-entries": ("", "success", "lacks the command of that entry"),
+    "always-cut": ("late", "keep-entries", "its saved state lacks that entry"),
+    "vote-again": ("late", "one-vote", "voted for"),
 }
-"""Mistake -> the schedule that shows it, words of the rule, and words of what happened."""
+"""Mistake -> the schedule that shows it, the rule, and words of what was seen."""
 OLD_EDITION = """package raft
 
 import (
@@ -35,11 +42,12 @@ import (
 	"6.824/logger"
 )
 
+type Command interface{}
 type ApplyMsg struct{ CommandValid bool }
 type Raft struct{ persister *Persister }
 
 func (rf *Raft) GetState() (int, bool)              { return logger.Level, false }
-func (rf *Raft) Start(interface{}) (int, int, bool) { return 0, 0, false }
+func (rf *Raft) Start(Command) (int, int, bool)     { return len(clone(rf.persister.raftstate)), 0, false }
 func (rf *Raft) persist() {
 	// rf.persister.SaveRaftState(nil)
 }
@@ -54,10 +62,11 @@ def check(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ModuleType]:
     shutil.copytree(EXAMPLE, copy, ignore=shutil.ignore_patterns("build"))
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(copy)
-        for name in ("build", "check"):
+        for name in MODULES:
             patch.delitem(sys.modules, name, raising=False)
         yield importlib.import_module("check")
-        del sys.modules["build"], sys.modules["check"]
+        for name in MODULES:
+            del sys.modules[name]
 
 
 @pytest.fixture(scope="module")
@@ -83,9 +92,29 @@ def run(check: ModuleType, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=check.HERE, capture_output=True, text=True, timeout=600, check=False)
 
 
+def again(done: subprocess.CompletedProcess[str], folder: Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    script = re.findall(r"^prints .*sh (\S+)", done.stdout, re.MULTILINE)[0]
+    env = os.environ | variables
+    return subprocess.run(["sh", script], cwd=folder, env=env, capture_output=True, text=True, timeout=600, check=False)
+
+
+def explained(check: ModuleType, summary: dict[str, Any], *notes: dict[str, Any]) -> dict[str, str]:
+    return dict(check.explain(check.finding_of(summary), check.Simulation({}, [], list(notes))))
+
+
+def changed_stand_in(top: Path, changes: dict[str, str]) -> Path:
+    raft = shutil.copytree(EXAMPLE / "raft", top / "raft")
+    for file in raft.iterdir():
+        code = file.read_text(encoding="utf-8")
+        for old, new in changes.items():
+            code = code.replace(old, new)
+        file.write_text(code, encoding="utf-8")
+    return raft
+
+
 def old_edition(top: Path, code: str = OLD_EDITION) -> Path:
     files = {
-        "go.mod": "module 6.824\n\ngo 1.15\n",
+        "go.mod": 'module "6.824" // quoted\n\ngo 1.15\n',
         "logger/logger.go": "package logger\n\nconst Level = 1\n",
         "raft/raft.go": code,
         "raft/config.go": 'package raft\n\nimport "testing"\n\nvar t *testing.T = missing\n',
@@ -112,6 +141,32 @@ def test_a_folder_without_a_raft_is_refused_with_an_example(check: ModuleType, t
     assert "Name the folder with your raft.go" in done.stderr
 
 
+def test_the_earliest_cause_is_the_finding(check: ModuleType) -> None:
+    reported = {"name": "violation-commit", "invariant": None, "rule": "commit", "time_ns": 5}
+    voted = {"name": "voted-twice", "invariant": "I2", "kind": "voted-twice", "time_ns": 5}
+    crashed = {"name": "crashed-x", "invariant": None, "kind": "crashed", "time_ns": 4}
+    two_leaders = {"name": "two-leaders-in-a-term", "invariant": "I1", "time_ns": 1}
+    stalled = {"name": "replica-left-behind", "invariant": None}
+    anomalies: list[dict[str, Any]] = []
+    names: list[str] = []
+    for anomaly in (stalled, two_leaders, reported, voted, crashed):
+        anomalies.append(anomaly)
+        names.append(check.finding_of({"anomalies": anomalies}).name)
+    assert names == ["progress", "two-leaders-in-a-term", "commit", "one-vote", "crashed"]
+
+
+def test_each_rule_of_the_driver_has_a_text(check: ModuleType) -> None:
+    code = "".join(file.read_text(encoding="utf-8") for file in (EXAMPLE / "rules").glob("*.go"))
+    reported = set(re.findall(r'w\.(?:broke|hangs)\("([\w-]+)"', code))
+    assert reported | {name for name, _ in sys.modules["explain"].INVARIANTS.values()} == set(check.RULES)
+
+
+def test_each_finding_keeps_its_own_again(check: ModuleType) -> None:
+    check.BUILD.mkdir(exist_ok=True)
+    scripts = {check.write_again(Path("raft"), "commit", ["--seed", seed]) for seed in "121"}
+    assert len(scripts) == len(list(check.BUILD.glob("again-commit-*"))) == 2
+
+
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.program("go")
@@ -122,12 +177,9 @@ class TestWithGo:
         self, check: ModuleType, stand_in: SimulatedCore, mistake: str
     ) -> None:
         schedule, rule, what = MISTAKES[mistake]
-        found = next(
-            one for one in results(stand_in, schedule, 16, mistake=mistake) if "broken rule" in str(one.because)
-        )
-        lines = dict(check.explained(found.summary))
-        assert rule in lines["BROKEN"]
-        assert what in lines["what"]
+        found = next(one for one in results(stand_in, schedule, 16, mistake=mistake) if one.valid is False)
+        assert check.finding_of(found.summary).name == rule
+        assert what in explained(check, found.summary)["what"]
 
     @pytest.mark.parametrize("schedule", ["", "late", "nagging"])
     def test_the_sound_stand_in_breaks_no_rule(self, stand_in: SimulatedCore, schedule: str) -> None:
@@ -138,21 +190,64 @@ class TestWithGo:
     def test_without_its_rule_a_mistake_breaks_a_property_of_figure_3(
         self, check: ModuleType, stand_in: SimulatedCore
     ) -> None:
-        settings = {"mistake": "election-restriction", "skip": "election-restriction,keep-entries,apply-order,persist"}
+        settings = {"mistake": "election-restriction", "skip": ",".join(check.RULES)}
         found = next(one for one in results(stand_in, "", 24, **settings) if "I10" in one.alarms)
-        assert "State Machine Safety" in dict(check.explained(found.summary))["BROKEN"]
+        anomalies = [anomaly for anomaly in found.summary["anomalies"] if anomaly["invariant"] == "I10"]
+        assert "State Machine Safety" in explained(check, {"anomalies": anomalies})["BROKEN"]
 
     def test_part_a_needs_no_log(self, stand_in: SimulatedCore) -> None:
         (result,) = results(stand_in, "nagging", 1, part="A")
         assert (result.alarms, result.succeeded) == ((), ("write",))
 
-    def test_one_command_names_the_rule_and_repeats_the_run(self, check: ModuleType) -> None:
-        done = run(check, "--mistake", "persist-after-reply")
+    def test_one_command_names_the_rule_and_shows_the_goroutines(self, check: ModuleType) -> None:
+        done = run(check, "--mistake", "apply-under-lock")
         assert done.returncode == 1, done.stderr
-        assert "BROKEN   Figure 2, Persistent state" in done.stdout
-        assert "did not understand" not in done.stdout
-        again = subprocess.run(["sh", check.BUILD / "again"], capture_output=True, text=True, timeout=300, check=False)
-        assert "saved nothing before it replied" in again.stdout
+        assert "BROKEN   Deadlock" in done.stdout
+        assert "sends on a channel: applier (raft.go:" in done.stdout
+        assert "The rules" not in done.stdout
+        assert "Your Raft printed nothing" in again(done, check.HERE).stdout
+
+    def test_again_passes_variables_on_and_stops_at_the_finding(self, check: ModuleType, tmp_path: Path) -> None:
+        changes = {
+            '"math/rand"': '"math/rand"\n"os"',
+            "type entry struct": 'var verbose = os.Getenv("VERBOSE") != ""\ntype entry struct',
+            "rf.campaign()": 'rf.campaign()\nif verbose { println("campaigns") }',
+            "rf.committed.Signal()": 'if verbose { println("commits") }\nif index > 5 { panic("six") }',
+        }
+        done = run(check, str(changed_stand_in(tmp_path, changes)))
+        assert "VERBOSE=1 sh " in done.stdout
+        output = again(done, check.HERE, VERBOSE="1").stdout
+        assert "campaigns" in output
+        assert "in commitUpTo (raft.go:" in output
+        (ended_s,) = re.findall(r"CRASHED .* at ([\d.]+) s", output)
+        assert re.findall(r"^ *([\d.]+) s n", output, re.MULTILINE)[-1] == ended_s
+
+    def test_fields_are_guessed_or_named_with_their_candidates(self, check: ModuleType, tmp_path: Path) -> None:
+        changes = {"PrevLogTerm": "Before", "LeaderCommit": "Safe", "Success": "Fine", "LastLogIndex": "LogPos"}
+        done = run(check, str(changed_stand_in(tmp_path, changes)), "--runs", "1")
+        output = " ".join(done.stdout.split())
+        assert done.returncode == 2, done.stdout
+        assert "AppendEntriesReply.Fine for Success" in output
+        assert "RequestVoteArgs.LogPos for LastLogIndex" in output
+        assert "no PrevLogTerm in AppendEntriesArgs. Candidates: Before, Safe. Add --field PrevLogTerm=Before" in output
+        assert "--field LeaderCommit=Safe" in output
+        options = ["--opt", "calm=true", "--opt", "fields=PrevLogTerm=Before", "--faults", "none", "--seed", "1"]
+        assert check.not_understood(check.simulate(check.BUILD / "raft.wasm", options), "D") == []
+
+    def test_no_progress_shows_the_states_and_what_repeats(self, check: ModuleType, tmp_path: Path) -> None:
+        done = run(check, str(changed_stand_in(tmp_path, {"args.Snapshot = rf.snapshot": ""})))
+        labels = {line[:9].strip() for line in done.stdout.splitlines()}
+        assert "BROKEN   Progress" in done.stdout
+        assert {"states", "repeats", "fields", "check"} <= labels
+        assert "Success=false" in done.stdout
+
+    def test_a_port_that_opens_at_the_start_is_a_crash(self, check: ModuleType, tmp_path: Path) -> None:
+        code = OLD_EDITION.replace('"../labrpc"', '"../labrpc"\n"net"')
+        code += 'func init() { l, _ := net.Listen("tcp", "127.0.0.1:6060"); l.Accept() }\n'
+        done = run(check, str(old_edition(tmp_path, code)))
+        assert done.returncode == 1, done.stderr
+        assert "CRASHED" in done.stdout
+        assert "no sockets" in done.stdout
 
     def test_an_old_edition_compiles_unchanged(self, check: ModuleType, tmp_path: Path) -> None:
         assert check.build(check.raft_in(old_edition(tmp_path))).read_bytes().startswith(b"\0asm")
@@ -160,4 +255,4 @@ class TestWithGo:
     def test_an_error_of_the_compiler_names_the_students_own_line(self, check: ModuleType, tmp_path: Path) -> None:
         done = run(check, str(old_edition(tmp_path, OLD_EDITION.replace("logger.Level", "logger.Typo"))))
         assert done.returncode == 2
-        assert "/src/raft/raft.go:12: undefined: logger.Typo" in done.stderr
+        assert "/src/raft/raft.go:13: undefined: logger.Typo" in done.stderr

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
 import subprocess
 from pathlib import Path
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 BUILD = HERE / "build"
@@ -16,8 +18,17 @@ COURSE = re.compile(r'^\s*(import\s+)?"testing"|^type (rfsrv|TesterProxy|Persist
 """What shows that a file belongs to the course's tester: config.go, test.go, server.go, proxy.go, persister.go."""
 IMPORTS = re.compile(r"^import\s*(\([^)]*\)|.*)", re.MULTILINE)
 COMMENT = re.compile(r'("(?:\\.|[^"\\\n])*"|`[^`]*`)|//[^\n]*|/\*.*?\*/', re.DOTALL)
-OLD_PERSISTER = 'package raft\n\nimport "6.5840/tester1"\n\ntype Persister = tester.Persister\n'
-"""Until 2024, the Persister was a part of the package raft."""
+CLONE = "\nfunc clone(orig []byte) []byte { return append([]byte{}, orig...) }\n"
+"""The course's persister.go has this function, and some Rafts call it."""
+ENVIRONMENT = """package environment
+
+import "os"
+
+func init() {{
+{}}}
+"""
+"""A simulated server has no environment. This package starts before the student's, and sets what they read."""
+GO = {"GOOS": "wasip1", "GOARCH": "wasm", "GO111MODULE": "on", "GOWORK": "off", "GOFLAGS": "-mod=mod"}
 SIGNS = {
     "D": r"SnapshotValid\s*(:|=[^=])",
     "C": r"\.Save(RaftState|StateAndSnapshot)?\(",
@@ -60,64 +71,128 @@ def part_of(folder: Path) -> str:
     return next((part for part, sign in SIGNS.items() if re.search(sign, code)), "A")
 
 
-class Copier:
-    """Copies packages of the student's module into ours, and points their imports at the copies."""
+def go(*words: str, folder: Path = HERE) -> subprocess.CompletedProcess[str]:
+    """Run Go's tool. Raises Problem."""
+    if shutil.which("go") is None:
+        raise Problem("Go is missing; install version 1.24 or newer: https://go.dev/dl")
+    return subprocess.run(["go", *words], cwd=folder, env=os.environ | GO, capture_output=True, text=True, check=False)
 
-    def __init__(self, raft: Path, to: Path) -> None:
-        self._to = to
-        self._root = next((folder for folder in (raft, *raft.parents) if (folder / "go.mod").is_file()), raft.parent)
-        module = self._root / "go.mod"
-        text = module.read_text(encoding="utf-8") if module.is_file() else ""
-        name, version = re.search(r"^module\s+(\S+)", text, re.M), re.search(r"^go\s+1\.(\d+)", text, re.M)
-        self._module = name[1] if name else "6.5840"
-        # Before Go 1.22, all rounds of a loop share its variable. A Raft with that mistake must keep it here.
-        self._head = "//go:build go1.21\n\n" if version and int(version[1]) < 22 else ""
-        self._copied: set[str] = set()
 
-    def copy(self, folder: Path, name: str) -> None:
-        """Copy a package, and the packages of its module that it imports."""
-        if name in self._copied:
-            return
-        self._copied.add(name)
-        shutil.rmtree(self._to / name, ignore_errors=True)
-        (self._to / name).mkdir(parents=True)
-        for file in sources(folder):
-            text = file.read_text(encoding="utf-8-sig", errors="replace")
-            text = IMPORTS.sub(lambda block: re.sub(r'(?m)^([^/"\n]*)"(.+?)"', self._import, block[0]), text)
-            head = "" if "//go:build" in text else self._head
-            # With this line, errors and stacks name the student's own file.
-            (self._to / name / file.name).write_text(f"{head}//line {file}:1\n{text}", encoding="utf-8")
+class Module:
+    """The student's module: its go.mod, and the packages in it that the Raft needs."""
+
+    def __init__(self, raft: Path) -> None:
+        self.root = next((folder for folder in (raft, *raft.parents) if (folder / "go.mod").is_file()), raft.parent)
+        read: dict[str, Any] = {}
+        if (self.root / "go.mod").is_file():
+            done = go("mod", "edit", "-json", str(self.root / "go.mod"))
+            if done.returncode:
+                raise Problem(f"Go cannot read your go.mod:\n{done.stderr.strip()}")
+            read = json.loads(done.stdout)
+        self._name: str = read.get("Module", {}).get("Path") or "6.5840"
+        self.requires = [f"{module['Path']}@{module['Version']}" for module in read.get("Require") or ()]
+        version = re.match(r"1\.(\d+)", read.get("Go", ""))
+        self.shares_loop_variables = version is not None and int(version[1]) < 22
+        self.packages: dict[str, Path] = {}
+        """By their names in our module."""
+        self.foreign: set[str] = set()
+        """The other imports."""
+        self._add("raft", raft)
+
+    def _add(self, name: str, folder: Path) -> None:
+        if name not in self.packages:
+            self.packages[name] = folder
+            for file in sources(folder):
+                self.redirect(code_of(file))
+
+    def redirect(self, code: str) -> str:
+        """Return a Go file whose imports point at our stand-ins, and at the copies of the student's packages."""
+        return IMPORTS.sub(lambda block: re.sub(r'(?m)^([^/"\n]*)"(.+?)"', self._import, block[0]), code)
 
     def _import(self, found: re.Match[str]) -> str:
         path = found[2]
-        name, inside = path.rpartition("/")[2], path.removeprefix(f"{self._module}/").removeprefix("../")
+        name, inside = path.rpartition("/")[2], path.removeprefix(f"{self._name}/").removeprefix("../")
         if name in ("labgob", "labrpc", "tester1"):
             path = f"6.5840/{name}"
-        elif inside != path and sources(self._root / inside):  # raftapi, too: students add to it
+        elif inside != path and sources(self.root / inside):  # raftapi, too: students add to it
             name = name if name in ("raftapi", "planted") else f"own/{inside}"
-            self.copy(self._root / inside, name)
+            self._add(name, self.root / inside)
             path = f"6.5840/{name}"
         elif name == "raftapi":
             path = "6.5840/raftapi"
+        else:
+            self.foreign.add(path)
         return f'{found[1]}"{path}"'
+
+    def code(self) -> str:
+        """Return the code of all its packages, without comments."""
+        return "\n".join(code_of(file) for folder in self.packages.values() for file in sources(folder))
+
+
+def variables_of(raft: Path) -> list[str]:
+    """Return the environment variables that a Raft reads, by a literal name or by a constant."""
+    code, names = Module(raft).code(), set[str]()
+    for literal, constant in re.findall(r'\.(?:Getenv|LookupEnv)\(\s*(?:"(\w+)"|([\w.]+))', code):
+        declared = rf'\b{constant.rpartition(".")[2]}\b(?: +string)?\s*:?=\s*"(\w+)"'
+        names.update([literal] if literal else re.findall(declared, code))
+    return sorted(names)
+
+
+def opens_sockets(raft: Path) -> bool:
+    """Return whether a Raft imports a package for sockets."""
+    return any(path in ("net", "net/http", "net/http/pprof") for path in Module(raft).foreign)
+
+
+def copy_packages(module: Module, to: Path, variables: list[str]) -> None:
+    """Copy the student's packages into our module. They see those of the `variables` that are set."""
+    # Before Go 1.22, all rounds of a loop share its variable. A Raft with that mistake must keep it here.
+    language = "//go:build go1.21\n\n" if module.shares_loop_variables else ""
+    given = {name: os.environ[name] for name in variables if name in os.environ}
+    for name, folder in module.packages.items():
+        shutil.rmtree(to / name, ignore_errors=True)
+        (to / name).mkdir(parents=True)
+        for file in sources(folder):
+            text = module.redirect(file.read_text(encoding="utf-8-sig", errors="replace"))
+            if given:  # on the same line, so that all lines keep their numbers
+                text = re.sub(r"(?m)^package \w+", r'\g<0>; import _ "6.5840/environment"', text)
+            head = "" if "//go:build" in text else language
+            # With this line, errors and stacks name the student's own file.
+            (to / name / file.name).write_text(f"{head}//line {file}:1\n{text}", encoding="utf-8")
+    if given:
+        calls = [f'\tos.Setenv("{name}", {json.dumps(value, ensure_ascii=False)})\n' for name, value in given.items()]
+        (to / "environment").mkdir()
+        (to / "environment" / "environment.go").write_text(ENVIRONMENT.format("".join(calls)), encoding="utf-8")
+
+
+def add_old_persister(raft: Path, to: Path) -> None:
+    """Until 2024, the Persister was a part of the package raft, so a Raft may use its private names."""
+    code = "\n".join(map(code_of, sources(raft)))
+    if re.search(r"\*Persister\b", code):
+        text = (HERE / "tester1" / "persister.go").read_text(encoding="utf-8").replace("package tester", "package raft")
+        if not re.search(r"^func clone\b", code, re.MULTILINE):
+            text += CLONE
+        (to / "course_persister.go").write_text(text, encoding="utf-8")
 
 
 def build(raft: Path) -> Path:
     """Return the driver around the Raft in this folder. Raises Problem."""
-    if shutil.which("go") is None:
-        raise Problem("Go is missing; install version 1.24 or newer: https://go.dev/dl")
-    source, driver = BUILD / "source", BUILD / "raft.wasm"
+    module, source, driver = Module(raft), BUILD / "source", BUILD / "raft.wasm"
     shutil.rmtree(source, ignore_errors=True)
     for package in OURS:
         shutil.copytree(HERE / package, source / package)
     for file in (*HERE.glob("*.go"), HERE / "go.mod"):
         shutil.copy(file, source)
-    Copier(raft, source).copy(raft, "raft")
-    if any(re.search(r"\*Persister\b", code_of(file)) for file in sources(raft)):
-        (source / "raft" / "course_persister.go").write_text(OLD_PERSISTER, encoding="utf-8")
-    command = ["go", "build", "-buildmode=c-shared", "-buildvcs=false", "-trimpath", "-o", str(driver), "."]
-    settings = {"GOOS": "wasip1", "GOARCH": "wasm", "GO111MODULE": "on", "GOWORK": "off", "GOFLAGS": ""}
-    built = subprocess.run(command, cwd=source, env=os.environ | settings, capture_output=True, text=True, check=False)
+    copy_packages(module, source, variables_of(raft))
+    add_old_persister(raft, source / "raft")
+    downloads = sorted(path for path in module.foreign if "." in path.partition("/")[0])
+    for path in downloads:
+        if not any(f"{path}/".startswith(f"{required.partition('@')[0]}/") for required in module.requires):
+            raise Problem(f"your Raft imports {path}, which is neither in {module.root} nor required by a go.mod there")
+    if downloads:  # in the student's versions
+        go("mod", "edit", *(f"-require={required}" for required in module.requires), folder=source)
+        if (module.root / "go.sum").is_file():
+            shutil.copyfile(module.root / "go.sum", source / "go.sum")
+    built = go("build", "-buildmode=c-shared", "-buildvcs=false", "-trimpath", "-o", str(driver), ".", folder=source)
     if built.returncode:
         hint = 'See "It does not compile" in README.md.'
         raise Problem(f"your Raft does not compile here:\n{built.stderr.strip()}\n{hint}")

@@ -7,19 +7,17 @@ Exit code 0: nothing was found; 1: a rule is broken; 2: the check could not tell
 from __future__ import annotations
 
 import argparse
-import json
 import os
-import re
 import shlex
-import shutil
-import subprocess
 import sys
-import textwrap
+import zlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from build import BUILD, HERE, Problem, build, part_of, raft_in, sources
+from build import BUILD, HERE, Problem, build, opens_sockets, part_of, raft_in, sources, variables_of
+from explain import RULES, describe_crash, explain, finding_of, guesses, not_understood, show
+from simulation import NoStart, Simulation, capsize, simulate
 
 MISTAKES = (
     "election-restriction",
@@ -28,6 +26,9 @@ MISTAKES = (
     "apply-under-lock",
     "timer-reset",
     "figure-8",
+    "success-without-entries",
+    "always-cut",
+    "vote-again",
 )
 PARTS = {"A": "elections", "B": "log", "C": "persistence", "D": "snapshots"}
 NETWORK = "partition,shape,messages,pause-process,time-rate"
@@ -36,15 +37,12 @@ OPERATIONS = "150"
 """Requests in a run. Each save holds the whole log, so long logs are slow."""
 FIRST_RUNS = 16
 """Most mistakes show in so many runs, so these come before the others."""
-UNDERSTOOD = {"RequestVote": "A", "AppendEntries": "B"}
-"""The RPCs that the rules read, and from which part on."""
-PROPERTIES = {
-    "I1": "Figure 3, Election Safety: at most one leader can be elected in a term.",
-    "I10": "Figure 3, State Machine Safety: no two servers apply different entries at one index.",
-    "I11": "Figure 2, All Servers: increment lastApplied by one, and apply log[lastApplied].",
-    "did-not-recover": "Progress: once the network works again, a leader is elected and commits new entries.",
-}
-"""What capsize finds across nodes, in the words of the paper."""
+FIELDS = (
+    *("Term", "LastLogIndex", "LastLogTerm", "VoteGranted"),
+    *("PrevLogIndex", "PrevLogTerm", "Entries", "LeaderCommit", "Success", "Entry.Term"),
+)
+"""Those of Figure 2 that the rules read; rules/names.go finds them."""
+NO_SOCKETS = "Your code imports the package net or net/http, and there are no sockets here. Do not open a port."
 
 
 class Stage(NamedTuple):
@@ -71,107 +69,108 @@ def stages(part: str, seed: int, runs: int) -> Iterator[Stage]:
 
 
 def _following(schedule: str) -> list[str]:
-    return ["--nodes", "3", "--schedule", os.path.relpath(HERE / "schedules" / f"{schedule}.json")]
+    return ["--nodes", "3", "--schedule", str(HERE / "schedules" / f"{schedule}.json")]
 
 
-def capsize() -> str:
-    """Return the command: on the PATH, or in the .venv of the repository around this folder."""
-    places = [Path(sys.executable).parent, *(folder / ".venv" / "bin" for folder in (HERE, *HERE.parents))]
-    found = shutil.which("capsize", path=os.pathsep.join([*map(str, places), os.environ.get("PATH", "")]))
-    if found is None:
-        raise Problem("capsize is missing. In its repository: python3 -m venv .venv && .venv/bin/pip install '.[wasm]'")
-    return found
+def write_again(raft: Path, name: str, options: list[str]) -> str:
+    """Write the script that repeats a finding, and return its path. Later checks leave it there."""
+    command = shlex.join([sys.executable, str(HERE / "again.py"), str(raft), *options])
+    script = BUILD / f"again-{name}-{zlib.crc32(command.encode()):08x}"
+    script.write_text(f'exec {command} "$@"\n', encoding="utf-8")
+    return shlex.quote(min(os.path.relpath(script), str(script), key=len))
 
 
-def simulate(command: list[str]) -> tuple[dict[str, Any], str]:
-    """Return the result of `capsize simulate`, and its stderr."""
-    done = subprocess.run([*command, "--json"], capture_output=True, text=True, errors="replace", check=False)
-    if not done.stdout.startswith("{") or "found" not in (result := json.loads(done.stdout)):
-        raise Problem(done.stderr.strip()[-2000:])
-    return result, done.stderr
-
-
-def explained(run: dict[str, Any]) -> list[tuple[str, str]]:
-    """Return labels and texts for an invalid run. A node's own end comes first: the rest follows from it."""
-    for reason in run["because"]:
-        if ended := re.search(r"(n\d+) stopped itself after ([\d.]+ s): (.*)", reason, re.DOTALL):
-            node, when, words = ended.groups()
-            if broken := re.match(r"panic: broken rule (\S+): (.*?)(\n\ngoroutine|$)", words, re.DOTALL):
-                rule, *did, advice = broken[2].split("\n\t")
-                did[0] = f"At {when}, {did[0]}"
-                return [
-                    ("BROKEN", rule),
-                    ("what", "\n".join(did)),
-                    ("check", advice),
-                    ("ignore", f"--skip {broken[1]}"),
-                ]
-            return [("CRASHED", f"{node} ended at {when}."), ("what", _own_frames(words))]
-    name = next((name for name in PROPERTIES if name in run["alarms"]), "")
-    rule = PROPERTIES.get(name, f"capsize found {run['alarms'][0]}: the servers did not act like one (§8).")
-    return [("BROKEN", rule), *(("what", reason) for reason in run["because"][:3])]
-
-
-def _own_frames(words: str) -> str:
-    """Return a node's last words, and of their stack only the student's functions."""
-    message, _, stack = words.partition("\n\ngoroutine ")
-    frames = re.findall(r"^6\.5840/(?:raft|own/\S+?)\.(.*)\(.*\n\t(\S+)", stack.partition("\n\n")[0], re.MULTILINE)
-    return "\n".join([message, *(f"  in {name.removeprefix('(*Raft).')} ({Path(file).name})" for name, file in frames)])
-
-
-def show(label: str, text: str) -> None:
-    """Print a text beside its label. Indented lines, and commands, stay whole."""
-    whole = label in ("prints", "picture")
-    lines = [
-        part for line in text.split("\n") for part in ([line] if whole or line[:1] == " " else textwrap.wrap(line, 100))
-    ]
-    print(f"{label:9}" + f"\n{'':9}".join(lines), flush=True)
+def report(raft: Path, run: Simulation, options: list[str], runs: str) -> None:
+    """Print the finding of a single run, and how to repeat it."""
+    finding = finding_of(run.invalid[0])
+    print()
+    for label, text in explain(finding, run):
+        show(label, text)
+    if finding.name == "crashed" and opens_sockets(raft):
+        show("note", NO_SOCKETS)
+    script = write_again(raft, finding.name, options)
+    switches = "".join(f"{name}={shlex.quote(os.environ.get(name, '1'))} " for name in variables_of(raft))
+    show("runs", f"{runs} failed; this is seed {run.invalid[0]['seed']}. n1 is peers[0].")
+    show("prints", f"{switches}sh {script}    # the same run, with all that your Raft prints")
+    show("picture", f"sh {script} --report report.html    # the same run as a page")
 
 
 def check(given: argparse.Namespace) -> int:
     """Build, run the stages up to the first finding, and return the exit code."""
-    raft, program = raft_in(given.raft or HERE / "raft"), capsize()
+    raft = raft_in(given.raft or HERE / "raft")
+    capsize()  # if it is missing, say so before the build
     if given.mistake and raft != HERE / "raft":
         raise Problem("--mistake works only with the stand-in; leave out your folder")
     part = given.part or part_of(raft)
     show("raft", f"{os.path.relpath(raft)}: {', '.join(file.name for file in sources(raft))}")
     show("part", f"{part} ({PARTS[part]}){'' if given.part else ', to judge by the code; --part chooses another'}")
     show("build", "about 15 s after each change of the code")
-    settings = {"part": part, "mistake": given.mistake, "skip": ",".join(given.skip)}
-    command = [program, "simulate", "--core", os.path.relpath(build(raft))]
-    command += [word for name, value in settings.items() if value for word in ("--opt", f"{name}={value}")]
-    total = weak = 0
+    try:
+        return run_stages(given, raft, part)
+    except NoStart as ended:
+        print()
+        show("CRASHED", "The program ended before Make was called: in an init() or in the value of a global variable.")
+        show("what", describe_crash(str(ended)))
+        if opens_sockets(raft):
+            show("check", NO_SOCKETS)
+        return 1
+
+
+def run_stages(given: argparse.Namespace, raft: Path, part: str) -> int:
+    """Run the stages up to the first finding, and return the exit code."""
+    driver = build(raft)
+    values = {"part": part, "mistake": given.mistake, "skip": ",".join(given.skip), "fields": ",".join(given.field)}
+    settings = [word for name, value in values.items() if value for word in ("--opt", f"{name}={value}")]
+    total = weak = skipped = 0
+    missing: list[str] = []
     for stage in stages(part, given.seed, given.runs):
         show("run", f"{stage.runs:3} × {stage.title}")
-        runs = ["--seed", str(stage.seed), "--runs", str(stage.runs), "--jobs", str(given.jobs)]
-        result, printed = simulate([*command, *stage.options, *runs])
-        invalid = [run for run in result["found"] if run["valid"] is False]
+        options = [*settings, *stage.options]
+        runs = simulate(driver, [*options, *f"--seed {stage.seed} --runs {stage.runs} --jobs {given.jobs}".split()])
+        invalid = [run for run in runs.invalid if finding_of(run).name not in given.skip]
+        if total == 0 and (guessed := guesses(runs)):
+            show("note", f"The rules took {', '.join(guessed)}. If that is wrong, see --field.")
         if invalid:
-            first = next((run for run in invalid if "stopped itself" in " ".join(run["because"])), invalid[0])
-            print()
-            for label, text in explained(first):
-                show(label, text)
-            again = shlex.join([*command, *stage.options, "--seed", str(first["seed"])])
-            (BUILD / "again").write_text(f'cd {shlex.quote(str(Path.cwd()))} && exec {again} "$@"\n', "utf-8")
-            script = shlex.quote(os.path.relpath(BUILD / "again"))
-            show("runs", f"{len(invalid)} of {stage.runs} failed; this is seed {first['seed']}. n1 is peers[0].")
-            show("prints", f"sh {script}                         # the same run, with all that your Raft prints")
-            show("picture", f"sh {script} --report report.html    # the same run as a page")
+            options += ["--seed", str(min(invalid, key=lambda run: finding_of(run).rank)["seed"])]
+            single = runs if stage.runs == 1 else simulate(driver, options)
+            if not single.invalid:
+                raise Problem(f"a run failed, but not when it was repeated: {shlex.join(options)}")
+            report(raft, single, options, f"{len(invalid)} of {stage.runs}")
+            for sentence in missing:
+                show("note", sentence)
             return 1
-        for rpc, since in UNDERSTOOD.items():
-            if not total and part >= since and f"capsize understood {rpc}" not in printed:
-                show("note", f"The rules did not understand your {rpc}, so they check less. Add the names of its "
-                     "fields in rules/names.go.")  # fmt: skip
+        if total == 0:
+            missing = not_understood(runs, part)
+            for sentence in missing:
+                show("note", sentence)
         total += stage.runs
-        weak += 0 if part == "A" else len(result["found"])  # without a log, nothing can be committed
+        skipped += len(runs.invalid)
+        if part != "A":  # without a log, nothing can be committed
+            weak += len(runs.result["found"]) - len(runs.invalid)
     print()
-    if 2 * weak >= total:
-        show(
-            "UNKNOWN",
-            f"In {weak} of {total} runs, almost nothing was committed. Are elections or repairs of logs slow?",
-        )
-        return 2
-    show("PASSED", f"No rule of part {part} was broken in {total} runs. That is no proof: run the course's tests, too.")
-    return 0
+    if missing:
+        show("UNKNOWN", f"Nothing was found in {total} runs, but some rules were off.")
+        for sentence in missing:
+            show("check", sentence)
+    elif 2 * weak >= total:
+        slow = "Are elections or repairs of logs slow?"
+        show("UNKNOWN", f"In {weak} of {total} runs, almost nothing was committed. {slow}")
+    elif 2 * (weak + skipped) >= total:
+        show("UNKNOWN", f"{skipped} of {total} runs broke a rule that you skip, and prove nothing about the others.")
+    else:
+        caution = "That is no proof: run the course's tests, too."
+        other = "other " if given.skip else ""
+        show("PASSED", f"No {other}rule of part {part} was broken in {total - skipped} runs. {caution}")
+        return 0
+    return 2
+
+
+def field(text: str) -> str:
+    """Return a value of --field."""
+    role, _, name = text.partition("=")
+    if role not in FIELDS or not name.replace(".", "").isidentifier():
+        raise argparse.ArgumentTypeError(f"{text!r} is not FIELD=NAME with a FIELD of {', '.join(FIELDS)}")
+    return text
 
 
 def positive(text: str) -> int:
@@ -183,14 +182,14 @@ def positive(text: str) -> int:
 
 def main() -> int:
     """Read the command line, and check."""
-    rules = re.findall(r'^\t"([\w-]+)": ', (HERE / "rules" / "rules.go").read_text(encoding="utf-8"), re.MULTILINE)
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("raft", nargs="?", type=Path, help="the folder with your raft.go; without it, the stand-in is tested")
     add("--part", type=lambda text: text[-1:].upper(), choices=PARTS, help="how far you are; default: guessed")
     add("--runs", type=positive, default=64, help="number of runs with random faults (default: 64)")
     add("--seed", type=positive, default=1, help="seed of the first run (default: 1)")
-    add("--skip", action="append", default=[], choices=rules, metavar="RULE", help="do not check this rule; repeatable")
+    add("--skip", action="append", default=[], choices=RULES, metavar="RULE", help="do not check this rule; repeatable")
+    add("--field", action="append", default=[], type=field, help="your name of a field, as PrevLogTerm=Before")
     add("--jobs", type=positive, default=os.cpu_count() or 1, help="number of processes (default: all cores)")
     add("--mistake", choices=MISTAKES, help="plant this mistake in the stand-in")
     try:

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand"
+	"reflect"
 	"strings"
 	"time"
 
@@ -13,7 +14,6 @@ import (
 	"6.5840/planted"
 	"6.5840/raft"
 	"6.5840/rules"
-	"6.5840/tester1"
 )
 
 var hello = map[string]any{
@@ -23,6 +23,7 @@ var hello = map[string]any{
 		"snapshot_every": []int{0, 10, 10},
 		"mistake":        []string{"none"},
 		"skip":           []string{"none"}, // names of rules, with commas
+		"fields":         []string{"none"}, // such as PrevLogTerm=Before, with commas
 		"calm":           []bool{false},    // the run has no faults
 	},
 }
@@ -31,16 +32,16 @@ func init() { live.Serve(hello, boot) }
 
 func main() {}
 
-// Raft is what all editions of the course have in common.
+// Raft is what all editions of the course have in common. So is Start, but its command may have any type.
 type Raft interface {
 	GetState() (term int, leads bool)
-	Start(command any) (index, term int, leads bool)
 }
 
 // node is one life of one server.
 type node struct {
 	out   *live.Out
 	raft  Raft
+	start reflect.Value // its method Start
 	watch *rules.Watch
 	part  string
 	disk  map[string][]byte // what was written last
@@ -52,15 +53,19 @@ type node struct {
 func boot(b live.Boot, out *live.Out) live.Node {
 	n := &node{out: out, part: fmt.Sprint(b.Settings["part"]), disk: b.Disk}
 	planted.Mistake = fmt.Sprint(b.Settings["mistake"])
-	options := rules.Options{Skip: strings.Split(fmt.Sprint(b.Settings["skip"]), ","), Calm: b.Settings["calm"] == true}
-	if n.part < "C" {
-		if len(b.Disk) > 0 {
-			select {} // it panicked and has saved nothing; a return would only hide that behind other failures
-		}
-		options.Skip = append(options.Skip, "persist")
+	options := rules.Options{
+		Skip: strings.Split(fmt.Sprint(b.Settings["skip"]), ","), Calm: b.Settings["calm"] == true,
+		Persists: n.part >= "C", Fields: map[string]string{},
 	}
-	n.watch = rules.New(int(b.Name), len(b.Members), b.Disk["notes"], options)
-	n.network = network{random: rand.New(rand.NewSource(b.Seed)), calls: map[int]chan letter{}}
+	for _, pair := range strings.Split(fmt.Sprint(b.Settings["fields"]), ",") {
+		field, name, _ := strings.Cut(pair, "=")
+		options.Fields[field] = name
+	}
+	if !options.Persists && len(b.Disk) > 0 {
+		select {} // it panicked and has saved nothing; a return would only hide that behind other failures
+	}
+	n.watch = rules.New(int(b.Name), len(b.Members), b.Disk["notes"], b.Disk["state"], out, options)
+	n.network = network{me: b.Name, random: rand.New(rand.NewSource(b.Seed)), calls: map[int]chan letter{}}
 	n.service = service{waiting: map[string]chan string{}, state: state{Values: map[string]string{}}}
 	if every, ok := b.Settings["snapshot_every"].(float64); ok && n.part == "D" {
 		n.snapshotEvery = int(every)
@@ -79,20 +84,28 @@ func boot(b live.Boot, out *live.Out) live.Node {
 	for i := range peers {
 		peers[i] = &labrpc.ClientEnd{Send: func(method string, args, reply any) bool { return n.call(i+1, method, args, reply) }}
 	}
-	start(n, raft.Make, peers, int(b.Name)-1, tester.Open(b.Disk["state"], snapshot, n.save))
+	start(n, raft.Make, peers, int(b.Name)-1, b.Disk["state"], snapshot)
 	term, _ := n.getState()
 	n.watch.Booted(term, len(snapshot) > 0)
 	return n
 }
 
-// start calls Make. Editions differ in the types of its messages and of its result.
-func start[Message any, R Raft](
-	n *node, makeRaft func([]*labrpc.ClientEnd, int, *tester.Persister, chan Message) R,
-	peers []*labrpc.ClientEnd, me int, persister *tester.Persister,
+// persister is the Persister of tester1 or, until 2024, its copy in the package raft.
+type persister[P any] interface {
+	*P
+	Open(state, snapshot []byte, write func(state, snapshot []byte))
+}
+
+// start calls Make. Editions differ in the types of its Persister, its messages and its result.
+func start[P, Message any, Persister persister[P], R Raft](
+	n *node, makeRaft func([]*labrpc.ClientEnd, int, Persister, chan Message) R,
+	peers []*labrpc.ClientEnd, me int, state, snapshot []byte,
 ) {
 	defer n.watch.Enter("Make")()
-	applyCh := make(chan Message)
-	n.raft = makeRaft(peers, me, persister, applyCh)
+	applyCh, saves := make(chan Message), Persister(new(P))
+	saves.Open(state, snapshot, n.save)
+	n.raft = makeRaft(peers, me, saves, applyCh)
+	n.start = reflect.ValueOf(n.raft).MethodByName("Start")
 	go func() {
 		for message := range applyCh {
 			n.apply(message)
@@ -110,7 +123,7 @@ func (n *node) getState() (term int, leads bool) {
 func (n *node) State() string {
 	role := "follower"
 	term, leads := n.getState()
-	if leads {
+	if n.watch.BeganToLead(term) || leads {
 		role = "leader"
 	} else if n.watch.Campaigns() {
 		role = "candidate"
@@ -120,7 +133,7 @@ func (n *node) State() string {
 
 // save is Persister.Save. As in the course it takes no time, but the node can crash right before or after it.
 func (n *node) save(state, snapshot []byte) {
-	n.watch.Saved(len(snapshot) > 0)
+	n.watch.Saved(state, snapshot)
 	if !bytes.Equal(state, n.disk["state"]) || !bytes.Equal(snapshot, n.disk["snapshot"]) {
 		n.write(state, snapshot)
 	}

@@ -20,6 +20,7 @@ import (
 var patience = []time.Duration{150 * time.Millisecond, 2500 * time.Millisecond, 2500 * time.Millisecond}
 
 type network struct {
+	me     uint64
 	random *rand.Rand
 	number int
 	calls  map[int]chan letter // that wait for their replies, by number
@@ -31,6 +32,7 @@ type letter struct {
 	Method       string
 	Gossip       rules.Gossip
 	body         []byte
+	message      live.Cause // that brought it
 }
 
 func (n *node) call(peer int, method string, args, reply any) bool {
@@ -40,6 +42,7 @@ func (n *node) call(peer int, method string, args, reply any) bool {
 	n.calls[number] = answer
 	defer delete(n.calls, number)
 	n.send(peer, letter{Life: n.watch.Life, Number: number, Method: method}, args, nameOf(method))
+	n.watch.SentRequest(rpc)
 	timer := time.NewTimer(patience[n.random.Intn(len(patience))])
 	defer timer.Stop()
 	select {
@@ -47,7 +50,7 @@ func (n *node) call(peer int, method string, args, reply any) bool {
 		return false
 	case got := <-answer:
 		decode(got.body, reply) // like the course's, this keeps old values where the reply has zeros
-		n.watch.Returns(rpc, reply, got.Gossip)
+		n.watch.Returns(rpc, reply, got.message, got.Gossip)
 		return true
 	}
 }
@@ -56,7 +59,8 @@ func (n *node) Message(from uint64, data []byte) {
 	var got letter
 	head, body, _ := bytes.Cut(data, []byte("\n"))
 	json.Unmarshal(head, &got)
-	if got.body = body; got.Method != "" {
+	got.body, got.message = body, live.Cause{From: from, To: n.me, Data: data}
+	if got.Method != "" {
 		live.Go(func() { n.handle(int(from), got) })
 	} else if answer := n.calls[got.Number]; answer != nil && got.Life == n.watch.Life {
 		delete(n.calls, got.Number)
@@ -73,12 +77,14 @@ func (n *node) handle(from int, request letter) {
 	}
 	args, reply := reflect.New(handler.Type().In(0)), reflect.New(handler.Type().In(1).Elem())
 	decode(request.body, args.Interface())
-	rpc := n.watch.Arrives(from, request.Method, args.Interface(), reply.Interface(), request.Gossip)
+	n.watch.Offers(request.body)
+	rpc := n.watch.Arrives(from, request.Method, args.Interface(), reply.Interface(), request.message, request.Gossip)
 	handler.Call([]reflect.Value{args.Elem(), reply})
 	if n.watch.Answers(rpc, reply.Interface()) {
 		n.write(n.disk["state"], n.disk["snapshot"])
 	}
 	n.send(from, letter{Life: request.Life, Number: request.Number}, reply.Interface(), nameOf(request.Method)+"Reply")
+	n.watch.SentReply(rpc, reply.Interface())
 }
 
 func (n *node) send(to int, head letter, body any, kind string) {

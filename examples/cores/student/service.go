@@ -5,20 +5,20 @@ package main
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"reflect"
-	"strconv"
 	"strings"
+
+	"6.5840/rules"
 )
 
 type service struct {
 	state
-	snapshotEvery int
+	snapshotEvery int // entries, on average; 0: never
 	requests      int
 	waiting       map[string]chan string // by command: clients that wait for its result
 }
 
-// state is what a snapshot holds.
+// state is what a snapshot holds. Index comes first: see rules.SnapshotBegin.
 type state struct {
 	Index, Term int
 	Values      map[string]string
@@ -39,15 +39,16 @@ func (n *node) Request(f, key, value string) (outcome, result string) {
 	}
 	// An ApplyMsg has no term, so the command carries it.
 	n.requests++
-	command := fmt.Sprintf("%d %d %s %s %s", term, n.requests, f, key, value)
+	tag := rules.Tag(term, n.requests)
+	command := strings.Join([]string{tag, f, key, value}, " ")
 	done := make(chan string, 1)
 	n.waiting[command] = done
 	leave := n.watch.Enter("Start")
-	index, _, leads := n.raft.Start(command)
-	if leave(); !leads {
+	results := n.start.Call([]reflect.Value{reflect.ValueOf(command)}) // index, term, leads
+	if leave(); !results[2].Bool() {
 		return "fail", "null"
 	}
-	n.watch.Started(command, index)
+	n.watch.Started(tag, int(results[0].Int()))
 	return "ok", <-done // perhaps never: the client gives up
 }
 
@@ -61,7 +62,10 @@ func (n *node) apply(message any) {
 		index, snapshot := int(field("SnapshotIndex").Int()), field("Snapshot").Bytes()
 		leave := n.watch.Enter("CondInstallSnapshot")
 		wanted := !asks || conditional.CondInstallSnapshot(int(field("SnapshotTerm").Int()), index, snapshot)
-		if leave(); wanted {
+		if leave(); asks {
+			n.watch.Compacted("CondInstallSnapshot", index)
+		}
+		if wanted {
 			n.restore(index, snapshot)
 		}
 	case is("CommandValid"):
@@ -74,31 +78,32 @@ func (n *node) apply(message any) {
 }
 
 func (n *node) carryOut(index int, command string) {
-	words, term := strings.SplitN(command, " ", 5), 0
-	if len(words) == 5 {
-		term, _ = strconv.Atoi(words[0])
-	}
-	n.watch.Applies(index, term, command)
+	tag, term := rules.ReadTag(command)
+	n.watch.Applies(index, term, tag)
 	n.Index = index
 	if term > 0 { // else the Raft made this command itself
 		n.Term = term
 		n.flush()
 		n.out.Applied(uint64(index), uint64(term), []byte(command))
-		result := "null"
-		if f, key := words[2], words[3]; f == "read" {
+		words, result := strings.SplitN(command, " ", 4), "null"
+		if f, key := words[1], words[2]; f == "read" {
 			result = cmp.Or(n.Values[key], result)
 		} else {
-			n.Values[key] = words[4]
+			n.Values[key] = words[3]
 		}
 		if done := n.waiting[command]; done != nil {
 			delete(n.waiting, command)
 			done <- result
 		}
 	}
-	if rf, can := n.raft.(snapshotter); can && n.snapshotEvery > 0 && (index+1)%n.snapshotEvery == 0 {
+	// Each server draws its own indexes. Otherwise no snapshot would end between a follower's own and its last applied entry.
+	if rf, can := n.raft.(snapshotter); can && n.snapshotEvery > 0 && n.random.Intn(n.snapshotEvery) == 0 {
 		snapshot, _ := json.Marshal(n.state)
-		defer n.watch.Enter("Snapshot")()
+		n.watch.Offers(snapshot)
+		leave := n.watch.Enter("Snapshot")
 		rf.Snapshot(index, snapshot)
+		leave()
+		n.watch.Compacted("Snapshot", index)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package raft is a stand-in for your Raft, with six mistakes that a setting switches on.
+// Package raft is a stand-in for your Raft, with mistakes that a setting switches on.
 //
 // It is NOT a solution of the lab and must not be handed in: it lacks a part of the course's interface, and makes no
 // attempt to meet the course's limits on time and messages.

@@ -71,12 +71,23 @@ func (rf *Raft) AppendEntries(args *AppendEntriesArgs, reply *AppendEntriesReply
 	}
 	rf.role = "follower"
 	rf.resetTimer()
+	if planted.Mistake == "vote-again" {
+		rf.Vote = -1
+	}
 	prev := args.PrevLogIndex
+	if planted.Mistake == "success-without-entries" && prev < rf.Base {
+		reply.Success = true
+		return
+	}
 	if prev > rf.last() || prev > rf.Base && rf.termAt(prev) != args.PrevLogTerm {
 		if args.Snapshot == nil {
 			return
 		}
 		rf.Log, rf.Base, rf.snapshot = []entry{{Term: args.PrevLogTerm}}, prev, args.Snapshot
+		rf.persistForReply()
+	}
+	if planted.Mistake == "always-cut" && prev >= rf.Base && prev < rf.last() {
+		rf.Log = rf.Log[:prev+1-rf.Base]
 		rf.persistForReply()
 	}
 	for i, sent := range args.Entries {

@@ -1,17 +1,11 @@
 package rules
 
+// capsize counts the votes: one for each server and term (I2), and a majority for each leader (I21).
+
 import "fmt"
 
-// campaign has the votes that a candidate got in one term.
-type campaign struct {
-	voters map[int]bool
-	stale  string // a vote for an earlier term that arrived meanwhile
-}
-
 func (w *Watch) asksForVote(r *RPC) {
-	if w.campaigns[r.term] == nil {
-		w.campaigns[r.term] = &campaign{voters: map[int]bool{w.me: true}}
-	}
+	w.campaigns[r.term] = true
 	w.Promised = max(w.Promised, r.term)
 	if !r.hasLast {
 		return
@@ -21,14 +15,27 @@ func (w *Watch) asksForVote(r *RPC) {
 		w.VoteShift = &r.last.Index
 	}
 	if last, had, behind := w.isBehind(r); behind {
-		rule, advice := "keep-entries", "A late or repeated AppendEntries or InstallSnapshot must not shorten the log. "+
-			"If the log is whole, check lastLogIndex and lastLogTerm, also after a snapshot."
-		if had.Life < w.Life {
-			rule, advice = "persist", "It restarted in between: call persist() after each change of the log, and check readPersist()."
+		did := fmt.Sprintf("asks for votes in term %d and says that its log ends with %v. It had %s", r.term, last, had.seen())
+		const lastLog = "Check LastLogIndex and LastLogTerm of the request, also after a snapshot. "
+		switch saved, _ := w.isSaved(had); {
+		case saved && had.Life == w.Life:
+			w.broke("last-log", w.causesOf(had), lastLog+"If they are right, the log was cut and not saved.",
+				"%s, and its saved state has that entry.", did)
+		case had.Life < w.Life:
+			w.broke("last-log", nil, "Check that readPersist() restores the log and the snapshot's index and term, and "+
+				"that persist() follows each change of them. "+lastLog+w.unlessHeld(had), "%s, before a restart.", did)
+		default:
+			w.broke("last-log", w.causesOf(had), lastLog+w.unlessHeld(had), "%s.", did)
 		}
-		w.broke(rule, advice, "campaigns in term %d and says that its log ends with %v. It had already accepted %v.",
-			r.term, last, had)
 	}
+}
+
+// unlessHeld returns advice for an entry that the node may never have stored, or may have dropped.
+func (w *Watch) unlessHeld(had mark) string {
+	if saved, _ := w.isSaved(had); saved {
+		return ""
+	}
+	return "If the log lacks that entry: reply success only if the log now holds the entries, and delete only those that conflict."
 }
 
 // isBehind returns whether a candidate's last entry is older than one that this node had before that election.
@@ -48,57 +55,53 @@ func (w *Watch) isBehind(r *RPC) (last, had mark, behind bool) {
 func (w *Watch) grantsVote(r *RPC) {
 	w.silentTicks, w.ignored = 0, 0
 	if r.term < r.promised {
-		w.broke("old-term", "Compare the terms first.",
+		w.broke("old-term", r.causes(), "Compare the terms first.",
 			"voted for n%d in term %d, although it was already in term %d.", r.peer, r.term, r.promised)
 	}
-	if w.VoteTerm == r.term && w.VoteOf != r.peer {
-		w.broke("one-vote", "Reset votedFor only when the term grows, not whenever you become a follower. Persist it.",
-			"voted for both n%d and n%d in term %d.", w.VoteOf, r.peer, r.term)
-	}
 	if last, had, behind := w.isBehind(r); behind {
-		advice := "Compare the terms of the last entries; if they are equal, the longer log wins."
+		advice, restart := "Compare the terms of the last entries; if they are equal, the longer log wins. ", ""
 		if had.Life < w.Life {
-			advice += " The voter restarted in between, so also check that it persists its log."
+			advice, restart = advice+"Also check that it restores its log and its snapshot's index and term. ", ", before a restart"
 		}
-		w.broke("election-restriction", advice+" If all that is right, the voter has dropped entries: AppendEntries may "+
-			"delete only those that conflict, and InstallSnapshot must keep those behind it (Figure 13, step 6).",
-			"voted for n%d in term %d. The log of n%d ends with %v, but n%d already had %v.",
-			r.peer, r.term, r.peer, last, w.me, had)
+		w.broke("election-restriction", append(w.causesOf(had), r.message), advice+w.unlessHeld(had),
+			"voted for n%d in term %d. The request says that the log of n%d ends with %v, but n%d had %s%s.",
+			r.peer, r.term, r.peer, last, w.me, had.seen(), restart)
 	}
-	if r.newTerm {
-		w.mustHaveSaved(r, fmt.Sprintf("granted n%d its vote in term %d", r.peer, r.term))
+	// An earlier life may have saved this vote without sending it.
+	if r.term > max(w.VoteTerm, w.heardBefore) && w.options.Persists && w.saves == r.saves {
+		w.broke("persist", r.causes(), "Call persist() before the handler returns, on every path, and not in a goroutine.",
+			"granted n%d its vote in term %d, but saved nothing before it replied.", r.peer, r.term)
 	}
-	if r.term >= w.VoteTerm {
-		w.VoteTerm, w.VoteOf, w.Promised = r.term, r.peer, max(w.Promised, r.term)
+	w.VoteTerm, w.Promised = max(w.VoteTerm, r.term), max(w.Promised, r.term)
+}
+
+// SentRequest tells capsize that a candidate has voted for itself.
+func (w *Watch) SentRequest(r *RPC) {
+	if r.kind == vote {
+		w.out.Vote(uint64(r.term), uint64(w.me), uint64(w.me))
 	}
 }
 
-func (w *Watch) mustHaveSaved(r *RPC, did string) {
-	if w.saves == r.saves {
-		w.broke("persist", "Call persist() before the handler returns, on every path, and not in a goroutine.",
-			"%s, but saved nothing before it replied. A crash now would make it forget that.", did)
+// SentReply tells capsize of a vote in a reply.
+func (w *Watch) SentReply(r *RPC, reply any) {
+	if r.kind == vote && r.agreed(reply) {
+		w.out.Vote(uint64(r.term), uint64(w.me), uint64(r.peer))
 	}
 }
 
-func (w *Watch) gotVote(r *RPC) {
-	w.campaigns[r.term].voters[r.peer] = true
-	for term, later := range w.campaigns {
-		if term > r.term {
-			later.stale = fmt.Sprintf(" A late vote of n%d for term %d arrived during this election.", r.peer, r.term)
-		}
-	}
-}
-
-// leads checks a node that acts as the leader of a term.
+// leads checks a node that sends its first AppendEntries of a term.
 func (w *Watch) leads(term int) {
-	won := w.campaigns[term]
-	switch {
-	case won == nil && w.VoteShift != nil:
-		w.broke("majority", "It probably lost its leadership while it did not hold the lock: check the role again "+
-			"whenever you read currentTerm.", "acts as leader of term %d, in which it never was a candidate.", term)
-	case won != nil && 2*len(won.voters) <= w.nodes:
-		w.broke("majority", "When Call returns, ignore the reply unless args.Term == currentTerm and you are still a "+
-			"candidate. Count each voter once.", "acts as leader of term %d with the votes of %d of %d servers.%s",
-			term, len(won.voters), w.nodes, won.stale)
+	w.beganTerm = term
+	if !w.campaigns[term] && w.VoteShift != nil {
+		w.broke("majority", nil, "Check the role again whenever you read currentTerm: a leader can step down while it "+
+			"does not hold the lock.", "sent AppendEntries in term %d, in which it never asked for votes.", term)
 	}
+}
+
+// BeganToLead returns whether the node has sent its first AppendEntries of this term since the last call. Then it
+// counts as a leader, whatever GetState says.
+func (w *Watch) BeganToLead(term int) bool {
+	began := term > 0 && w.beganTerm == term
+	w.beganTerm = 0
+	return began
 }

@@ -11,7 +11,7 @@ import (
 
 const (
 	framesShown = 3
-	placesShown = 7 // capsize cuts longer messages
+	placesShown = 7
 )
 
 // waits has Go's words for what a goroutine does, and ours; the likely cause of a deadlock comes first.

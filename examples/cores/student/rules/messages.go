@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"reflect"
+
+	"6.5840/live"
 )
 
 // Calls notes a request that the node is about to send.
@@ -11,10 +13,10 @@ func (w *Watch) Calls(peer int, method string, args, reply any) *RPC {
 	if !w.lowerCase[method] {
 		w.lowerCase[method] = true
 		if name := cmp.Or(lowerCase(reflect.TypeOf(args), 4), lowerCase(reflect.TypeOf(reply), 4)); name != "" {
-			w.broke("lower-case", "Rename the field.", "called %s, but the field %s would arrive empty.", method, name)
+			w.broke("lower-case", nil, "Rename the field.", "called %s, but the field %s would arrive empty.", method, name)
 		}
 	}
-	r := read(peer, method, args, reply)
+	r := w.read(peer, method, args, reply)
 	w.silentTicks, w.ignored = 0, 0
 	switch r.kind {
 	case vote:
@@ -27,22 +29,21 @@ func (w *Watch) Calls(peer int, method string, args, reply any) *RPC {
 }
 
 // Returns notes the reply to a request of the node, before the node sees it.
-func (w *Watch) Returns(r *RPC, reply any, gossip Gossip) {
+func (w *Watch) Returns(r *RPC, reply any, message live.Cause, gossip Gossip) {
 	w.hear(gossip)
-	if term, known := number(reflect.ValueOf(reply), termNames); known {
-		w.Heard = max(w.Heard, term)
-	}
+	w.countRefusals(r, reply)
+	w.Heard = max(w.Heard, r.replyTerm.number(reflect.ValueOf(reply), termRole))
 	if r.kind == vote && r.agreed(reply) {
-		w.gotVote(r)
+		w.out.Vote(uint64(r.term), uint64(r.peer), uint64(w.me))
 	}
-	w.gotAnswer(r, r.kind == appendEntries && r.agreed(reply), gossip.Confirmed)
+	w.gotAnswer(r, r.kind == appendEntries && r.agreed(reply), message, gossip.Confirmed)
 }
 
 // Arrives notes a request to the node, before its handler runs.
-func (w *Watch) Arrives(peer int, method string, args, reply any, gossip Gossip) *RPC {
+func (w *Watch) Arrives(peer int, method string, args, reply any, message live.Cause, gossip Gossip) *RPC {
 	w.hear(gossip)
-	r := read(peer, method, args, reply)
-	r.saves, r.promised, r.newTerm = w.saves, w.Promised, r.term > w.Heard
+	r := w.read(peer, method, args, reply)
+	r.message, r.saves, r.promised = message, w.saves, max(w.Promised, w.term)
 	w.Heard = max(w.Heard, r.term, 1)
 	if r.kind == vote || r.kind == preVote || 0 < r.term && r.term < w.term {
 		w.ignored++
@@ -73,7 +74,8 @@ func (w *Watch) Arrives(peer int, method string, args, reply any, gossip Gossip)
 
 // Answers checks the reply of a handler. It returns whether the reply promises something that Notes must keep.
 func (w *Watch) Answers(r *RPC, reply any) bool {
-	if r.kind == preVote || !r.agreed(reply) {
+	w.mustKeepAfter(r)
+	if !r.agreed(reply) {
 		return false
 	}
 	before := w.notes

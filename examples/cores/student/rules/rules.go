@@ -1,7 +1,8 @@
-// Package rules watches one node from outside and ends it when it breaks a rule of the Raft paper's Figure 2.
+// Package rules watches one node from outside and reports when it breaks a rule of the Raft paper's Figure 2.
 //
 // It sees the node's RPCs, saves and applied commands, never its variables. So it keeps only bounds that hold for
-// every Raft, such as "the log has at least this entry". capsize itself judges what needs all nodes: Figure 3.
+// every Raft, such as "the log has at least this entry". capsize checks its own invariants, such as those of
+// Figure 3. explain.py has the text of each rule.
 package rules
 
 import (
@@ -9,37 +10,30 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
-)
 
-// texts has the rules by the names that `check.py --skip` takes.
-var texts = map[string]string{
-	"election-restriction": "Figure 2, RequestVote RPC, step 2: vote only for a candidate whose log is at least as up-to-date as yours (§5.4.1).",
-	"one-vote":             "Figure 2, RequestVote RPC, step 2: vote only if votedFor is null or candidateId.",
-	"old-term":             "Figure 2, both RPCs, step 1: reply false if term < currentTerm.",
-	"persist":              "Figure 2, Persistent state: save currentTerm, votedFor and log[] before responding to RPCs.",
-	"keep-entries":         "Figure 2, AppendEntries RPC, step 3: delete an entry only if it conflicts with a new one.",
-	"majority":             "Figure 2, Candidates: become leader only with votes from a majority, all of the current term.",
-	"commit":               "Figure 2, Leaders, last rule: commit N only if a majority of matchIndex[i] ≥ N.",
-	"figure-8":             "Figure 2, Leaders, last rule: commit N only if log[N].term == currentTerm (§5.4.2, Figure 8).",
-	"follower-commit":      "Figure 2, AppendEntries RPC, step 5: commitIndex = min(leaderCommit, index of last new entry).",
-	"apply-order":          "Figure 2, All Servers: increment lastApplied by one, and apply log[lastApplied].",
-	"timer":                "Figure 2, Followers: start an election after a timeout without AppendEntries from the current leader or granting a vote.",
-	"heartbeats":           "Figure 2, Leaders: send heartbeats to each server during idle periods, to prevent election timeouts.",
-	"snapshot":             "Figure 13 and §7: a snapshot is saved with the log that it shortens, and only moves the service forward.",
-	"deadlock":             "Deadlock: never wait for a channel or an RPC while you hold the lock.",
-	"lower-case":           "Go's RPC sends only fields whose names begin with a capital letter.",
-}
+	"6.5840/live"
+)
 
 // mark is an entry that a log must have.
 type mark struct {
 	Index, Term int
 	Since       int // the node had it in this term at the latest
 	Life        int
+	Tag         string `json:",omitempty"` // of its command
+	Applied     bool   `json:",omitempty"` // whether the node applied it; else it answered success for it
+	WasSaved    bool   `json:",omitempty"` // whether its saved state had the entry then
 }
 
 func (m mark) olderThan(o mark) bool { return m.Term < o.Term || m.Term == o.Term && m.Index < o.Index }
 func (m mark) String() string        { return fmt.Sprintf("entry %d of term %d", m.Index, m.Term) }
+
+// seen returns what the node did with the entry.
+func (m mark) seen() string {
+	if m.Applied {
+		return "applied " + m.String()
+	}
+	return "answered success for " + m.String()
+}
 
 // Gossip travels with every message, unseen by the Raft.
 type Gossip struct {
@@ -52,47 +46,60 @@ type Gossip struct {
 // notes is what a Watch keeps across crashes. It is written with each save, so the two always fit together.
 type notes struct {
 	Gossip
-	Life             int
-	Heard            int // the highest term in any message
-	Promised         int // the highest term in which the node campaigned, voted or confirmed entries
-	VoteTerm, VoteOf int // its last vote
-	Offered          mark
-	Applied          mark
-	HadSnapshot      bool
+	Life        int
+	Heard       int // the highest term in any message
+	Promised    int // the highest term in which the node campaigned, voted or confirmed entries
+	VoteTerm    int // of its last vote for another node
+	Offered     mark
+	Applied     mark
+	HadSnapshot bool
+	ShowsTags   bool // whether commands can be seen in its saved state
+	Compactable int  // the last index of any snapshot that it got
 }
 
 // Watch watches one life of a node. Nodes have capsize's numbers, which begin at 1.
 type Watch struct {
 	notes
-	me, nodes int
-	options   Options
-	saves     int
-	lowerCase map[string]bool
-	said      map[string]bool
-	campaigns map[int]*campaign // by term
-	reigns    map[int]*reign    // by term
-	reign     *reign            // its last leadership, until another leader calls
-	started   map[string]int    // the index that Start returned for a command
-	applied   int
+	me, nodes   int
+	options     Options
+	out         *live.Out
+	saves       int
+	state       []byte     // as it was saved last
+	heardBefore int        // Heard, when this life began
+	confirmedBy live.Cause // the request with the entry Confirmed
+	forms       map[signature]*form
+	refusals    map[int]map[string]*refusals // by peer and method
+	lowerCase   map[string]bool
+	said        map[string]bool
+	campaigns   map[int]bool   // by term
+	beganTerm   int            // see BeganToLead
+	reigns      map[int]*reign // by term
+	reign       *reign         // its last leadership, until another leader calls
+	started     map[string]int // the index that Start returned, by tag
+	applied     int
 	liveness
 }
 
 // Options are the settings of a run that concern the rules.
 type Options struct {
-	Skip []string // names of rules
-	Calm bool     // whether the run has no faults
+	Skip     []string          // names of rules
+	Calm     bool              // whether the run has no faults
+	Persists bool              // whether the lab has reached part C
+	Fields   map[string]string // the student's names for fields of Figure 2
 }
 
-// New returns the Watch of a node. `kept` is the last result of Notes; nil at the first boot.
-func New(me, nodes int, kept []byte, options Options) *Watch {
+// New returns the Watch of a node. `kept` is the last result of Notes, and `state` the last save; nil at the first boot.
+func New(me, nodes int, kept, state []byte, out *live.Out, options Options) *Watch {
 	w := &Watch{
-		me: me, nodes: nodes, options: options, lowerCase: map[string]bool{}, said: map[string]bool{},
-		campaigns: map[int]*campaign{}, reigns: map[int]*reign{}, started: map[string]int{},
+		me: me, nodes: nodes, options: options, out: out, state: state, lowerCase: map[string]bool{}, said: map[string]bool{},
+		forms: map[signature]*form{}, refusals: map[int]map[string]*refusals{},
+		campaigns: map[int]bool{}, reigns: map[int]*reign{}, started: map[string]int{},
 	}
 	if kept != nil {
 		json.Unmarshal(kept, &w.notes)
 	}
 	w.Life++
+	w.heardBefore = w.Heard
 	return w
 }
 
@@ -102,30 +109,11 @@ func (w *Watch) Notes() []byte {
 	return data
 }
 
-// Saved notes a call of the Persister.
-func (w *Watch) Saved(hasSnapshot bool) {
-	w.saves++
-	w.HadSnapshot = w.HadSnapshot || hasSnapshot
-}
-
-// Booted checks what the node knows after Make.
-func (w *Watch) Booted(term int, hasSnapshot bool) {
-	if term < w.Promised {
-		w.broke("persist", "Call persist() after each change of currentTerm, and check readPersist().",
-			"restarted in term %d. Before its crash it had already voted or answered in term %d.", term, w.Promised)
-	}
-	if w.HadSnapshot && !hasSnapshot {
-		w.broke("snapshot", "Save(state, nil) erases the snapshot: pass the current one in every call.",
-			"restarted without the snapshot that it had saved.")
-	}
-}
-
-// broke ends the node with three parts: the rule, what the node did, and where to look.
-func (w *Watch) broke(rule, advice, format string, values ...any) {
+// broke reports a rule, the messages that led there, where to look, and what was seen. That ends the run.
+func (w *Watch) broke(rule string, causes []live.Cause, advice, format string, values ...any) {
 	if !slices.Contains(w.options.Skip, rule) {
-		did := fmt.Sprintf("n%d ", w.me) + fmt.Sprintf(format, values...)
-		go panic(strings.Join([]string{"broken rule " + rule + ": " + texts[rule], did, advice}, "\n"))
-		select {} // the Raft might recover from a panic in this goroutine
+		w.out.Violation(rule, fmt.Sprintf("n%d ", w.me)+fmt.Sprintf(format, values...), advice, causes...)
+		select {} // what the Raft would print next does not belong to the run
 	}
 }
 
@@ -133,6 +121,16 @@ func (w *Watch) broke(rule, advice, format string, values ...any) {
 func (w *Watch) understood(rpc string) {
 	if w.options.Calm && !w.said[rpc] {
 		w.said[rpc] = true
-		fmt.Fprintln(os.Stderr, "capsize understood", rpc)
+		tell("understood", "rpc", rpc)
 	}
+}
+
+// tell prints a note for check.py, as one line of JSON. `pairs` has keys and values.
+func tell(about string, pairs ...any) {
+	note := map[string]any{"about": about}
+	for i := 0; i < len(pairs); i += 2 {
+		note[pairs[i].(string)] = pairs[i+1]
+	}
+	line, _ := json.Marshal(note)
+	fmt.Fprintf(os.Stderr, "for check.py: %s\n", line)
 }
