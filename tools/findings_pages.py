@@ -16,18 +16,18 @@ REFERENCES = (
     (re.compile(r"(?<![\[/\w.-])([\w.-]+/[\w.-]+)#(\d+)"), r"[\1#\2](https://github.com/\1/issues/\2)"),
     (re.compile(r"(?<![\[/\w.-])(ZOOKEEPER-\d+)"), r"[\1](https://issues.apache.org/jira/browse/\1)"),
 )
-HEAD = """# Faults that capsize finds in released systems
+HEAD = """# Bugs that capsize finds in released systems
 
-{published} of these faults were published before. We found no public report of {unreported}; for {unsearched} of them
-the project's own tracker was not available, so they may be known. One command repeats a fault and then its control, a
-version or setting without the fault:
+{published} of these bugs were published before. We found no public report of {unreported}; for {unsearched} of them
+the project's own tracker was not available, so they may be known. One command repeats a bug and then its control, a
+version or setting without the bug:
 
 ```
 $ python bench/rediscoveries.py --only antietcd-loses-writes
 ```
 It prints the plain `capsize` commands; with `--runs 0` it does nothing else. Runs of a Raft library are simulated.
 
-*Seen* counts the runs that showed the fault. A row claims what its runs showed, for this version and this schedule.
+*Seen* counts the runs that showed the bug. A row claims what its runs showed, for this version and this schedule.
 The rows are a regression suite: the options of each were chosen to show its bug, and capsize was developed with them.
 They do not say how often a default run finds it. Counts on the linked pages that are not in this table come from
 one-off experiments, which no command repeats.
@@ -35,7 +35,7 @@ A linked name leads to the cause, and to a way out if one is known.
 
 ## No public report found
 
-The maintainers have not been informed yet, unless a row says so. Until then the details of some faults are withheld
+The maintainers have not been informed yet, unless a row says so. Until then the details of some bugs are withheld
 ([SECURITY.md](../SECURITY.md)).
 """
 SEARCHED = """
@@ -53,12 +53,12 @@ def page(items: list[dict[str, Any]], figures: Mapping[str, Any], details: Mappi
     published = [item for item in measured if "searched" not in item]
     unsearched = sum(item["searched"][-1] == "tracker not available" for item in unreported)
     yield HEAD.format(unreported=len(unreported), published=len(published), unsearched=unsearched)
-    yield "| fault | seen | control |\n|---|---|---|"
+    yield "| bug | seen | control |\n|---|---|---|"
     for item in unreported:
         informed = f". Maintainers informed {item['informed']}" if "informed" in item else ""
         yield f"| {_fault(item, details)}{informed} | {_figures(item, figures)} |"
     yield SEARCHED
-    yield "## Published before\n\n| fault | seen | control | public report |\n|---|---|---|---|"
+    yield "## Published before\n\n| bug | seen | control | public report |\n|---|---|---|---|"
     for item in published:
         yield f"| {_fault(item, details)} | {_figures(item, figures)} | {item['reported']} |"
 
