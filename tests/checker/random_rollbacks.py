@@ -10,6 +10,8 @@ from typing import Any
 from .oracles import OBJECTS, UNKNOWN, Asked, Line, Outcomes, Play, asked, same
 
 BUGS = ("older", "newer", "mixed", "mixed", "garbage", "stale")
+MAX_UNKNOWN = 3
+"""Each request with an unknown outcome multiplies the orders that the oracle tries."""
 State = frozenset[tuple[Any, Any]]
 
 
@@ -99,7 +101,8 @@ class _Cluster:
 
     def _advance(self, process: int) -> None:
         op, *answer = self.open[process]
-        if self.dice.random() < self.unknown:
+        unanswered = sum(line["type"] == "info" and line["process"] != "nemesis" for line in self.lines)
+        if self.dice.random() < self.unknown and unanswered < MAX_UNKNOWN:
             self.late += [] if answer or self.dice.random() < 0.5 else [op]
             self.write(process=process, type="info", f=op.f)
         elif not answer:
