@@ -34,7 +34,7 @@ PLACEHOLDER = re.compile(r"\{([a-z]+(?:\.[A-Za-z0-9_-]+)?)\}")
 LEFT_OUT: Mapping[str, str] = {
     **{hook: f"the TOML file has no `{'client.' if hook in REQUESTS else ''}{hook}`" for hook in OPTIONAL},
     "force_alone": "the TOML file has neither `node.alone` nor `client.force_alone`",
-    "status": "the client does not say who leads (`status` in docs/reference/hooks.md)",
+    "status": "the client does not say who leads (`status` in docs/reference/client-protocol.md)",
 }
 """Optional hook -> why a described system does not have it, unless its file gives a reason."""
 SETUP_S = 25.0

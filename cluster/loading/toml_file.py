@@ -17,7 +17,7 @@
     [options]
     snapshots = ["1000", "20"]                  # the first value is the default; hunts choose one
 
-`declarations` derives the keys for attributes and hooks from `System`. docs/reference/hooks.md has the full reference.
+`declarations` derives the keys for attributes and hooks from `System`. docs/reference/toml.md has the full reference.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def load(path: Path | str) -> type[System]:
         problems = validate(cls)
         if not problems:
             return cls
-    raise AdapterError(f"{path}: {'; '.join(problems)} (see docs/reference/hooks.md)")
+    raise AdapterError(f"{path}: {'; '.join(problems)} (see docs/reference/toml.md)")
 
 
 def _bases(table: Mapping[str, Any]) -> tuple[type[DescribedSystem], ...]:

@@ -5,7 +5,7 @@
     <- {"id": 1, "type": "fail", "error": "no leader is known; nothing was sent"}      certainly no effect
     <- {"id": 1, "type": "info", "error": "the leader changed"}                        outcome unknown
 
-It works over a TCP connection, or over stdin and stdout of a program. docs/reference/hooks.md has the full reference.
+It works over a TCP connection, or over stdin and stdout of a program. See docs/reference/client-protocol.md.
 """
 
 from __future__ import annotations

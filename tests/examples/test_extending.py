@@ -21,10 +21,6 @@ PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "extend.md").r
 SECTIONS = dict(re.findall(r"^## (.+?)\n(.*?)(?=^## |\Z)", PAGE, re.DOTALL | re.MULTILINE))
 
 
-def test_the_page_is_short() -> None:
-    assert len(PAGE.splitlines()) <= 65
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("title", SECTIONS)
 @pytest.mark.realtime

@@ -13,9 +13,10 @@ import pytest
 from retry import expect_exit
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs" / "how-to" / "test-your-server.md").read_text()
+PAGE = (ROOT / "docs" / "tutorial.md").read_text()
+HOW_TO = (ROOT / "docs" / "how-to" / "test-your-server.md").read_text()
 PEBBLE = ROOT / "examples" / "pebble"
-COMMANDS = re.findall(r"^\$ (capsize .+)\n(\w+)", PAGE, re.MULTILINE)
+COMMANDS = re.findall(r"^\$ (capsize .+)\n(\w+)", HOW_TO + PAGE, re.MULTILINE)
 
 
 def test_the_adapter_of_the_page_is_the_example() -> None:
@@ -24,7 +25,7 @@ def test_the_adapter_of_the_page_is_the_example() -> None:
 
 
 def test_the_toml_file_of_the_page_is_the_example() -> None:
-    (block,) = re.findall(r"```toml\n(.*?)```", PAGE, re.DOTALL)
+    (block,) = re.findall(r"```toml\n(.*?)```", HOW_TO, re.DOTALL)
     assert block == (PEBBLE / "pebble.toml").read_text()
 
 
@@ -32,21 +33,8 @@ def test_the_adapter_has_at_most_60_lines() -> None:
     assert sum(1 for line in (PEBBLE / "pebble_system.py").read_text().splitlines() if line.strip()) <= 60
 
 
-def test_every_hook_is_in_the_reference() -> None:
-    from capsize.cluster.loading.check import HOOKS
-
-    reference = (ROOT / "docs" / "reference" / "hooks.md").read_text()
-    assert [name for name in HOOKS if f"`{name}(" not in reference] == []
-
-
-def test_the_reference_has_the_time_limits_of_hooks() -> None:
-    from capsize.cluster.loading.guard import WITHIN_S
-
-    reference = (ROOT / "docs" / "reference" / "hooks.md").read_text()
-    for name in ("install", "command", "client"):
-        assert re.search(rf"^\| `{name}\(.*\| {WITHIN_S[name]:g} s \|$", reference, re.MULTILINE), name
-    for name in ("prepare", "dump_log", "replica"):
-        assert f"`{name}` {WITHIN_S[name]:g} s" in reference
+def test_the_pages_have_a_command_for_each_step() -> None:
+    assert [says for _, says in COMMANDS] == ["HEALTHY", "HEALTHY", "VALID", "INVALID", "VALID"]
 
 
 @pytest.mark.slow

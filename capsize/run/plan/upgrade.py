@@ -21,7 +21,7 @@ def make_upgraded(config: RunConfig, system: System) -> System | None:
     if not config.then:
         return None
     if not system.options:
-        raise UsageError(f"--then: {config.system} has no options; add one for what changes (docs/reference/hooks.md)")
+        raise UsageError(f"--then: {config.system} has no options; add one for what changes (docs/reference/toml.md)")
     with blaming_then():
         upgraded = make(config.system, {**config.options, **config.then})
     if all(option_value(system, name) == option_value(upgraded, name) for name in config.then):
