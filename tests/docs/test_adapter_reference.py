@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.adapter import NodeStatus, from_toml
+from capsize.adapter import AdapterError, NodeStatus, from_toml
 from capsize.cluster.loading.check import HOOKS
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
 from capsize.cluster.loading.guard import WITHIN_S
@@ -79,3 +79,16 @@ def test_the_requests_are_those_of_the_code() -> None:
     assert [
         name for name in (*HOOK_KEYS, *(hook.request for hook in REQUESTS.values())) if f"`{name}`" not in text
     ] == []
+
+
+def test_the_releases_of_the_page_on_upgrades_are_found_by_their_option(tmp_path: Path) -> None:
+    page = (REFERENCE.parent / "how-to" / "test-an-upgrade.md").read_text()
+    block = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)[0]
+    rest = '[node]\ncommand = ["{install}/server"]\n[client]\ncommand = ["client"]\n'
+    (tmp_path / "system.toml").write_text(f'name = "my-raft"\n{block}{rest}')
+    (tmp_path / "releases" / "v1.4.0").mkdir(parents=True)
+    (tmp_path / "releases" / "v1.4.0" / "server").touch()
+    adapter = from_toml(tmp_path / "system.toml")
+    adapter(build="v1.4.0").prepare()
+    with pytest.raises(AdapterError, match=r"releases/v1\.5\.0/server"):
+        adapter().prepare()
