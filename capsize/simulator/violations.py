@@ -48,7 +48,7 @@ def parse_violation(step: Sequence[Any], node: str, at_us: int) -> Violation:
     def refuse(expected: str, value: object) -> AdapterError:
         got = visible(repr(value), 120)
         return AdapterError(
-            f"{node} reported a violation, but {expected}; got {got}. See docs/how-to/simulate-a-library.md"
+            f"{node} reported a violation, but {expected}; got {got}. See docs/reference/driver-protocol.md"
         )
 
     if not 3 <= len(step) <= 5:

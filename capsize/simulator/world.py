@@ -301,7 +301,7 @@ class World:
                 raise Violated
             else:
                 raise AdapterError(
-                    f"the core's answer has the unknown step {step!r:.200}; see docs/how-to/simulate-a-library.md"
+                    f"the core's answer has the unknown step {step!r:.200}; see docs/reference/driver-protocol.md"
                 )
         return self._finish(node)
 

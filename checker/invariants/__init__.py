@@ -67,7 +67,7 @@ INVARIANTS: dict[str, type[Invariant]] = {
         RefusedForGood,
     )
 }
-"""I1 to I20 are numbered as in the field's catalogues; I21 to I26 follow from the same rules."""
+"""By their numbers, which verdicts store; docs/reference/invariants.md lists them."""
 
 
 class InvariantChecker:

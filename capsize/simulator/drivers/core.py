@@ -1,6 +1,6 @@
 """The interface to a core: a Raft library that does no input or output itself.
 
-docs/how-to/simulate-a-library.md describes its events.
+docs/reference/driver-protocol.md describes its events.
 
     with Driver("./driver") as core:
         core.exchange([(17, 0, "tick")])  ->  [{"do": [["send", 2, "…", "Vote"]], "wake": 300000}]
@@ -34,7 +34,7 @@ PROTOCOL = 1
 MAX_NODES = 64
 """Nodes of one run have numbers below this; so `node // 64` is the run."""
 Event = Sequence[Any]
-"""(node, now, kind, …): see docs/how-to/simulate-a-library.md."""
+"""(node, now, kind, …): see docs/reference/driver-protocol.md."""
 Answer = Mapping[str, Any]
 REQUESTS = ("read", "write", "cas", "incr", "members", "snapshot", "transfer")
 ACCEPTS = ("damaged", "failed", "reordered", "repeated", "values")
