@@ -1,4 +1,6 @@
-"""What the function of `capsize check LOG --read FILE.py:convert` returns for a record (docs/how-to/check-a-log.md).
+"""What the function of `capsize check LOG --read FILE.py:convert` returns for a record.
+
+See docs/reference/log-format.md.
 
 >>> def convert(record):
 ...     return operation(record["verb"], value=record.get("arg"), start=record["t0"], end=record["t1"])

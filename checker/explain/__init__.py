@@ -5,7 +5,7 @@
 
 An anomaly gets a new name and argument only if its witness was reduced and the independent oracle (`wgl`) found that
 witness impossible; otherwise it stays as the engine returned it. `anomalies/` has the rules, which read one table of
-the key's values; docs/how-to/read-a-report.md says what each name claims. No name claims more than was seen.
+the key's values; docs/reference/anomalies.md says what each name claims. No name claims more than was seen.
 """
 
 from __future__ import annotations

@@ -51,7 +51,7 @@ def untrue(told: Anomaly, history: History) -> list[str]:
 
 
 def deserved(told: Anomaly, ops: list[Operation]) -> bool:
-    """Return whether the history bears out the anomaly's name, as docs/how-to/read-a-report.md defines it."""
+    """Return whether the history bears out the anomaly's name, as docs/reference/anomalies.md defines it."""
     lost = LOST.match(told.because[0])
     first = READ.search(told.because[1]) if len(told.because) > 1 else None
     if told.name in ("garbage-read", "dirty-read", "future-read") and first is not None:

@@ -1,6 +1,6 @@
 """All names of fields and all words for outcomes that capsize understands in logs of other programs.
 
-docs/reference/history-format.md shows these tables, and a test compares both. Anything else is refused, and `--field`
+docs/reference/log-format.md shows these tables, and a test compares both. Anything else is refused, and `--field`
 or `--word` settles it. Names and words are compared in lower case, without blanks, `_`, `-` and other signs.
 """
 

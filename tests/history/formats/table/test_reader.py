@@ -6,6 +6,7 @@ import csv
 import io
 import json
 import random
+import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -325,17 +326,12 @@ def test_a_large_table_is_read_like_a_small_one(tmp_path: Path) -> None:
         read_history(path)
 
 
-def test_the_example_of_the_manual_is_valid(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[4] / "docs" / "how-to" / "check-a-log.md").read_text()
-    (example,) = (block for block in page.split("```\n") if block.startswith("client,op,"))
-    assert verdict(tmp_path, example) == 0
-
-
 def test_the_manual_has_the_names_and_words_that_are_understood() -> None:
-    page = (Path(__file__).parents[4] / "docs" / "how-to" / "check-a-log.md").read_text()
-    for title, known in (("| part | names | |", FIELDS), ("| meaning | words | |", WORDS)):
-        rows = [line.split("|") for line in page.partition(title)[2].partition("\n\n")[0].splitlines()[2:]]
-        assert {row[1].strip(" `"): tuple(filter(None, row[2].strip().split(", "))) for row in rows} == known
+    page = (Path(__file__).parents[4] / "docs" / "reference" / "log-format.md").read_text()
+    for title, known in (("### Fields", FIELDS), ("### Words", WORDS)):
+        section = " ".join(page.partition(title)[2].partition("\n#")[0].split())
+        items = re.findall(r"- \*\*`(.*?)`\*\* \((.*?)\):", section)
+        assert {part: () if names == "no name" else tuple(names.split(", ")) for part, names in items} == known
 
 
 @pytest.mark.parametrize(

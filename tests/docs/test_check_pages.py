@@ -1,0 +1,40 @@
+"""The pages on checking files and on anomalies say what the code does."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+
+from capsize.cli import invoke
+from capsize.diagnosis.catalog import ROWS
+
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "commands"), [("check-a-log.md", 3), ("check-a-history.md", 1)])
+def test_the_commands_print_what_the_page_shows(
+    name: str, commands: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    page = (DOCS / "how-to" / name).read_text(encoding="utf-8").replace("\\\n", "")
+    for file, content in re.findall(r"`(\w+\.\w+)`(?: is)?:\n\n```\n(.*?)```", page, re.DOTALL):
+        Path(file).write_text(content)
+    examples = re.findall(r"```console\n\$ capsize (.*?)\n(.*?)```", page, re.DOTALL)
+    assert len(examples) == commands
+    for command, shown in examples:
+        assert invoke(shlex.split(command)) == {"VALID": 0, "INVALID": 1, "ERROR": 255}[shown.split()[0]]
+        printed = "".join(capsys.readouterr())
+        for line in shown.splitlines():
+            assert line.removesuffix("…").strip() in printed
+
+
+def test_the_reference_has_every_anomaly_with_its_invariant_and_meaning() -> None:
+    page = (DOCS / "reference" / "anomalies.md").read_text(encoding="utf-8").replace("\n  ", " ")
+    items = re.findall(r"^- `([a-z-]+)`(?: \((I\d+)\))?: (.*)", page, re.MULTILINE)
+    assert [(name, invariant or None) for name, invariant, _ in items] == [(row.name, row.invariant) for row in ROWS]
+    for (_, _, text), row in zip(items, ROWS, strict=True):
+        assert text.startswith(row.meaning), row.name
