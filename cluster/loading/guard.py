@@ -85,7 +85,7 @@ def _guard_hook(system: System, name: str, hook: Callable[..., Any]) -> Callable
 
     @functools.wraps(hook)
     def guarded(*args: Any) -> Any:
-        arguments = ", ".join(arg.name if isinstance(arg, Node) else brief(arg) for arg in args)
+        arguments = ", ".join(map(_shown, args))
         where = f"{adapter}.{name}({arguments})"
         result = _bounded(where, name, hook, args)
         expected = RETURNS.get(name)
@@ -97,6 +97,12 @@ def _guard_hook(system: System, name: str, hook: Callable[..., Any]) -> Callable
 
     guarded.__dict__["capsize_guarded"] = True
     return guarded
+
+
+def _shown(argument: object) -> str:
+    if isinstance(argument, bytes):
+        return f"{len(argument):,} bytes"
+    return argument.name if isinstance(argument, Node) else repr(argument)
 
 
 def _bounded(where: str, name: str, hook: Callable[..., Any], args: tuple[Any, ...]) -> Any:
