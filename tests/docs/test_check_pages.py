@@ -38,3 +38,13 @@ def test_the_reference_has_every_anomaly_with_its_invariant_and_meaning() -> Non
     assert [(name, invariant or None) for name, invariant, _ in items] == [(row.name, row.invariant) for row in ROWS]
     for (_, _, text), row in zip(items, ROWS, strict=True):
         assert text.startswith(row.meaning), row.name
+
+
+def test_the_messages_on_the_page_of_unknown_verdicts_are_in_the_source() -> None:
+    files = [file for folder in ("capsize", "checker") for file in (DOCS.parent / folder).rglob("*.py")]
+    source = re.sub(r'"\n\s*f?"', "", "".join(file.read_text(encoding="utf-8") for file in files))
+    page = (DOCS / "explanation" / "unknown-verdicts.md").read_text(encoding="utf-8").partition("\n## ")[2]
+    quoted = [text for text in re.findall(r"`(.*?)`", page) if text.count(" ") > 2 and "capsize ch" not in text]
+    assert len(quoted) > 40
+    parts = [part.strip().removeprefix("but ") for text in quoted for part in text.split("…")]
+    assert [part for part in parts if part not in source] == []
