@@ -18,10 +18,10 @@ INLINE = re.compile(r"`capsize ([a-z][^`]*)`")
 
 
 def pages() -> list[Path]:
-    return [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+    return [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 
 
-@pytest.mark.parametrize("page", pages(), ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", pages(), ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_command_that_a_page_shows_is_understood(page: Path) -> None:
     text = page.read_text()
     lines = [line for block in BLOCK.findall(text) for line in SHOWN.findall(block)]
@@ -56,23 +56,32 @@ FILES = {
     "my_module.py": "from capsize.cluster.systems.raft import ReferenceRaft as MyRaft\n",
 }  # fmt: skip
 """What the commands of these pages name. Those of the others are run by the tests of their subject."""
+PAGES_THAT_RUN = (
+    "reference/commands",
+    "reference/schedules",
+    "explanation/disks",
+    "how-to/run-a-campaign",
+    "how-to/replay-and-shrink",
+)
 
 
 @pytest.mark.slow
 @pytest.mark.realtime
 @pytest.mark.parametrize(
-    "stem", ["README", *(pytest.param(stem, marks=pytest.mark.long) for stem in ("cli", "disks", "schedules"))]
+    "path", ["README.md", *(pytest.param(f"docs/{page}.md", marks=pytest.mark.long) for page in PAGES_THAT_RUN)]
 )
 def test_every_command_of_a_page_is_run_with_a_shorter_load(
-    stem: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    path: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (page,) = (page for page in pages() if page.stem == stem)
+    page = ROOT / path
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))
     for name, text in FILES.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     lines = [line for block in BLOCK.findall(page.read_text()) for line in SHOWN.findall(block)]
+    if lines[0].startswith("replay"):
+        lines.insert(0, "run")  # a replay needs a stored run
     for line in lines:
         words = shlex.split(line, comments=True)
         if words[0] == "init" or any(word.startswith(("capsize-tests", "--shrink")) for word in words):
