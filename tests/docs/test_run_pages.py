@@ -7,6 +7,8 @@ import re
 import runpy
 from pathlib import Path
 
+import pytest
+
 from capsize.config import DEFAULT_RUNS
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import INTERVAL_S
@@ -26,6 +28,7 @@ def defined(text: str) -> set[str]:
     return set(re.findall(r"^[|-] `([^`]+)`", text, re.MULTILINE))
 
 
+@pytest.mark.slow
 def test_the_options_are_those_of_the_command_line():
     page = runpy.run_path(str(ROOT / "tools" / "commands_page.py"))["page"]()
     assert read("reference/commands.md") == page, "run make pages"
@@ -76,6 +79,7 @@ def messages(source: str) -> list[str]:
     return texts
 
 
+@pytest.mark.slow
 def test_every_message_of_the_troubleshooting_page_is_in_the_source():
     paths = [path for folder in ("capsize", "cluster", "nemesis") for path in (ROOT / folder).rglob("*.py")]
     sources = [path.read_text(encoding="utf-8") for path in paths if "templates" not in path.parts]
