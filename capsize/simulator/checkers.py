@@ -75,7 +75,15 @@ def _check_invariants(run: Run) -> Verdict:
             checker.feed(replace(event, lc=counts[event.node, event.inc]))
             if members and event.ev == "become_leader":
                 _feed_election(checker, replace(event, state=event.state._replace(cfg=members)))
-    return _add_causes(checker.verdict(), run)
+    verdict = checker.verdict()
+    return _add_causes(replace(verdict, anomalies=tuple(map(_with_time, verdict.anomalies))), run)
+
+
+def _with_time(anomaly: Anomaly) -> Anomaly:
+    """Return a violated invariant with the time of the event that completed it."""
+    if anomaly.facts is None or not anomaly.events:
+        return anomaly
+    return replace(anomaly, facts=replace(anomaly.facts, time_ns=anomaly.events[-1]["mono"]))
 
 
 def _feed_election(checker: InvariantChecker, event: TraceEvent) -> None:

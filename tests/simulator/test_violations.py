@@ -159,8 +159,9 @@ def test_reported_votes_are_checked(
     votes: dict[int, list[list[int]]], broken: list[str], record: bool, tmp_path: Path
 ) -> None:
     run = simulate(voting(votes), record=record)
-    details = [anomaly.details for anomaly in check_simulation(run).anomalies]
-    assert [detail["invariant"] for detail in details if "invariant" in detail] == broken
+    anomalies = [anomaly for anomaly in check_simulation(run).anomalies if "invariant" in anomaly.details]
+    assert [anomaly.details["invariant"] for anomaly in anomalies] == broken
+    assert all(anomaly.facts is not None and anomaly.facts.time_ns is not None for anomaly in anomalies)
     if record and broken:
         assert diagnosis_of(run, tmp_path)
 
