@@ -103,6 +103,7 @@ def explained(check: ModuleType, summary: dict[str, Any], *notes: dict[str, Any]
 
 
 def changed_stand_in(top: Path, changes: dict[str, str]) -> Path:
+    shutil.copytree(EXAMPLE / "planted", top / "planted")
     raft = shutil.copytree(EXAMPLE / "raft", top / "raft")
     for file in raft.iterdir():
         code = file.read_text(encoding="utf-8")
@@ -139,6 +140,17 @@ def test_a_folder_without_a_raft_is_refused_with_an_example(check: ModuleType, t
     done = run(check, str(tmp_path))
     assert done.returncode == 2
     assert "Name the folder with your raft.go" in done.stderr
+
+
+@pytest.mark.parametrize(("returned", "nothing"), [("ps.snapshot", "[]byte(nil)"), ("clone(ps.snapshot)", "[]byte{}")])
+def test_an_empty_persister_returns_what_its_edition_does(
+    check: ModuleType, tmp_path: Path, returned: str, nothing: str
+) -> None:
+    raft = check.raft_in(old_edition(tmp_path))
+    with (raft / "persister.go").open("a", encoding="utf-8") as file:
+        file.write(f"func (ps *Persister) ReadSnapshot() []byte {{ return {returned} }}\n")
+    sys.modules["build"].add_old_persister(raft, tmp_path)
+    assert f"append({nothing}, p.snapshot...)" in (tmp_path / "course_persister.go").read_text(encoding="utf-8")
 
 
 def test_the_earliest_cause_is_the_finding(check: ModuleType) -> None:

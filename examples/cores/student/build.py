@@ -169,6 +169,9 @@ def add_old_persister(raft: Path, to: Path) -> None:
     code = "\n".join(map(code_of, sources(raft)))
     if re.search(r"\*Persister\b", code):
         text = (HERE / "tester1" / "persister.go").read_text(encoding="utf-8").replace("package tester", "package raft")
+        theirs = "\n".join(other for other in map(code_of, raft.glob("*.go")) if "type Persister struct" in other)
+        if re.search(r"return \w+\.snapshot\b", theirs):  # until 2020 it returned no copies, so nil before a save
+            text = text.replace("append([]byte{}, ", "append([]byte(nil), ")
         if not re.search(r"^func clone\b", code, re.MULTILINE):
             text += CLONE
         (to / "course_persister.go").write_text(text, encoding="utf-8")

@@ -115,7 +115,7 @@ def finding_of(run: dict[str, Any]) -> Finding:
         else:
             rank, name, time_s = OTHER, anomaly["name"], inf
         findings.append(Finding(rank, time_s, name, anomaly))
-    return min(findings, key=lambda finding: (finding.rank, finding.time_s if finding.time_s < inf else 0))
+    return min(findings, key=lambda finding: (finding.rank, finding.time_s))
 
 
 def explain(finding: Finding, run: Simulation) -> Lines:
@@ -135,10 +135,8 @@ def explain(finding: Finding, run: Simulation) -> Lines:
         waiting = [note["lines"] for note in run.notes_about("goroutines") if note["node"] in anomaly["nodes"]]
         what = f"At {when}, {anomaly['sentence']}" + "".join(f" Its goroutines:\n{lines}" for lines in waiting[-1:])
         advice = anomaly["advice"]
-    else:
-        what, advice = anomaly["summary"], INVARIANTS[anomaly["kind"]][1]
-        if finding.time_s < inf:
-            what = f"By {when}, {what}"  # capsize looks at applied entries in batches
+    else:  # "by": capsize looks at applied entries in batches
+        what, advice = f"By {when}, {anomaly['summary']}", INVARIANTS[anomaly["kind"]][1]
         if anomaly.get("after") == "votes-of-earlier-term":
             what += " A late vote for an earlier term had arrived."
     return [("BROKEN", RULES[finding.name]), ("what", what), ("check", advice), ("ignore", f"--skip {finding.name}")]

@@ -46,6 +46,9 @@ func (rf *Raft) RequestVote(args *RequestVoteArgs, reply *RequestVoteReply) {
 	rf.mu.Lock()
 	defer rf.mu.Unlock()
 	rf.hear(args.Term)
+	if planted.Mistake == "vote-again" && args.Term == rf.Term && rf.role == "candidate" {
+		rf.role, rf.Vote = "follower", -1
+	}
 	reply.Term = rf.Term
 	lastTerm := rf.termAt(rf.last())
 	upToDate := args.LastLogTerm > lastTerm || args.LastLogTerm == lastTerm && args.LastLogIndex >= rf.last()

@@ -82,9 +82,10 @@ func (w *Watch) SentRequest(r *RPC) {
 	}
 }
 
-// SentReply tells capsize of a vote in a reply.
+// SentReply tells capsize of a vote in a reply. A late vote for the known leader of that term decides nothing: some
+// Rafts set votedFor to their leader, and that is safe.
 func (w *Watch) SentReply(r *RPC, reply any) {
-	if r.kind == vote && r.agreed(reply) {
+	if r.kind == vote && r.agreed(reply) && (r.term != w.LedTerm || r.peer != w.LedBy) {
 		w.out.Vote(uint64(r.term), uint64(w.me), uint64(r.peer))
 	}
 }

@@ -50,6 +50,9 @@ func (w *Watch) Arrives(peer int, method string, args, reply any, message live.C
 		return r
 	}
 	w.silentTicks, w.ignored = 0, 0
+	if r.term >= w.LedTerm {
+		w.LedTerm, w.LedBy = r.term, r.peer
+	}
 	if had := &w.Confirmed; r.term == 0 || r.term > had.Since { // a new leader may replace what it does not have itself
 		if r.kind == appendEntries && had.Index > 0 && r.shows(had.Index+*w.AppendShift, had.Term) {
 			had.Since = r.term

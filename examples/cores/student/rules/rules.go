@@ -46,15 +46,16 @@ type Gossip struct {
 // notes is what a Watch keeps across crashes. It is written with each save, so the two always fit together.
 type notes struct {
 	Gossip
-	Life        int
-	Heard       int // the highest term in any message
-	Promised    int // the highest term in which the node campaigned, voted or confirmed entries
-	VoteTerm    int // of its last vote for another node
-	Offered     mark
-	Applied     mark
-	HadSnapshot bool
-	ShowsTags   bool // whether commands can be seen in its saved state
-	Compactable int  // the last index of any snapshot that it got
+	Life           int
+	Heard          int // the highest term in any message
+	Promised       int // the highest term in which the node campaigned, voted or confirmed entries
+	VoteTerm       int // of its last vote for another node
+	LedTerm, LedBy int // the latest leader that has called
+	Offered        mark
+	Applied        mark
+	HadSnapshot    bool
+	ShowsTags      bool // whether commands can be seen in its saved state
+	Compactable    int  // the last index of any snapshot that it got
 }
 
 // Watch watches one life of a node. Nodes have capsize's numbers, which begin at 1.
