@@ -66,6 +66,7 @@ def test_a_run_records_each_fault_like_a_run_on_real_nodes(stuck: tuple[Run, Sch
         ("kill", [], "skipped", None, None),
     ]
     assert run.nemesis.landed == 3
+    assert run.nemesis.log.landed == sum(row.landed for row in fault_rows(run.history()))
 
 
 def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_end(

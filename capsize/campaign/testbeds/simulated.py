@@ -383,7 +383,7 @@ def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialRe
         script=run.played,
         succeeded=tuple(sorted(run.successes.succeeded)),
         never_succeeded=tuple(run.successes.never_succeeded),
-        figures={"operations": len(run.clients.history), "faults": run.nemesis.landed, "events": run.asked},
+        figures={"operations": len(run.clients.history), "faults": run.nemesis.log.landed, "events": run.asked},
     )
 
 

@@ -73,7 +73,7 @@ def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
             page = "systems" if why and not is_users_own(config.system) else "hooks"
             raise Refused(
                 f"{flag}: {step.kind} needs {', '.join(missing)}, which the adapter of {config.system} does not have"
-                f"{f': {why}' if why else ''} (docs/{page}.md)"
+                f"{f': {why}' if why else ''} (docs/reference/{page}.md)"
             )
         if isinstance(when, Failpoint) and when.place not in system.failpoints():
             raise no_such(f"failpoint of {config.system}", when.place, system.failpoints(), flag=flag)

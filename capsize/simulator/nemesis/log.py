@@ -21,6 +21,8 @@ class NemesisLog:
     def __init__(self, world: World) -> None:
         self._world = world
         self.events: list[dict[str, Any]] = []
+        self.landed = 0
+        """The number of recorded faults that landed, also those that the schedule does not have."""
         self._injected: set[int] = set()
         self._active: dict[int, dict[str, Any]] = {}
         """By number, the faults that are not healed yet."""
@@ -97,6 +99,8 @@ class NemesisLog:
         event = self._unproven.pop(number, None)
         if event is None:
             return False
+        if landed:
+            self.landed += 1
         probe = {**event, "phase": "probe", "landed": landed}
         if why is not None:
             probe["detail"] = {"reason": why}
