@@ -55,7 +55,8 @@ def _state_text(node: str, state: JsonObject) -> str:
         return f"{node} is down"
     parts = [f"{node} {visible(state.text('role'), 20) or 'runs'}"]
     for name, key in (("term", "term"), ("commit", "commit_index"), ("applied", "applied_index")):
-        if (number := state.whole(key)) is not None:
+        number = state.whole(key)
+        if number is not None and (number or key != "term"):  # term 0: the core reports no terms
             parts.append(f"{name} {number}")
     return ", ".join(parts)
 
