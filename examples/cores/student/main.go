@@ -39,13 +39,14 @@ type Raft interface {
 
 // node is one life of one server.
 type node struct {
-	out   *live.Out
-	raft  Raft
-	start reflect.Value // its method Start
-	watch *rules.Watch
-	part  string
-	disk  map[string][]byte // what was written last
-	dirty bool              // whether a write waits for its sync
+	out     *live.Out
+	raft    Raft
+	start   reflect.Value // its method Start
+	watch   *rules.Watch
+	part    string
+	running bool              // whether Make has returned
+	disk    map[string][]byte // what was written last
+	dirty   bool              // whether a write waits for its sync
 	network
 	service
 }
@@ -70,6 +71,12 @@ func boot(b live.Boot, out *live.Out) live.Node {
 	if every, ok := b.Settings["snapshot_every"].(float64); ok && n.part == "D" {
 		n.snapshotEvery = int(every)
 	}
+	go n.run(b)
+	return n
+}
+
+// run starts the Raft.
+func (n *node) run(b live.Boot) {
 	// Many Rafts seed their random numbers from the clock, so no two nodes may start at the same time.
 	time.Sleep(time.Duration(n.random.Intn(5000)) * time.Microsecond)
 	n.write(b.Disk["state"], b.Disk["snapshot"])
@@ -87,7 +94,7 @@ func boot(b live.Boot, out *live.Out) live.Node {
 	start(n, raft.Make, peers, int(b.Name)-1, b.Disk["state"], snapshot)
 	term, _ := n.getState()
 	n.watch.Booted(term, len(snapshot) > 0)
-	return n
+	n.running = true
 }
 
 // persister is the Persister of tester1 or, until 2024, its copy in the package raft.
@@ -121,6 +128,9 @@ func (n *node) getState() (term int, leads bool) {
 }
 
 func (n *node) State() string {
+	if !n.running { // capsize would assume the last term before the crash, which need not have reached the disk
+		return fmt.Sprintf(`{"role":"follower","term":%d}`, n.watch.Promised)
+	}
 	role := "follower"
 	term, leads := n.getState()
 	if n.watch.BeganToLead(term) || leads {

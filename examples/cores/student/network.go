@@ -56,6 +56,9 @@ func (n *node) call(peer int, method string, args, reply any) bool {
 }
 
 func (n *node) Message(from uint64, data []byte) {
+	if !n.running {
+		return
+	}
 	var got letter
 	head, body, _ := bytes.Cut(data, []byte("\n"))
 	json.Unmarshal(head, &got)

@@ -30,6 +30,9 @@ type (
 )
 
 func (n *node) Request(f, key, value string) (outcome, result string) {
+	if !n.running {
+		return "fail", "null"
+	}
 	term, leads := n.getState()
 	if !leads || n.part == "A" && f == "read" {
 		return "fail", "null"
