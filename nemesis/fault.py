@@ -118,6 +118,8 @@ class Fault(ABC):
     `module:Class`, so that a replay finds the class."""
     short: ClassVar[str] = ""
     """A second name for the command line."""
+    listed: ClassVar[bool] = True
+    """Whether real runs offer it. Otherwise only a schedule can name it."""
     needs: ClassVar[frozenset[str]] = frozenset()
     """Capabilities that the backend must have."""
     hooks: ClassVar[frozenset[str]] = frozenset()
@@ -157,7 +159,7 @@ class Fault(ABC):
     def __init_subclass__(cls) -> None:
         if not cls.__module__.startswith("capsize."):
             cls.word = f"{cls.__module__}:{cls.__qualname__}"
-        elif "word" in vars(cls):
+        elif "word" in vars(cls) and cls.listed:
             Fault.known[cls.word] = cls
         if "phase" not in vars(cls):
             cls.phase = round(stream(0, "phase", cls.word).random(), 2)

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.diagnosis.kinds import line
+from capsize.diagnosis.preemptions import describe_preemptions
 from capsize.diagnosis.recovery import describe_recovery, rollback_before
 from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
 from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
@@ -89,11 +90,12 @@ class _Parts:
 
     def in_order(self) -> list[Callable[[], Iterable[Diagnosis]]]:
         if not self.root_cause.problems:
-            return [self.stuck, self.unavailability]
+            return [self.preemptions, self.stuck, self.unavailability]
         return [
             lambda: cause_of_headline(self.root_cause, self.traces),
             self.broken_rule,
             lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),
+            self.preemptions,
             lambda: circumstances(self.root_cause.problems[0].lead, self.traces),
             self.applied_entries,
             self.responses,
@@ -112,6 +114,9 @@ class _Parts:
         lead = self.root_cause.problems[0].lead
         if lead.name == "violation":
             yield from describe_violation(lead)
+
+    def preemptions(self) -> Iterator[Diagnosis]:
+        return describe_preemptions(self.traces.history)
 
     def applied_entries(self) -> Iterator[Diagnosis]:
         first = self.root_cause.problems[0]

@@ -24,6 +24,8 @@ LABELS = {
     "failing-disk": "Disk fault before the crash",
     "damaged-files": "Damaged files",
     "lost-on-disk": "Lost on disk",
+    # races
+    "preempted": "Goroutine preempted",
     # votes, commits, leases
     "no-vote-in-memory": "Vote missing in memory",
     "vote-synced-late": "Vote persisted too late",

@@ -16,6 +16,7 @@ from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.messages import Messages
 from capsize.nemesis.faults.partition import Partition
+from capsize.nemesis.faults.preemption import SITES, Preempt
 from capsize.nemesis.faults.scenarios.hand_over import HandOver
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, swarmed
@@ -55,6 +56,7 @@ def words_for(about: About) -> tuple[str, ...]:
         "power-loss:reordered": "reordered" in about.accepts,
         "bit-flip": "damaged" in about.accepts,
         "torn-tail": "damaged" in about.accepts,
+        "preempt": "preempted" in about.accepts,
     }
     return tuple(kind for kind in FAULTS if needs.get(kind, True))
 
@@ -108,6 +110,7 @@ def draw(
     if alone.random() < LEADERS_ONLY_SHARE:
         steps = _leader_partitions(alone, words, limit_s, numbers=(3, 6))
     steps += _message_faults(rng, words, kinds, limit_s) + _hand_overs(stream(seed, "hand over"), words, limit_s)
+    steps += _preemptions(stream(seed, "preempt"), words, limit_s)
     return options, Schedule(tuple(sorted(steps, key=lambda step: (step.at_s, step.kind))), seed)
 
 
@@ -152,7 +155,7 @@ def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> 
 
 def _random_faults(rng: random.Random, words: Sequence[str], failpoints: Sequence[str], limit_s: float) -> list[Step]:
     """Return the faults of nodes and links, at random times."""
-    others = [kind for kind in words if kind not in ("messages", "hand-over")]
+    others = [kind for kind in words if kind not in ("messages", "hand-over", "preempt")]
     if not others:
         return []
     stretch, leaders, timed = 3 ** rng.uniform(-1, 1), rng.uniform(0.2, 0.8), rng.choice((0.0, 0.2, 0.5))
@@ -217,6 +220,23 @@ def _hand_overs(rng: random.Random, words: Sequence[str], limit_s: float) -> lis
         at_s, duration_s = rng.uniform(BEGIN_S, limit_s - 1), rng.uniform(0.3, 1.5)
         fault = HandOver("leader-minority", behind_s=round(rng.uniform(0.1, 1.0), 3))
         steps.append(Step(round(at_s, 3), round(duration_s, 3), "hand-over", number, fault))
+    return steps
+
+
+def _preemptions(rng: random.Random, words: Sequence[str], limit_s: float) -> list[Step]:
+    """Return preemptions of single goroutines, from as short as a message takes to longer than an election.
+
+    As in PCT (Burckhardt et al., ASPLOS 2010), they are few and at random points. Each waits at a random share of the
+    sites in the code, not for a random one of the executed operations: so rare code is hit, too.
+    """
+    steps: list[Step] = []
+    for number in range(rng.choice((0, 0, 4, 12, 24)) if "preempt" in words else 0):
+        at_s, duration_s = (
+            rng.uniform(BEGIN_S, limit_s - END_S),
+            rng.choice((0.01, 0.1, 1.0, 2.0)) * rng.uniform(0.2, 1),
+        )
+        fault = Preempt(rng.choice(("leader", "one")), rng.randrange(SITES), SITES // rng.choice((8, 32, 128)))
+        steps.append(Step(round(at_s, 3), round(duration_s, 3), "preempt", number, fault))
     return steps
 
 

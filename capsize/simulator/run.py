@@ -61,6 +61,7 @@ class Run:
         self.world.hooks = Hooks(
             failpoint=self.nemesis.on_failpoint,
             reply=self._on_reply,
+            preempted=self.nemesis.preemptions.on_preempted,
             role_changed=self._on_role_changed,
             leader_replaced=self.clients.read_after_election,
             writes_lost=log.record_lost_writes,

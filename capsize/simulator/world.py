@@ -53,6 +53,7 @@ class Hooks:
     failpoint: Callable[[SimulatedNode, str | None, str], bool] = lambda node, name, kind: False
     """An armed node reaches a failpoint, perhaps with a `write_kind`. Returns whether the node died there."""
     reply: Callable[[SimulatedNode, Sequence[Any]], None] = lambda node, step: None
+    preempted: Callable[[SimulatedNode, Sequence[Any]], None] = lambda node, step: None
     role_changed: Callable[[SimulatedNode, str | None], None] = lambda node, old_role: None
     """A node has a new role or term."""
     leader_replaced: Callable[[SimulatedNode, SimulatedNode], None] = lambda old, new: None
@@ -289,6 +290,8 @@ class World:
                     return None
             elif effect == "reply":
                 self.hooks.reply(node, step)
+            elif effect == "preempted":
+                self.hooks.preempted(node, step)
             elif effect == "applied":
                 self.recorder.record_applied(node, self.now, step[1], step[2], str(step[3]))
             elif effect == "restored":

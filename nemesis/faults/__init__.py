@@ -18,6 +18,7 @@ from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.system import OPTIONAL
 from capsize.errors import AdapterError, UsageError, no_such
 from capsize.nemesis.fault import Fault, Harm
+from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.target import SYMBOLS
 
 FAMILIES = (
@@ -150,7 +151,7 @@ def fault_from_json(data: object) -> Fault:
     if not isinstance(data, dict) or not isinstance(data.get("fault"), str):
         raise UsageError(f"a fault is an object with the key 'fault'; got {data!r}")
     name = data["fault"]
-    cls = find(name)
+    cls = Preempt if name == Preempt.word else find(name)
     example = cls.draw(Random(0), 0)
     if type(example) is not cls:
         raise UsageError(f"{name} works with --faults only; in a schedule, write {example.to_json()}")

@@ -12,10 +12,12 @@ from capsize.campaign.shrink.shrinker import SETTINGS
 from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.trial import TRIAL
 from capsize.diagnosis.catalog import anomaly_name, meaning_of, meaning_of_finding
+from capsize.diagnosis.preemptions import PREEMPTED
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.history import store
 from capsize.history.formats import read_history
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.nemesis.faults.preemption import Preempt
 from capsize.report.issue import diagnosis_paragraphs, known_bugs, proof, to_repeat, where, write_issue
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.text.formatting import count, visible
@@ -56,6 +58,14 @@ def describe_finding(finding: HuntFinding) -> str:
         if problem.sentence and problem.sums_up and _has_name(problem.lead, finding.name):
             return visible(problem.sentence, 300)
     return meaning_of_finding(finding.name)
+
+
+def preemptions_of(finding: HuntFinding) -> list[str]:
+    """Return where goroutines are preempted in the finding's smallest run."""
+    if not any(isinstance(step.fault, Preempt) for step in finding.best.trial.schedule.steps):
+        return []
+    diagnosis = StoredRun.read(finding.run(finding.best)).verdict.added_diagnosis
+    return [f"{line.label}: {line.text}" for line in diagnosis if line.kind == PREEMPTED]
 
 
 def open_report_with(finding: HuntFinding) -> None:

@@ -7,10 +7,11 @@ of the messages that they disturbed, and that list is shrunk, too.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from capsize.campaign.shrink.shrinker import Candidate, Shrinker
 from capsize.checker.explain.minimize.ddmin import fewest
+from capsize.nemesis.faults.preemption import Preempt
 from capsize.simulator.run import Run
 
 MAX_TRIES = 150
@@ -37,12 +38,14 @@ class SimulatedShrinker:
         self._attempt = attempt
         self._shrinker = Shrinker(self._try, k=1, n=1)
         self._fails = self._shrinker.fails
+        self._max_tries = MAX_TRIES
         self.best, self.failing = whole, failing
         """The latest candidate that failed, which is the smallest, and its run."""
 
     def shrink(self) -> None:
         """Make `best` as small as possible."""
         self._shorten()
+        self._try_without_preemptions()
         self._shrinker.drop_settings(self._shrinker.drop_faults(self.best))
         for name in ("spare", "echoes", "voters"):
             if self.best.others.get(name):
@@ -54,9 +57,12 @@ class SimulatedShrinker:
         self._drop_messages()
         self._shrinker.drop_faults(self.best)
         self._shorten()
+        self._max_tries += MAX_TRIES  # the report names the preemptions, so none may stay for lack of tries
+        self._drop_preemptions()
+        self._pin_preemptions()
 
     def _try(self, candidate: Candidate) -> bool:
-        failing = self._attempt(candidate) if self._shrinker.tried <= MAX_TRIES else None
+        failing = self._attempt(candidate) if self._shrinker.tried <= self._max_tries else None
         if failing is not None:
             self.best, self.failing = candidate, failing
         return failing is not None
@@ -66,6 +72,33 @@ class SimulatedShrinker:
         seen_s = self.failing.seen_at_s
         if seen_s is not None and seen_s + TAIL_S < self.best.time_limit_s:
             self._fails(self.best.until(seen_s, round(seen_s + TAIL_S, 3)))
+
+    def _try_without_preemptions(self) -> None:
+        """Most anomalies need none."""
+        steps = self.best.schedule.steps
+        others = [step for step in steps if not isinstance(step.fault, Preempt)]
+        if len(others) < len(steps):
+            self._fails(self.best.only(others))
+
+    def _drop_preemptions(self) -> None:
+        """Drop single preemptions, until the anomaly needs each one that is left."""
+        dropped = True
+        while dropped:
+            steps = self.best.schedule.steps
+            dropped = any(
+                self._fails(self.best.only([other for other in steps if other is not step]))
+                for step in steps
+                if isinstance(step.fault, Preempt)
+            )
+
+    def _pin_preemptions(self) -> None:
+        """Let each preemption wait only at the site that it reached, so it stays there if other code changes."""
+        steps = list(self.best.schedule.steps)
+        for preempted in self.failing.run.nemesis.preemptions.landed:
+            pinned = Preempt(preempted.step.fault.target, preempted.site, 1)
+            steps[preempted.number] = replace(preempted.step, fault=pinned)
+        if tuple(steps) != self.best.schedule.steps:
+            self._fails(self.best.only(steps))
 
     def _drop_requests(self) -> None:
         """Send only the requests that are needed, first those to the keys of the anomaly."""

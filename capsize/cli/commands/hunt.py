@@ -17,6 +17,7 @@ import click
 from click.core import ParameterSource
 
 from capsize.campaign.hunt.folder import claim_folder
+from capsize.campaign.hunt.issue import preemptions_of
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
@@ -248,6 +249,7 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
         lines.append(f"  {finding.name}  {finding.status} · seen in {count(finding.runs, 'run')} · {steps}")
         if finding.sentence:
             lines.append(f"      {finding.sentence}")
+        lines += [f"      {line}" for line in preemptions_of(finding)]
         lines.append(f"      issue   {finding.folder / 'issue.md'}")
         lines.append(f"      repeat  {hunt.triage.command(finding)}")
     for finding in hunt.findings:

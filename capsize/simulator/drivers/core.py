@@ -37,7 +37,7 @@ Event = Sequence[Any]
 """(node, now, kind, …): see docs/reference/driver-protocol.md."""
 Answer = Mapping[str, Any]
 REQUESTS = ("read", "write", "cas", "incr", "members", "snapshot", "transfer")
-ACCEPTS = ("damaged", "failed", "reordered", "repeated", "values")
+ACCEPTS = ("damaged", "failed", "preempted", "reordered", "repeated", "values")
 START_TIMEOUT_S = 300.0
 """How long a driver may take until its first answer: `go run .` compiles it before."""
 ANSWER_TIMEOUT_S = 20.0

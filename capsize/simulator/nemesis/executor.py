@@ -11,6 +11,7 @@ from capsize.analysis.coverage_point import CoveragePoint
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.partition import Partition, split
+from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.faults.scenarios.hand_over import HandOver, left_behind
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import DAY_S, Step
@@ -21,6 +22,7 @@ from capsize.simulator.drivers.core import MAX_NODES
 from capsize.simulator.files import flip, tear
 from capsize.simulator.nemesis.admin import Operator
 from capsize.simulator.nemesis.log import NemesisLog
+from capsize.simulator.nemesis.preemptions import Preempted, Preemptions
 from capsize.simulator.nemesis.supported import conditions_of
 from capsize.simulator.nemesis.triggers import Triggers
 from capsize.simulator.network import MessageFault
@@ -45,6 +47,7 @@ class SimulatedNemesis:
         self.log = NemesisLog(world)
         self.operator = Operator(world, self.log, successes)
         self.triggers = Triggers(world)
+        self.preemptions = Preemptions(world, self._record_preempted)
         self.ended = False
         self.situations: dict[CoveragePoint, None] = {}
         """An ordered set of coverage points: which fault hit which nodes, in which state of the cluster."""
@@ -135,6 +138,9 @@ class SimulatedNemesis:
             self._begin_hand_over(number, step, step.fault, targets, rng)
         elif isinstance(step.fault, Shaping):
             self._shape(number, step, step.fault, targets)
+        elif isinstance(step.fault, Preempt):
+            for name in targets:
+                self.preemptions.arm(number, step, step.fault, self._world.node(name))
         elif step.fault.word == "remove-member":
             self._remove_members(number, step, targets)
         else:
@@ -198,6 +204,13 @@ class SimulatedNemesis:
     def _record_landed(self, number: int, step: Step, targets: Sequence[str]) -> None:
         self._landed += 1
         self.log.record_landed(number, step.kind, step.fault.to_json(), targets, step.fault.does)
+        self._track(number, step, targets)
+
+    def _record_preempted(self, preempted: Preempted) -> None:
+        number, step, targets = preempted.number, preempted.step, [preempted.node]
+        self._landed += 1
+        fault = {"fault": step.fault.word, "target": step.fault.target, "stack": list(preempted.stack)}
+        self.log.record_landed(number, step.kind, fault, targets, step.fault.does)
         self._track(number, step, targets)
 
     def _track(self, number: int, step: Step, targets: Sequence[str]) -> None:
@@ -297,6 +310,7 @@ class SimulatedNemesis:
         self.triggers.stop()
         self.log.record_all_healed(self._steps)
         world.network.heal_all()
+        self.preemptions.resume_all()
         for node in world.nodes.values():
             node.armed.clear()
             if node.rate != 1.0:

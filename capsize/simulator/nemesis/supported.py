@@ -17,7 +17,7 @@ from capsize.simulator.node import FAILPOINTS
 FAULTS = (
     "kill", "power-loss", "power-loss:reordered", "partition", "shape", "messages", "pause-process", "pause-disk",
     "slow-disk", "fail-fsync", "full-disk", "dead-disk", "bit-flip", "torn-tail", "time-rate", "snapshot",
-    "remove-member", "transfer-leader", "hand-over",
+    "remove-member", "transfer-leader", "hand-over", "preempt",
 )  # fmt: skip
 """The generator samples from these: another order would change the run of every seed."""
 SUPPORTED_FIELDS = {
@@ -27,6 +27,7 @@ SUPPORTED_FIELDS = {
     "time-rate": {"target", "rate"},
     "power-loss:reordered": {"target", "seed"},
     "hand-over": {"target", "behind_s"},
+    "preempt": {"target", "site", "sites"},
 }
 """All other faults support only `target`."""
 

@@ -19,6 +19,8 @@ type machine struct {
 	Values      map[string]string
 	Index, Term uint64 // of its last entry, as a snapshot has to say what it holds
 	out         *live.Out
+	log         raft.LogStore
+	reported    uint64    // the last index that Apply reported since the start or a snapshot
 	facts       [3]uint64 // and below the text for them: most events change nothing
 	role, text  string
 }
@@ -42,6 +44,7 @@ func (m *machine) report(role string, term, commit uint64) string {
 
 // Apply carries out one committed entry: three lines with function, key and value.
 func (m *machine) Apply(entry *raft.Log) any {
+	m.reportSkipped(entry.Index)
 	m.Index, m.Term = entry.Index, entry.Term
 	m.out.Applied(entry.Index, entry.Term, entry.Data)
 	lines := strings.SplitN(string(entry.Data), "\n", 3)
@@ -63,6 +66,17 @@ func (m *machine) Apply(entry *raft.Log) any {
 	}
 }
 
+// reportSkipped reports the entries before `index` that the library kept to itself: no-ops, barriers and configurations.
+// Otherwise a node could apply a command where the others have one of these, and no checker would know.
+func (m *machine) reportSkipped(index uint64) {
+	for skipped := m.reported + 1; m.reported > 0 && skipped < index; skipped++ {
+		if entry := (raft.Log{}); m.log.GetLog(skipped, &entry) == nil {
+			m.out.Applied(skipped, entry.Term, append([]byte{byte(entry.Type)}, entry.Data...))
+		}
+	}
+	m.reported = index
+}
+
 // Snapshot copies the map, so that it can be written while entries go on being applied.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	content, err := json.Marshal(m)
@@ -71,7 +85,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore replaces the map by a snapshot.
 func (m *machine) Restore(snapshot io.ReadCloser) error {
-	m.Values = nil
+	m.Values, m.reported = nil, 0
 	if err := json.NewDecoder(snapshot).Decode(m); err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func init() {
 		"protocol": 1,
 		"name":     "hashicorp/raft " + version(),
 		"requests": []string{"read", "write", "cas", "incr", "members", "transfer", "snapshot"},
-		"accepts":  []string{"reordered", "failed"},
+		"accepts":  []string{"reordered", "failed", "preempted"},
 		"kinds": []string{
 			"AppendEntries", "AppendEntriesResponse", "Heartbeat", "HeartbeatResponse", "RequestVote", "RequestVoteResponse",
 			"RequestPreVote", "RequestPreVoteResponse", "InstallSnapshot", "InstallSnapshotResponse", "TimeoutNow",
@@ -78,6 +78,7 @@ func boot(b live.Boot, out *live.Out) live.Node {
 	s := &server{state: newMachine(out), settings: b.Settings}
 	s.transport = newTransport(b, out, time.Duration(number("call_ms"))*time.Millisecond, b.Settings["pipeline"] == true)
 	disk := load(b.Disk, out)
+	s.state.log = disk
 	snapshots := openSnapshots(config.Logger, b.Settings["sync_folders"] != false)
 	if len(b.Members) > 0 && len(b.Disk) == 0 {
 		members := raft.Configuration{}

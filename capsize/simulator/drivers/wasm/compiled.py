@@ -13,6 +13,7 @@ from pathlib import Path
 
 from capsize.cluster.fetch.cache import once
 from capsize.errors import UsageError
+from capsize.simulator.drivers.wasm.preemption import with_preemption_sites
 from capsize.simulator.drivers.wasm.signals import without_signal_loop
 
 BUILD = "GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -o driver.wasm ."
@@ -39,7 +40,7 @@ def host_command(path: Path) -> list[str]:
         raise UsageError(f"--core: {path}: {error.strerror}; build it: {BUILD}") from None
     if not code.startswith(b"\0asm"):
         raise UsageError(f"--core: {path} is not WebAssembly; build it: {BUILD}")
-    code = without_signal_loop(code)
+    code = with_preemption_sites(without_signal_loop(code))
     digest = hashlib.sha256(f"{installed} {platform.node()} ".encode() + code).hexdigest()[:16]  # for this processor
     folder = once(f"wasm/{path.stem}-{digest}", lambda work: _compile(code, path, work / MODULE))
     _forget_old(folder)
