@@ -179,7 +179,7 @@ class Recorder:
     def record_send(self, node: SimulatedNode, now: int, to: int, data: Any, kind: str, *, disturbed: bool) -> None:
         """Record a message. It `matters` for the report if a request caused it, it was disturbed, or it is a vote."""
         self.messages_sent += 1
-        message = {
+        message: dict[str, Any] = {
             "type": kind,
             "id": str(self.messages_sent),
             "from": node.name,
