@@ -68,7 +68,8 @@ def _step_text(step: Sequence[Any] | None) -> str:
 def _values(first: Any, second: Any, name: str = "the data") -> str:
     """Return the innermost parts of two unequal JSON values that differ."""
     if isinstance(first, dict) and isinstance(second, dict):
-        keys = sorted({*first, *second}, key=lambda key: (key not in ("died", "stopped"), key))
+        names: set[str] = {*first, *second}
+        keys = sorted(names, key=lambda key: (key not in ("died", "stopped"), key))
         key = next(key for key in keys if key not in first or key not in second or first[key] != second[key])
         return _values(first.get(key), second.get(key), f'"{visible(key, 40)}"')
     if isinstance(first, list) and isinstance(second, list) and len(first) == len(second):

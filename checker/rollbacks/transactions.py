@@ -51,7 +51,7 @@ def check_across_rollbacks(
         if verdicts[-1].valid is False:  # later eras would repeat it
             return verdicts[-1]
     doubts = (*(reason for verdict in verdicts for reason in verdict.axes[Axis.SAFETY].because), *eras.doubts)
-    valid = most_severe([verdict.valid for verdict in verdicts] + ["unknown" for _ in eras.doubts])
+    valid = "unknown" if eras.doubts else most_severe(verdict.valid for verdict in verdicts)
     if not eras.has_reads(history):
         return check(history_of(map(unanswered, history), history))
     return replace(verdicts[-1], axes={Axis.SAFETY: Finding(valid, tuple(dict.fromkeys(doubts)))})
