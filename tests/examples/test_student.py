@@ -31,7 +31,7 @@ MISTAKES = {
     "figure-8": ("", "figure-8", "before a majority had answered success for an entry of term"),
     "success-without-entries": ("", "success", "lacks the command of that entry"),
     "always-cut": ("late", "keep-entries", "its saved state lacks that entry"),
-    "vote-again": ("late", "one-vote", "voted for"),
+    "candidate-forgets-vote": ("late", "one-vote", "voted for"),
 }
 """Mistake -> the schedule that shows it, the rule, and words of what was seen."""
 OLD_EDITION = """package raft

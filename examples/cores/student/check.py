@@ -28,6 +28,7 @@ MISTAKES = (
     "figure-8",
     "success-without-entries",
     "always-cut",
+    "candidate-forgets-vote",
     "vote-again",
 )
 PARTS = {"A": "elections", "B": "log", "C": "persistence", "D": "snapshots"}

@@ -46,7 +46,7 @@ func (rf *Raft) RequestVote(args *RequestVoteArgs, reply *RequestVoteReply) {
 	rf.mu.Lock()
 	defer rf.mu.Unlock()
 	rf.hear(args.Term)
-	if planted.Mistake == "vote-again" && args.Term == rf.Term && rf.role == "candidate" {
+	if planted.Mistake == "candidate-forgets-vote" && args.Term == rf.Term && rf.role == "candidate" {
 		rf.role, rf.Vote = "follower", -1
 	}
 	reply.Term = rf.Term

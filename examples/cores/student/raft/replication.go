@@ -71,6 +71,9 @@ func (rf *Raft) AppendEntries(args *AppendEntriesArgs, reply *AppendEntriesReply
 	}
 	rf.role = "follower"
 	rf.resetTimer()
+	if planted.Mistake == "vote-again" {
+		rf.Vote = -1
+	}
 	prev := args.PrevLogIndex
 	if planted.Mistake == "success-without-entries" && prev < rf.Base {
 		reply.Success = true
