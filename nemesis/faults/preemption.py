@@ -1,4 +1,4 @@
-"""The preemption of a goroutine. Only the simulator can do that (docs/goroutines.md)."""
+"""The preemption of a goroutine. Only the simulator can do that (docs/how-to/simulate-goroutines.md)."""
 
 from __future__ import annotations
 
