@@ -119,7 +119,8 @@ class OnFakes:
                 )
             )
         self.lines: list[tuple[str, Mapping[str, Any]]] = []
-        admin = ClusterAdmin(cluster)
+        self._cluster = cluster
+        self._admin = admin = ClusterAdmin(cluster)
         self.nemesis = Nemesis(
             parse('{"steps": [' + ",".join(steps) + "]}", where="test", nodes=NODES),
             ActiveFaults(cluster.nodes, cluster.restart, admin),
@@ -127,6 +128,10 @@ class OnFakes:
             leader=admin.leader,
             clock=MonotonicClock(),
         )
+
+    def use(self, system: FakeSystem) -> None:
+        """Replace the adapter."""
+        self._cluster.system = self._admin.system = system
 
     def until(self, phase: str, count: int = 1) -> None:
         ends = time.monotonic() + 10
@@ -309,7 +314,7 @@ class Failing(FakeSystem):
 def test_the_ambush_follows_the_leader_and_catches_it_at_the_failpoint() -> None:
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "leader"}', target="leader"))
     system = Failing()
-    stage.nemesis._shared.active.admin.system = system
+    stage.use(system)
     stage.nemesis.start()
     ends = time.monotonic() + 5
     while system.armed.get("n1") != "crash" and time.monotonic() < ends:
@@ -330,7 +335,7 @@ def test_the_ambush_follows_the_leader_and_catches_it_at_the_failpoint() -> None
 def test_a_node_that_ends_by_itself_while_armed_did_not_die_of_the_failpoint(code: int, landed: bool) -> None:
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"))
     system = Failing()
-    stage.nemesis._shared.active.admin.system = system
+    stage.use(system)
     stage.world.code = code
     stage.nemesis.start()
     ends = time.monotonic() + 5
@@ -348,7 +353,7 @@ def test_a_leader_that_is_taken_down_first_is_followed_by_the_next_one() -> None
         json.dumps({"at_s": 0.3, "duration_s": 2, "fault": {"fault": "kill", "target": "n1"}}),
     )
     system = Failing()
-    stage.nemesis._shared.active.admin.system = system
+    stage.use(system)
     stage.nemesis.start()
     ends = time.monotonic() + 5
     while system.armed.get("n2") != "crash" and time.monotonic() < ends:
@@ -367,7 +372,7 @@ KILL_N2 = json.dumps({"at_s": 1.0, "duration_s": 0.3, "fault": {"fault": "kill",
 
 def test_a_node_that_another_fault_takes_down_first_was_not_caught() -> None:
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2", "within_s": 2.5}', target="n2"), KILL_N2)
-    stage.nemesis._shared.active.admin.system = Failing()
+    stage.use(Failing())
     stage.nemesis.start()
     stage.until("skip")
     assert "another fault took" in stage.line("skip")["detail"]["reason"]
@@ -379,7 +384,7 @@ def test_a_node_that_another_fault_takes_down_first_was_not_caught() -> None:
 def test_a_node_that_another_fault_took_down_first_is_armed_again_when_it_is_back() -> None:
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"), KILL_N2)
     system = Failing()
-    stage.nemesis._shared.active.admin.system = system
+    stage.use(system)
     stage.nemesis.start()
     stage.until("heal-probe")
     system.armed.clear()
@@ -399,7 +404,7 @@ def test_a_node_that_says_it_died_at_the_place_was_caught_although_it_is_being_r
     """A member that is being removed still runs: when it dies at the failpoint, that is no crash of its own."""
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"))
     system, active = Failing(), stage.nemesis._shared.active
-    active.admin.system = system
+    stage.use(system)
     stage.nemesis.start()
     ends = time.monotonic() + 5
     while "n2" not in system.armed and time.monotonic() < ends:
@@ -417,7 +422,7 @@ def test_an_ambush_waits_for_a_node_that_is_down_and_neither_starts_nor_arms_it(
     """A process that ended by itself is a finding; the ambush must not raise it before anybody has seen it."""
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2", "within_s": 0.5}', target="n2"))
     system = Failing()
-    stage.nemesis._shared.active.admin.system = system
+    stage.use(system)
     stage.world.alive["n2"] = False
     stage.nemesis.start()
     stage.until("skip")
@@ -430,7 +435,7 @@ def test_an_ambush_waits_for_a_node_that_is_down_and_neither_starts_nor_arms_it(
 def test_a_kill_of_somebody_else_strikes_while_the_node_stands_at_the_place() -> None:
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "n1"}', target="n3"))
     system = Failing()
-    stage.nemesis._shared.active.admin.system = system
+    stage.use(system)
     stage.nemesis.start()
     ends = time.monotonic() + 5
     while "n1" not in system.armed and time.monotonic() < ends:

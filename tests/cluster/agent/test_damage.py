@@ -71,7 +71,7 @@ def test_a_flipped_bit_of_metadata_or_snapshot_is_refused(tmp_path: Path, name: 
     a_log(tmp_path / "data")
     path = tmp_path / "data" / "raft" / name
     if name != "meta":
-        DiskStorage(tmp_path / "data" / "raft")._replace(name, "x" * 2000)
+        DiskStorage(tmp_path / "data" / "raft")._replace(name, b"x" * 2000)
     data = path.read_bytes()
     for place in range(len(data)):
         path.write_bytes(data[:place] + bytes([data[place] ^ 4]) + data[place + 1 :])
