@@ -83,7 +83,7 @@ class ReferenceRaft:
             "the reference Raft",
             REQUESTS,
             SETTINGS,
-            ACCEPTS,
+            tuple(name for name in ACCEPTS if name != "preempted"),  # it has no threads
             tuple(TYPES),
             drift=Settings().clock_drift,
             traces=True,
