@@ -20,7 +20,7 @@ def test_a_leader_that_was_replaced_answers_no_reads(capsize):
         (old,) = fault.targets
         other = next(node for node in capsize.nodes if node.name != old)
         capsize.client(other).write("x", 2, within_s=10)
-        capsize.client(old).invoke("read", "x")  # capsize judges the answer when the test ends
+        capsize.client(old).invoke("read", "x")  # capsize checks the answer when the test ends
 
 
 @pytest.mark.capsize(options={"reads": "quorum"}, faults="kill-leader,partition")
