@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from capsize.checker.workloads.bank import balanced_books
+from capsize.checker.bank import balanced_books
 from capsize.history.operation import Invocation, Value
 from capsize.workloads.framework.workload import Workload
 

@@ -155,8 +155,8 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
     name = infer_model(history)
     if name is None:
         if frozenset(history.words) == JEPSEN_BANK:
+            from capsize.checker.bank import balanced_books
             from capsize.checker.checker import as_checker
-            from capsize.checker.workloads.bank import balanced_books
 
             return [ConsistencyModel("bank", [as_checker(balanced_books)])]
         raise _nothing_fits(history)

@@ -151,7 +151,7 @@ def test_the_bank_of_the_own_workload_begins_with_empty_accounts(tmp_path: Path)
 
     moved = [["add", [4, 0], -5], ["add", [4, 1], 5]]
     history = [read([None, None], 0), ("txn", moved, moved, 2, 9), read([None, 5], 3)]
-    rows, sentences = table(report(tmp_path, history, "--checker", "capsize.checker.workloads.bank:balanced_books"))
+    rows, sentences = table(report(tmp_path, history, "--checker", "capsize.checker.bank:balanced_books"))
     assert rows[2:] == ["transfer #1|*-5 not seen*|+5 seen|", "✗ txn #2|*0*|5|*5*"]
     assert "must stay 0: all accounts began with 0." in sentences
 

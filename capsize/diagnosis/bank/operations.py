@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from typing import Any, NamedTuple
 
-from capsize.checker.workloads.bank import Amount, balances, is_own
+from capsize.checker.bank import Amount, balances, is_own
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import combinations
 from typing import NamedTuple
 
-from capsize.checker.workloads.bank import Amount
+from capsize.checker.bank import Amount
 from capsize.diagnosis.bank.operations import (
     Balances,
     Read,

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from fractions import Fraction
 from typing import Any
 
-from capsize.checker.workloads.bank import Amount, amount_text, is_own
+from capsize.checker.bank import Amount, amount_text, is_own
 from capsize.diagnosis.bank.operations import (
     Read,
     balances_of,

@@ -9,12 +9,12 @@ import pytest
 
 from capsize.analysis.analyze import analyze_history
 from capsize.analysis.consistency_model import ConsistencyModel
+from capsize.checker.bank import balanced_books
 from capsize.checker.budget import Budget
 from capsize.checker.checker import as_checker, checked
 from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import CasRegister
 from capsize.checker.online import PrefixChecker
-from capsize.checker.workloads.bank import balanced_books
 from capsize.checker.workloads.watch import every_change_once
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from capsize.checker.workloads.bank import amount_text, balances, is_own
+from capsize.checker.bank import amount_text, balances, is_own
 from capsize.diagnosis.bank.operations import (
     Balances,
     Read,

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from capsize.checker.bank import balanced_books, overdrafts_allowed
 from capsize.checker.budget import Budget
 from capsize.checker.checker import as_checker
-from capsize.checker.workloads.bank import balanced_books, overdrafts_allowed
 from capsize.errors import HistoryError
 from capsize.history import History
 from capsize.history.operation import Operation, Value

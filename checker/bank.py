@@ -36,7 +36,7 @@ def balanced_books(history: History) -> Iterator[Anomaly]:
                 "negative-balance",
                 (
                     f"An account holds {amount_text(min(negative))}, but no account may be overdrawn.",
-                    "If accounts may be overdrawn, use --checker capsize.checker.workloads.bank:overdrafts_allowed",
+                    "If accounts may be overdrawn, use --checker capsize.checker.bank:overdrafts_allowed",
                 ),
                 (op,),
             )
