@@ -90,5 +90,5 @@ def test_every_command_of_a_page_is_run_with_a_shorter_load(
             long = any(word.startswith("--quiet-") for word in words)
             words += ["--backend", "local", "--nodes", "3", "--time-limit", "14" if long else "2"]
             words += ["--runs", "1"] if words[0] == "campaign" else []
-        code = invoke([*words, "--quiet"])
+        code = invoke(words if words[0] == "simulate" else [*words, "--quiet"])
         assert code in (0, 1, 2), f"{line}: {capsys.readouterr().err}"

@@ -46,7 +46,7 @@ def test_what_a_section_adds_runs_as_it_stands_there(title: str, tmp_path: Path)
 def test_the_workload_of_the_page_is_green_on_a_sound_map_and_finds_transfers_that_are_gone(
     bugs: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    files = dict(re.findall(r"^`(\S+\.py)`:\n```python\n(.*?)```", PAGE, re.DOTALL | re.MULTILINE))
+    files = dict(re.findall(r"^`(\S+\.py)`:\n+```python\n(.*?)```", PAGE, re.DOTALL | re.MULTILINE))
     (tmp_path / "bank.py").write_text(files["bank.py"])
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", [*sys.path])
