@@ -22,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 BATCH = 500
 COLUMNS = ("valid", "invalid", "undecided", "unanswered", "DISAGREED")
 LIGHT_SHARE = 20
-"""So many histories of the checkers that cost little are generated for one of the others."""
+"""Cheap checkers get this number of histories for each history of an expensive one."""
 KERNELS = ("linearizability.engines", "transactions.kernels", "transactions.past_kernels")
 """Modules with loops that can be compiled."""
 Row = tuple[str, str]
