@@ -280,7 +280,7 @@ def core(command: str, *, runs: int = 12) -> int:
     from capsize.campaign.trial import Trial
     from capsize.gc_pause import uncollected
     from capsize.simulator.batch import SideBySide
-    from capsize.simulator.checkers import check_simulation
+    from capsize.simulator.checks.checkers import check_simulation
     from capsize.simulator.generator import words_for
 
     side = SideBySide(lambda: open_core(command))

@@ -14,10 +14,10 @@ from typing import Any, Protocol, TypeVar
 
 from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words, line_of
+from capsize.history.cluster.rollbacks import rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.rollbacks import rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 F = TypeVar("F", bound=Callable[..., Any])

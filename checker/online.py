@@ -17,8 +17,8 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import Model
+from capsize.history.cluster.rollbacks import WORD as ROLLBACK
 from capsize.history.columns import History
-from capsize.history.rollbacks import WORD as ROLLBACK
 from capsize.history.value_table import NONE, ValueTable
 from capsize.history.verdict import Verdict
 

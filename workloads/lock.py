@@ -13,7 +13,7 @@ from typing import Any
 from capsize.checker.models import FencedLock
 from capsize.cluster.system import System
 from capsize.errors import DefiniteError
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Anomaly

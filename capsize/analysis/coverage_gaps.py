@@ -15,8 +15,8 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.faults import FAULTS
 
 if TYPE_CHECKING:
-    from capsize.history.active_faults import ActiveFault
-    from capsize.history.timeline import RecordedFault
+    from capsize.history.cluster.active_faults import ActiveFault
+    from capsize.history.cluster.timeline import RecordedFault
 
 NAME = "untested"
 MAX_OVERLAPPING = 2

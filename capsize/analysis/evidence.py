@@ -24,9 +24,9 @@ from capsize.diagnosis.root_cause.in_common import INSTALLED, NodeEvent
 from capsize.diagnosis.root_cause.snapshot_log import installations_ns
 from capsize.errors import StoreError
 from capsize.history import load_history
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.store import HISTORY, RAFT_LOG, RUN
-from capsize.history.timeline import Timeline
 from capsize.trace.clocks.log_time import logged_at_ns
 from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
 from capsize.trace.clocks.origin import one_clock, recorded_origin_ns

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from capsize.checker.workloads.eventual import NOT_MARKED
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.timeline import Timeline
 
 
 def with_final_reads(history: History) -> History:

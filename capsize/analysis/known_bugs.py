@@ -13,9 +13,9 @@ from typing import Any
 
 from capsize.analysis.coverage_gaps import traits_of
 from capsize.cluster.known_bugs import KnownBug
+from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.cluster.upgrades import Stage, list_changes, stages
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import RecordedFault, Timeline
-from capsize.history.upgrades import Stage, list_changes, stages
 from capsize.history.verdict import Anomaly, BugReference, Verdict
 
 

@@ -13,7 +13,7 @@ from capsize.checker.cluster.durability import check_votes
 from capsize.checker.invariants import RaftInvariants
 from capsize.errors import HistoryError, in_words
 from capsize.gc_pause import uncollected
-from capsize.history.rollbacks import is_recovering, rollbacks_of
+from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.trace.election_log import RULES, election_traces, read_log
 from capsize.trace.events import TraceEvent

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from capsize.history.rollbacks import Rollback
+from capsize.history.cluster.rollbacks import Rollback
 from capsize.history.verdict import Verdict
 from capsize.trace.election_log import Line
 from capsize.trace.events import TraceEvent

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.upgrades import list_changes, stage_names
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Timeline
-from capsize.history.upgrades import list_changes, stage_names
 from capsize.history.verdict import Verdict
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capsize.diagnosis.recorded import LandedFault, landed_faults
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.timeline import Timeline
 from capsize.text.formatting import visible
 
 MAX_AFTER_HEAL_NS = 3_000_000_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capsize.diagnosis.kinds import line
+from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import History
-from capsize.history.timeline import RecordedFault, Timeline
 from capsize.history.verdict import Diagnosis
 
 PREEMPTED = "preempted"

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 import numpy as np
 
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.timeline import Timeline
 from capsize.text.formatting import visible
 
 

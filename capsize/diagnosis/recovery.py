@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from capsize.diagnosis.kinds import line
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.rollbacks import Rollback, era_at, rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.rollbacks import Rollback, era_at, rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Diagnosis
 
 

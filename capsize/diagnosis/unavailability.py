@@ -10,9 +10,9 @@ import numpy as np
 
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.recorded import landed_faults
+from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation
-from capsize.history.timeline import Timeline, names
 from capsize.history.verdict import Diagnosis
 from capsize.text.formatting import count, seconds, visible
 from capsize.text.joining import joined

@@ -2,8 +2,8 @@
 
 operation  one operation                 columns      `History`; `recording` has its fields, `value_table` its values
 recorder   writes a history in a run     formats/     reads histories; `assembly/` pairs and orders their events
-timeline   the nemesis lines of a run    node_status  what the nodes reported about themselves
-verdict    the result of a check         store        the folder of a run
+verdict    the result of a check         cluster/     the nemesis lines of a run: faults, status, upgrades, rollbacks
+store      the folder of a run
 
 `History` and `load_history` are imported on first use, because they need numpy.
 """

@@ -11,9 +11,9 @@ from capsize.checker.cluster.members import LINE, compare_members
 from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.recorder import Recorder
-from capsize.history.timeline import Timeline
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.run.teardown import detect_starvation

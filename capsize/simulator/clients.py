@@ -13,9 +13,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.history.operation import Operation, Outcome, freeze
+from capsize.simulator.checks.successes import Successes
 from capsize.simulator.drivers.core import Event
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.successes import Successes
 from capsize.simulator.world import World
 from capsize.trace.events import NOTHING
 

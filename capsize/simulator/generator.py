@@ -22,8 +22,8 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, swarmed
 from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger
 from capsize.seed import stream
+from capsize.simulator.checks.liveness import CUT_OFF, DOWN
 from capsize.simulator.drivers.core import About
-from capsize.simulator.liveness import CUT_OFF, DOWN
 from capsize.simulator.nemesis.supported import FAULTS
 from capsize.simulator.node import FAILPOINTS, RARE_WRITE
 from capsize.simulator.settings import Load, Settings

@@ -13,9 +13,9 @@ from typing import Any
 from capsize.diagnosis.disagreement import Leadership, Loss, Reports
 from capsize.diagnosis.elections import Candidacy
 from capsize.errors import AdapterError
+from capsize.simulator.checks.violations import Cause
 from capsize.simulator.drivers.core import About, Answer
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.violations import Cause
 from capsize.trace.causality import SOME_APPLIED
 from capsize.trace.events import NOTHING, NodeState, TraceEvent
 

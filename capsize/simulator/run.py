@@ -15,17 +15,17 @@ from contextlib import suppress
 from typing import Any
 
 from capsize.history.columns import History
+from capsize.simulator.checks.liveness import Liveness
+from capsize.simulator.checks.message_flood import Flood
+from capsize.simulator.checks.successes import Successes
+from capsize.simulator.checks.violations import Violated
 from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.core import MAX_NODES, About, Event
-from capsize.simulator.liveness import Liveness
-from capsize.simulator.message_flood import Flood
 from capsize.simulator.nemesis.admin import ADMIN_REQUESTS
 from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.network import Network
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.settings import Settings
-from capsize.simulator.successes import Successes
-from capsize.simulator.violations import Violated
 from capsize.simulator.world import Crash, Hooks, Steps, World
 from capsize.trace.events import TraceEvent
 

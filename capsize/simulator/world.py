@@ -14,14 +14,14 @@ from itertools import chain
 from typing import Any
 
 from capsize.errors import AdapterError
+from capsize.simulator.checks.message_flood import CHECK_INTERVAL_US, Traffic
+from capsize.simulator.checks.violations import Violated, Violation, parse_violation
 from capsize.simulator.drivers.core import MAX_NODES, About, Answer, Event
 from capsize.simulator.drivers.tracing import in_true_time
-from capsize.simulator.message_flood import CHECK_INTERVAL_US, Traffic
 from capsize.simulator.network import Network
 from capsize.simulator.node import RARE_WRITE, SimulatedNode, write_kind
 from capsize.simulator.recorder import Recorder
 from capsize.simulator.settings import Settings
-from capsize.simulator.violations import Violated, Violation, parse_violation
 
 TICK_DELAY_US = 4_000
 """A tick comes this much later than requested: often another event wakes the node first, which saves the tick."""

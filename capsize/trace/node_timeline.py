@@ -12,11 +12,11 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from capsize.history.cluster.node_status import Status
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.upgrades import UPGRADES, list_changes
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.node_status import Status
-from capsize.history.timeline import Timeline
-from capsize.history.upgrades import UPGRADES, list_changes
 from capsize.text.formatting import count, visible
 from capsize.trace.events import ROLES
 from capsize.trace.outages import ended_process

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import NamedTuple
 
+from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import RecordedFault, Timeline
 from capsize.text.formatting import visible
 from capsize.text.joining import joined
 

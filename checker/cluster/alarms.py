@@ -13,9 +13,9 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.active_faults import ActiveFault
+from capsize.history.cluster.active_faults import ActiveFault
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.joining import joined
 

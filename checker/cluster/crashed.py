@@ -18,10 +18,10 @@ import numpy as np
 from capsize.checker.checker import safety_verdict
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
-from capsize.history.active_faults import ActiveFault, at, faults_between
+from capsize.history.cluster.active_faults import ActiveFault, at, faults_between
+from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Line, Timeline
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.text.joining import joined
 

@@ -17,10 +17,10 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Facts, Verdict
 from capsize.text.joining import joined
 from capsize.trace.events import TraceEvent

@@ -23,9 +23,9 @@ from capsize.checker.cluster.readmission import refusals
 from capsize.checker.failure_reasons import why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.models.model import Model, typed
+from capsize.history.cluster.timeline import Line, RecordedFault, Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Line, RecordedFault, Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 
 TRIES_THAT_SHOULD_DO = 20

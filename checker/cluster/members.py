@@ -18,9 +18,9 @@ from typing import Any, NamedTuple
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.readmission import refusals
 from capsize.checker.cluster.replica_digests import STILL_S
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.text.joining import joined
 

@@ -18,12 +18,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.node_status import Status
+from capsize.history.cluster.rollbacks import is_recovering
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.node_status import Status
-from capsize.history.rollbacks import is_recovering
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Facts, Verdict
 
 NAME = "observations"

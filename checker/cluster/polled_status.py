@@ -33,11 +33,11 @@ import numpy as np
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
-from capsize.history.active_faults import ActiveFault, at, faults_between, may_have
+from capsize.history.cluster.active_faults import ActiveFault, at, faults_between, may_have
+from capsize.history.cluster.node_status import Status, proven_roles
+from capsize.history.cluster.rollbacks import rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
-from capsize.history.node_status import Status, proven_roles
-from capsize.history.rollbacks import rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 

@@ -14,8 +14,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.checker.checker import safety_verdict
+from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import History
-from capsize.history.timeline import Timeline, names
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 

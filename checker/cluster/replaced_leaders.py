@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator, Mapping
 
 import numpy as np
 
+from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import OK, History
-from capsize.history.timeline import Timeline, names
 
 
 def was_asked(history: History, reads: Collection[str]) -> bool:

@@ -18,9 +18,9 @@ from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.health import final_reads
 from capsize.checker.cluster.readmission import refusals
 from capsize.checker.models.model import typed
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import freeze
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.active_faults import at, may_have
+from capsize.history.cluster.active_faults import at, may_have
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "promises"

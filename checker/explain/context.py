@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from capsize.history.active_faults import ActiveFault, moment
+from capsize.history.cluster.active_faults import ActiveFault, moment
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.timeline import Timeline
 from capsize.text.joining import joined
 from capsize.trace.clocks.origin import MAX_PLACED, computed_origin_ns, log_position
 

@@ -16,11 +16,11 @@ from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.checker.rollbacks.eras import surviving
-from capsize.history.active_faults import faults_between
+from capsize.history.cluster.active_faults import faults_between
+from capsize.history.cluster.rollbacks import rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.trace.clocks.origin import log_position
 

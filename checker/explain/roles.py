@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.explain.forwarding import Messages, rivals_of
-from capsize.history.active_faults import at
-from capsize.history.node_status import LETTERS, Role, Status, proven_roles
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.node_status import LETTERS, Role, Status, proven_roles
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Operation
-from capsize.history.timeline import Timeline
 
 if TYPE_CHECKING:
     from capsize.trace.events import TraceEvent

@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.checker.liveness.majorities import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, MAJORITY_STALLED, Stall
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.joining import joined
 

@@ -22,10 +22,10 @@ from capsize.checker.linearizability.engines import check_keys
 from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
+from capsize.history.cluster.rollbacks import Rollback, rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Value
-from capsize.history.rollbacks import Rollback, rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe
 
 NAME = "linearizability"

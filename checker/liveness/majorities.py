@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations, pairwise
 
-from capsize.history.timeline import RecordedFault, Timeline, names
+from capsize.history.cluster.timeline import RecordedFault, Timeline, names
 from capsize.trace.outages import PAUSES
 
 KILLS = frozenset(

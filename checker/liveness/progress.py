@@ -36,9 +36,9 @@ from capsize.checker.liveness.stall import (
     frequent_errors,
 )
 from capsize.checker.liveness.tally import is_excused
+from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.columns import INFO, OK, History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Line, Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 
 NAME = "progress"

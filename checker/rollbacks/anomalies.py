@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 
 from capsize.checker.models.model import plain
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.rollbacks import Rollback
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import Rollback
 from capsize.history.verdict import Anomaly, Facts
 
 LOST_WRITE = "recovery-lost-write"

@@ -12,9 +12,9 @@ from dataclasses import replace
 import numpy as np
 import numpy.typing as npt
 
+from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import INFO, OK, History
 from capsize.history.operation import Operation
-from capsize.history.rollbacks import Rollback, era_at
 
 
 def parent_era(rollbacks: Sequence[Rollback], era: int) -> int:

@@ -21,9 +21,9 @@ from capsize.checker.models.model import Model, typed
 from capsize.checker.rollbacks.eras import floats, parent_era, unanswered
 from capsize.checker.rollbacks.model import ATTEMPT, BACKUP, RESTORE, WithBackups
 from capsize.checker.rollbacks.unread import without_unread
+from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import Rollback, era_at
 from capsize.history.verdict import Validity
 
 TICKS = 4

@@ -32,10 +32,10 @@ from capsize.checker.rollbacks.moments import (
     whole_era,
     with_window,
 )
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import Rollback, era_at
 from capsize.history.verdict import Anomaly
 
 ENGINE = "rollbacks"

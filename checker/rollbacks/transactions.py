@@ -19,9 +19,9 @@ from capsize.checker.models.model import typed
 from capsize.checker.rollbacks import anomalies
 from capsize.checker.rollbacks.eras import ancestors, floats, history_of, parent_era, unanswered
 from capsize.checker.transactions.table import READS
+from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import OK, History
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import Rollback, era_at
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, most_severe
 
 BACKUP_PROCESS = -1

@@ -14,8 +14,8 @@ from typing import Any
 from capsize.checker.models import CasRegister, KeyValue, Queue, Register, Set
 from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.checker.rollbacks.eras import floats
+from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import Rollback, era_at
 
 UNREAD = "capsize:unread"
 """Stands for every value that no answer shows."""

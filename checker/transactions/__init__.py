@@ -25,9 +25,9 @@ from capsize.checker.transactions.stale_read_cycle import ignored_cycle
 from capsize.checker.transactions.table import UNKNOWN, Transactions, transactions_of
 from capsize.checker.transactions.versions import LOST_UPDATE
 from capsize.gc_pause import uncollected
+from capsize.history.cluster.rollbacks import rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.rollbacks import rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
 __all__ = ["LEVELS", "Level", "TransactionChecker", "check_transactions", "parse_level"]

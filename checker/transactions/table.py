@@ -18,9 +18,9 @@ import numpy.typing as npt
 
 from capsize.checker.models.model import plain, typed
 from capsize.errors import HistoryError
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import INFO, OK, History
 from capsize.history.operation import Operation, Value
-from capsize.history.timeline import Timeline
 from capsize.history.value_table import NONE
 
 Ints = npt.NDArray[np.signedinteger[Any]]

@@ -10,11 +10,11 @@ forced recovery revisions go back, so each era is checked apart.
 from __future__ import annotations
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
+from capsize.history.cluster.rollbacks import era_at, rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.rollbacks import era_at, rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 
 NAME = "revisions"

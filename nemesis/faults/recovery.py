@@ -16,7 +16,7 @@ from typing import Any
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.system import NodeStatus
 from capsize.errors import BackendError, Declined, in_words
-from capsize.history.rollbacks import Rollback, record_rollback
+from capsize.history.cluster.rollbacks import Rollback, record_rollback
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, probe_until
 from capsize.nemesis.faults.membership import MembershipNotes

@@ -19,8 +19,8 @@ from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig
 from capsize.errors import Refused
-from capsize.history.active_faults import ActiveFault
-from capsize.history.timeline import Timeline
+from capsize.history.cluster.active_faults import ActiveFault
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.report.github_summary import markdown

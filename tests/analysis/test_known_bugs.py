@@ -21,9 +21,9 @@ from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.node import Node
 from capsize.config import RunConfig
 from capsize.diagnosis.catalog import meaning_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Operation
 from capsize.history.store import write_json
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdict
 from capsize.nemesis.faults import FAULTS
 from capsize.report.html.page import render

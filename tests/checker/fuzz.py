@@ -33,9 +33,9 @@ from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
 from capsize.cli.checking.path_result import analyze_path
+from capsize.history.cluster.rollbacks import rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.rollbacks import rollbacks_of
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Axis, Validity, Verdict, most_severe
 from capsize.workloads import WORKLOADS
 

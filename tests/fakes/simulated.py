@@ -16,7 +16,7 @@ from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.batch import SideBySide, Start
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Settings

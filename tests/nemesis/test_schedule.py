@@ -16,7 +16,7 @@ import pytest
 
 from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import StoreError, UsageError
-from capsize.history.upgrades import UPGRADES
+from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.faults import FAULTS, choose, fault_from_json
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping

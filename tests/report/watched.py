@@ -16,7 +16,7 @@ from simulated import healed_at_once
 
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers import reference
 from capsize.simulator.drivers.tracing import EventTracer
 from capsize.simulator.run import Run

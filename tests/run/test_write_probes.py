@@ -18,9 +18,9 @@ from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.errors import DefiniteError
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
-from capsize.history.timeline import Timeline
 from capsize.nemesis.state.connectivity import connectivity
 from capsize.run.write_probes import ServiceWatch, declares_election_time
 

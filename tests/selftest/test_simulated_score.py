@@ -21,7 +21,7 @@ from capsize.raft.messages import AppendEntries, Forward
 from capsize.raft.mutants import MUTANTS
 from capsize.raft.server import LEADER
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, score_mutant
-from capsize.simulator import checkers
+from capsize.simulator.checks import checkers
 from capsize.simulator.scripts.parser import all_scripts
 
 NO_SCENARIOS: list[str] = []

@@ -12,7 +12,7 @@ from capsize.errors import AdapterError
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.generator import draw
 from capsize.simulator.run import Run

@@ -11,7 +11,7 @@ import pytest
 
 from capsize.errors import AdapterError, UsageError
 from capsize.simulator.batch import SideBySide, Start
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import Driver, about_from
 from capsize.simulator.run import Run

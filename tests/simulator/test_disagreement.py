@@ -17,7 +17,7 @@ from capsize.diagnosis.elections import Candidacy
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 

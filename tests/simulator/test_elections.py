@@ -10,7 +10,7 @@ from primary_core import HELLO, Primary
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings

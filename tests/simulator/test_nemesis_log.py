@@ -15,7 +15,7 @@ from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings

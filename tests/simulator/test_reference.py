@@ -14,7 +14,7 @@ from capsize.errors import UsageError
 from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.clients import Clients
 from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.reference import ReferenceRaft

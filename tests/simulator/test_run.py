@@ -14,7 +14,7 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.schedule import parse
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.core import About, about_from
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from capsize.history import store
-from capsize.history.timeline import RecordedFault, Timeline
+from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.nemesis.trigger import Failpoint
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.history import store
-from capsize.history.timeline import Leader, RecordedFault, Timeline
+from capsize.history.cluster.timeline import Leader, RecordedFault, Timeline
 
 NEW_LEADER_S = 1.0
 MAX_ERRORS = 20

@@ -16,7 +16,8 @@ from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
-from capsize.history import rollbacks, store
+from capsize.history import store
+from capsize.history.cluster import rollbacks
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
@@ -39,7 +40,7 @@ from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
 from capsize.seed import stream
-from capsize.simulator.checkers import NEVER
+from capsize.simulator.checks.checkers import NEVER
 
 CHOICES: Mapping[str, tuple[Any, ...]] = {
     "workload": (),

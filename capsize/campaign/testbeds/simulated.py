@@ -41,7 +41,7 @@ from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
 from capsize.simulator.batch import WIDTH, SideBySide, Start
-from capsize.simulator.checkers import VIOLATION, check_simulation
+from capsize.simulator.checks.checkers import VIOLATION, check_simulation
 from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import About, Core, Driver
 from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings

@@ -13,7 +13,7 @@ from capsize.checker.explain.roles import ROLES
 from capsize.checker.models.model import plain
 from capsize.diagnosis.root_cause.consequences import LOSSES
 from capsize.diagnosis.root_cause.parts import short_key
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.joining import joined

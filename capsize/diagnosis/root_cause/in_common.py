@@ -15,9 +15,9 @@ import numpy as np
 
 from capsize.checker.liveness.majorities import steady_effect
 from capsize.diagnosis.root_cause.consequences import LOSSES
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.joining import joined
 

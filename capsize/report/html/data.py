@@ -12,8 +12,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
-from capsize.history.timeline import Timeline
 from capsize.history.value_table import NONE
 from capsize.report.html.anomaly.bank_accounts import bank_value_text
 from capsize.report.html.anomaly.drawings import Drawings

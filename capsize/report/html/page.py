@@ -22,12 +22,12 @@ from capsize.diagnosis.catalog import meaning_of
 from capsize.diagnosis.diagnose import diagnose
 from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause.parts import parts_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
 from capsize.report.html.anomaly.witness import ShownAnomaly, shown_anomalies

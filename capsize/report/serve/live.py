@@ -7,10 +7,10 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.history.cluster.timeline import Line, RecordedFault, Timeline
 from capsize.history.formats.blocks import parse_object
 from capsize.history.operation import NEMESIS, OUTCOMES
 from capsize.history.store import HISTORY, LOG
-from capsize.history.timeline import Line, RecordedFault, Timeline
 from capsize.report.serve.confined import Absent, Confined
 from capsize.text.formatting import visible
 

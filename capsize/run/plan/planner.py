@@ -25,8 +25,8 @@ from capsize.cluster.node import names_of
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, DEFAULT_RUNS, FaultProfile, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
+from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
-from capsize.history.upgrades import UPGRADES
 from capsize.nemesis.brisk import paced
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose

@@ -10,7 +10,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import BackendError, Refused, UsageError, no_such
-from capsize.history import rollbacks
+from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Schedule
 from capsize.nemesis.target import asks_for_status

@@ -11,7 +11,7 @@ from capsize.cluster.system import System
 from capsize.cluster.upgrade import keep_common_promises, why_no_downgrade
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, Refused, UsageError
-from capsize.history.upgrades import UPGRADES
+from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.schedule import Schedule
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.simulator.checks.successes import Successes
 from capsize.simulator.nemesis.log import NemesisLog
 from capsize.simulator.node import SimulatedNode
-from capsize.simulator.successes import Successes
 from capsize.simulator.world import World
 
 ADMIN_REQUESTS = ("members", "snapshot", "transfer")

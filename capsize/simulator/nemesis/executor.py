@@ -18,6 +18,7 @@ from capsize.nemesis.schedule import DAY_S, Step
 from capsize.nemesis.state.connectivity import Cuts
 from capsize.nemesis.trigger import Failpoint
 from capsize.seed import stream
+from capsize.simulator.checks.successes import Successes
 from capsize.simulator.drivers.core import MAX_NODES
 from capsize.simulator.files import flip, tear
 from capsize.simulator.nemesis.admin import Operator
@@ -27,7 +28,6 @@ from capsize.simulator.nemesis.supported import conditions_of
 from capsize.simulator.nemesis.triggers import Triggers
 from capsize.simulator.network import MessageFault
 from capsize.simulator.node import ArmedFailpoint, SimulatedNode
-from capsize.simulator.successes import Successes
 from capsize.simulator.world import World
 
 JOIN = "add-member"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
+from capsize.simulator.checks.successes import Successes
 from capsize.simulator.clients import Clients, Request
 from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.node import ArmedFailpoint, SimulatedNode
 from capsize.simulator.scripts.single_faults import FAILPOINT_FAULTS, SYNC_FAILS, Decision
-from capsize.simulator.successes import Successes
 from capsize.simulator.world import World
 
 EVERY_FAILPOINT = ArmedFailpoint("", 0, lambda: None)

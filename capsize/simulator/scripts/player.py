@@ -14,9 +14,9 @@ from functools import partial
 from itertools import combinations
 from typing import Any
 
+from capsize.simulator.checks.message_flood import Flood
 from capsize.simulator.clients import Request
 from capsize.simulator.drivers.core import About, Answer, Event
-from capsize.simulator.message_flood import Flood
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.run import Run
 from capsize.simulator.scripts.messages import HOP_US, Router

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
-from capsize.history.node_status import integer
+from capsize.history.cluster.node_status import integer
 from capsize.history.operation import Operation
 
 MAX_PLACED = 2_000

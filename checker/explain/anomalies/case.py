@@ -18,7 +18,7 @@ from capsize.checker.explain.anomalies.phrases import action, client, counted
 from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
-from capsize.history.active_faults import at
+from capsize.history.cluster.active_faults import at
 from capsize.history.operation import Operation, Value
 from capsize.text.joining import joined
 

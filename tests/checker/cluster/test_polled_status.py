@@ -8,7 +8,7 @@ import pytest
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.polled_status import PolledState
-from capsize.history.active_faults import OLD_RECORDINGS
+from capsize.history.cluster.active_faults import OLD_RECORDINGS
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import FAULTS

@@ -17,9 +17,9 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS, Queue
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis
 from capsize.trace.events import NodeState, TraceEvent
 from tests.checker.scripts import impossible

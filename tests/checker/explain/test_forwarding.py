@@ -6,8 +6,8 @@ from typing import Any
 
 from capsize.checker.explain.forwarding import Messages, rivals_of
 from capsize.checker.explain.roles import RoleHistory
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Operation
-from capsize.history.timeline import Timeline
 from capsize.trace.events import NodeState, TraceEvent
 
 MS = 1_000_000

@@ -8,9 +8,9 @@ from capsize.checker.explain import explain
 from capsize.checker.explain.roles import MARGIN_NS, RoleHistory
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import MODELS
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
-from capsize.history.timeline import Timeline
 from capsize.trace.events import NodeState, TraceEvent
 
 MS = 1_000_000

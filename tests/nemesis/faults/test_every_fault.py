@@ -21,8 +21,8 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.cluster.systems.raft import ReferenceRaft
 from capsize.history.clock import MonotonicClock
+from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.operation import Invocation
-from capsize.history.upgrades import UPGRADES
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis

@@ -15,8 +15,8 @@ from retry import expect_verdict
 from capsize.checker.liveness.majorities import periods
 from capsize.config import RunConfig
 from capsize.history import load_history
-from capsize.history.timeline import Timeline
-from capsize.history.upgrades import list_changes
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.upgrades import list_changes
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.fault import Plan, Situation, Skip

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from capsize.diagnosis.kinds import PARTIAL_TRANSFERS, UNAVAILABILITY
 from capsize.diagnosis.root_cause.parts import Part, parts_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Timeline
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
 from capsize.report.html.anomaly.bank_accounts import accounts, banking_text
 from capsize.report.html.anomaly.difference import Difference, difference, name_the_gaps

@@ -14,8 +14,8 @@ from typing import Any
 import numpy as np
 
 from capsize.diagnosis.fault_elections import elections_by_fault
+from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
-from capsize.history.timeline import RecordedFault, Timeline
 from capsize.text.formatting import visible
 
 RECORDED = "recorded"

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any
 
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.upgrades import list_changes, stage_names
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Timeline
-from capsize.history.upgrades import list_changes, stage_names
 from capsize.text.formatting import visible
 
 

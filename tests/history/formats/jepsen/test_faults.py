@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.formats import read_history
-from capsize.history.timeline import Timeline
 
 SECOND = 1_000_000_000
 GRUDGE = '{"n1" #{"n2" "n3"}, "n2" #{"n1"}, "n3" #{"n1"}}'

@@ -18,7 +18,7 @@ from capsize.nemesis.faults.scenarios import hand_over
 from capsize.nemesis.faults.scenarios.hand_over import HandOver, LateHandOver, LostHandOver
 from capsize.nemesis.schedule import parse
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.run import Run, Settings
 

@@ -11,9 +11,9 @@ from capsize.errors import AdapterError
 from capsize.history.verdict import Verdict
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.simulator import liveness
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks import liveness
+from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.core import PROTOCOL, about_from
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.run import Run

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from capsize.history.node_status import integer
-from capsize.history.timeline import Timeline
+from capsize.history.cluster.node_status import integer
+from capsize.history.cluster.timeline import Timeline
 
 WORD = "rollback"
 FAULTS = frozenset({"recover-quorum", "restore"})

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.timeline import Timeline
 
 UPGRADES = ("upgrade", "downgrade")
 

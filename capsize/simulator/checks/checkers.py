@@ -20,9 +20,9 @@ from capsize.diagnosis.disagreement import why_entries_differ
 from capsize.diagnosis.elections import why_both_led
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict, merge
+from capsize.simulator.checks.violations import Violation
 from capsize.simulator.recorder import VOTE
 from capsize.simulator.run import Run
-from capsize.simulator.violations import Violation
 from capsize.simulator.world import Crash
 from capsize.trace.causality import SOME_APPLIED, EventKind
 from capsize.trace.events import TraceEvent, one_by_one

@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from capsize.history.node_status import proven_roles
-from capsize.history.timeline import Timeline
+from capsize.history.cluster.node_status import proven_roles
+from capsize.history.cluster.timeline import Timeline
 
 
 def tried(*phases: tuple[str, dict[str, Any]]) -> Timeline:

@@ -8,10 +8,10 @@ import pytest
 
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
+from capsize.history.cluster.rollbacks import Rollback, record_rollback, rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
-from capsize.history.rollbacks import Rollback, record_rollback, rollbacks_of
-from capsize.history.timeline import Timeline
 
 
 def test_a_recorded_rollback_is_read_back_and_is_no_fault(tmp_path: Path) -> None:

@@ -15,11 +15,11 @@ from capsize.errors import AdapterError
 from capsize.history.verdict import Verdict
 from capsize.report.html.page import write_html
 from capsize.report.issue import diagnosis_paragraphs
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
+from capsize.simulator.checks.violations import MAX_CAUSES, MAX_TEXT, parse_violation
 from capsize.simulator.drivers.core import About, Answer, Event
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
-from capsize.simulator.violations import MAX_CAUSES, MAX_TEXT, parse_violation
 
 
 def pinging(event: Event) -> dict[str, Any]:

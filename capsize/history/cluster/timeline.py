@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from capsize.history.active_faults import OLD_RECORDINGS, ActiveFault
-from capsize.history.node_status import Status, integer
+from capsize.history.cluster.active_faults import OLD_RECORDINGS, ActiveFault
+from capsize.history.cluster.node_status import Status, integer
 
 if TYPE_CHECKING:
     from capsize.history.columns import History

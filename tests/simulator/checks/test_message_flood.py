@@ -9,9 +9,9 @@ from primary_core import HELLO, Primary
 
 from capsize.history.verdict import Verdict
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation
+from capsize.simulator.checks.message_flood import CHECK_INTERVAL_US, USUAL_PER_S, Flood, Traffic
 from capsize.simulator.drivers.core import about_from
-from capsize.simulator.message_flood import CHECK_INTERVAL_US, USUAL_PER_S, Flood, Traffic
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 

@@ -1,0 +1,1 @@
+"""What a history records about the cluster rather than its clients: faults, polled status, upgrades and rollbacks."""

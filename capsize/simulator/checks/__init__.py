@@ -1,0 +1,1 @@
+"""What makes a simulated run invalid: the checkers of real runs, and checks that only a simulation allows."""
