@@ -49,7 +49,7 @@ class OnFakes:
 
     def play(self, *, until: Callable[[], bool] | None = None) -> list[str]:
         self.nemesis.start()
-        ends = time.monotonic() + 10
+        ends = time.monotonic() + 60  # only against a hang
         while time.monotonic() < ends and not (until or self.done)():
             time.sleep(0.01)
         self.nemesis.stop(timeout_s=5)

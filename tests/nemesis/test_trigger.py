@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
@@ -19,7 +19,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.schedule import parse
-from capsize.nemesis.trigger import Trigger, trigger_from_json
+from capsize.nemesis.trigger import BecomesLeader, LogMatches, Trigger, trigger_from_json
 from capsize.run.plan.planner import plan_run
 
 pytestmark = pytest.mark.realtime
@@ -103,6 +103,25 @@ def test_failpoints_and_hooks_the_system_does_not_have_are_refused_before_anythi
             plan_run(RunConfig(seed=1, system=system, faults=("remove-member",)))
 
 
+WAIT_S = 25.0
+"""Only against a hang. Less than the 30 s after which a fault or a node of these tests would give up by itself."""
+
+
+@pytest.fixture
+def watching(monkeypatch: pytest.MonkeyPatch) -> threading.Event:
+    """Set once a trigger has noted the leader or the end of the log. It would miss an earlier change."""
+    began = threading.Event()
+    for trigger in (BecomesLeader, LogMatches):
+
+        def watch(*arguments: Any, original: Any = trigger.watch) -> Any:
+            observe = original(*arguments)
+            began.set()
+            return observe
+
+        monkeypatch.setattr(trigger, "watch", watch)
+    return began
+
+
 class OnFakes:
     """A nemesis on three fake nodes; `say` sets what n2's log holds."""
 
@@ -134,8 +153,11 @@ class OnFakes:
         self._cluster.system = self._admin.system = system
 
     def until(self, phase: str, count: int = 1) -> None:
-        ends = time.monotonic() + 10
-        while [v["phase"] for _, v in self.lines].count(phase) < count:
+        self.wait_for(lambda: [v["phase"] for _, v in self.lines].count(phase) >= count)
+
+    def wait_for(self, condition: Callable[[], object]) -> None:
+        ends = time.monotonic() + WAIT_S
+        while not condition():
             assert time.monotonic() < ends, self.lines
             time.sleep(0.01)
 
@@ -149,9 +171,10 @@ def kill(when: str, target: str = "n3", duration_s: float = 0.1) -> str:
     })  # fmt: skip
 
 
-def test_a_fault_waits_until_another_node_becomes_leader() -> None:
+def test_a_fault_waits_until_another_node_becomes_leader(watching: threading.Event) -> None:
     stage = OnFakes(kill('{"leader": "any"}'))
     stage.nemesis.start()
+    assert watching.wait(WAIT_S)
     time.sleep(0.3)
     assert not stage.lines
     stage.world.alive["n1"] = False  # the fake's leader is the first that is well
@@ -160,11 +183,11 @@ def test_a_fault_waits_until_another_node_becomes_leader() -> None:
     stage.nemesis.stop()
 
 
-def test_a_fault_waits_for_a_new_line_of_the_log_and_tells_it() -> None:
+def test_a_fault_waits_for_a_new_line_of_the_log_and_tells_it(watching: threading.Event) -> None:
     stage = OnFakes(kill('{"log": "snapshot at [0-9]+", "node": "n2"}'))
     stage.log = b"snapshot at 1 is old\n"
     stage.nemesis.start()
-    time.sleep(0.2)
+    assert watching.wait(WAIT_S)
     stage.log += b"snapshot at "
     time.sleep(0.1)
     assert not stage.lines
@@ -174,10 +197,10 @@ def test_a_fault_waits_for_a_new_line_of_the_log_and_tells_it() -> None:
     stage.nemesis.stop()
 
 
-def test_a_fault_can_hit_whoever_wrote_the_line() -> None:
+def test_a_fault_can_hit_whoever_wrote_the_line(watching: threading.Event) -> None:
     stage = OnFakes(kill('{"log": "votes", "node": "any"}', "same"))
     stage.nemesis.start()
-    time.sleep(0.1)
+    assert watching.wait(WAIT_S)
     stage.log += b"votes\n"
     stage.until("probe")
     assert stage.line("probe")["targets"] == ["n2"]
@@ -195,7 +218,9 @@ def test_an_optional_fault_whose_event_does_not_come_leaves_no_line_in_the_histo
     assert [(value["id"], value["phase"]) for _, value in stage.lines] == [(2, "skip")]
 
 
-def test_a_node_that_hangs_does_not_hold_up_what_a_trigger_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_that_hangs_does_not_hold_up_what_a_trigger_waited_for(
+    monkeypatch: pytest.MonkeyPatch, watching: threading.Event
+) -> None:
     stage, answers = OnFakes(kill('{"log": "busy", "node": "n2"}', "n2")), FakeSystem.status
     released, poll, timeouts_s = threading.Event(), Cluster.statuses, list[float]()
 
@@ -212,7 +237,7 @@ def test_a_node_that_hangs_does_not_hold_up_what_a_trigger_waited_for(monkeypatc
     monkeypatch.setattr(FakeSystem, "status", status)
     monkeypatch.setattr(Cluster, "statuses", statuses)
     stage.nemesis.start()
-    time.sleep(0.1)
+    assert watching.wait(WAIT_S)
     stage.log += b"busy\n"
     stage.until("inject")
     released.set()
@@ -259,11 +284,12 @@ def test_any_step_is_the_first_that_is_healed_also_one_without_a_name() -> None:
     assert [value["targets"] for _, value in stage.lines if value["phase"] == "intend"] == [["n1"], ["n3"]]
 
 
-def test_a_fault_that_lasts_until_something_happens_is_healed_then() -> None:
+def test_a_fault_that_lasts_until_something_happens_is_healed_then(watching: threading.Event) -> None:
     long = {"duration_s": 30, "until": {"log": "enough", "node": "n2"}, "fault": {"fault": "kill", "target": "n3"}}
     stage = OnFakes(json.dumps(long | {"at_s": 0}))
     stage.nemesis.start()
     stage.until("probe")
+    assert watching.wait(WAIT_S)
     time.sleep(0.1)
     assert not stage.world.alive["n3"]
     stage.log += b"enough\n"
@@ -316,12 +342,9 @@ def test_the_ambush_follows_the_leader_and_catches_it_at_the_failpoint() -> None
     system = Failing()
     stage.use(system)
     stage.nemesis.start()
-    ends = time.monotonic() + 5
-    while system.armed.get("n1") != "crash" and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: system.armed.get("n1") == "crash")
     stage.world.stopped["n1"] = True  # n1 leads no more: n2 does
-    while system.armed.get("n2") != "crash" and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: system.armed.get("n2") == "crash")
     assert system.armed == {"n1": "off", "n2": "crash"}
     stage.world.alive["n2"] = False
     stage.until("heal-probe")
@@ -338,9 +361,7 @@ def test_a_node_that_ends_by_itself_while_armed_did_not_die_of_the_failpoint(cod
     stage.use(system)
     stage.world.code = code
     stage.nemesis.start()
-    ends = time.monotonic() + 5
-    while system.armed.get("n2") != "crash" and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: system.armed.get("n2") == "crash")
     stage.world.alive["n2"] = False
     stage.until("heal-probe")
     assert stage.line("probe")["landed"] is landed
@@ -355,13 +376,9 @@ def test_a_leader_that_is_taken_down_first_is_followed_by_the_next_one() -> None
     system = Failing()
     stage.use(system)
     stage.nemesis.start()
-    ends = time.monotonic() + 5
-    while system.armed.get("n2") != "crash" and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: system.armed.get("n2") == "crash")
     stage.world.alive["n2"] = False
-    ends = time.monotonic() + 5
-    while not [v for _, v in stage.lines if v["phase"] == "probe" and "when" in v] and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: [v for _, v in stage.lines if v["phase"] == "probe" and "when" in v])
     (probe,) = [value for _, value in stage.lines if value["phase"] == "probe" and "when" in value]
     assert (probe["targets"], probe["landed"]) == (["n2"], True)
     stage.nemesis.stop()
@@ -388,9 +405,7 @@ def test_a_node_that_another_fault_took_down_first_is_armed_again_when_it_is_bac
     stage.nemesis.start()
     stage.until("heal-probe")
     system.armed.clear()
-    ends = time.monotonic() + 5
-    while system.armed.get("n2") != "crash" and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: system.armed.get("n2") == "crash")
     stage.world.alive["n2"] = False
     stage.until("heal-probe", 2)
     stage.nemesis.stop()
@@ -406,9 +421,7 @@ def test_a_node_that_says_it_died_at_the_place_was_caught_although_it_is_being_r
     system, active = Failing(), stage.nemesis._shared.active
     stage.use(system)
     stage.nemesis.start()
-    ends = time.monotonic() + 5
-    while "n2" not in system.armed and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: "n2" in system.armed)
     active.hold("out", 99, ["n2"], lambda node: None)
     stage.log += b"WARNING failpoint after_append: kill\n"
     stage.world.alive["n2"] = False
@@ -437,9 +450,7 @@ def test_a_kill_of_somebody_else_strikes_while_the_node_stands_at_the_place() ->
     system = Failing()
     stage.use(system)
     stage.nemesis.start()
-    ends = time.monotonic() + 5
-    while "n1" not in system.armed and time.monotonic() < ends:
-        time.sleep(0.01)
+    stage.wait_for(lambda: "n1" in system.armed)
     assert system.armed == {"n1": "pause"}
     stage.world.stopped["n1"] = True
     stage.until("heal-probe")

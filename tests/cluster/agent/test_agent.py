@@ -12,10 +12,11 @@ import sys
 import threading
 import time
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
 from capsize.cluster.agent.agent import Agent
@@ -28,6 +29,9 @@ from capsize.cluster.agent.protocol import begin, from_line
 from capsize.errors import BackendError
 
 pytestmark = pytest.mark.realtime
+
+WAIT_S = 40.0
+"""Only against a hang. Less than the 60 s that the test processes sleep, so that none ends by itself."""
 
 
 class Child:
@@ -49,7 +53,7 @@ class Child:
 
     def end(self) -> int:
         self.stdin.close()
-        return self.process.wait(10.0)
+        return self.process.wait(WAIT_S)
 
 
 @pytest.fixture
@@ -64,14 +68,20 @@ def start(child: Child, *argv: str) -> int:
     return child.agent.start(list(argv), {}, None, "node.log")
 
 
-def gone(pid: int, within_s: float = 5.0) -> bool:
-    deadline = time.monotonic() + within_s
-    while time.monotonic() < deadline:
-        seen = stat_of(pid)
-        if seen is None or seen[0] in "ZX":
-            return True
+def wait_until(condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + WAIT_S
+    while not condition():
+        assert time.monotonic() < deadline
         time.sleep(0.01)
-    return False
+
+
+def gone(pid: int, within_s: float = WAIT_S) -> bool:
+    deadline = time.monotonic() + within_s
+    while (seen := stat_of(pid)) is not None and seen[0] not in "ZX":
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(0.01)
+    return True
 
 
 IN_THE_ARCHIVE = zipfile.ZipFile(io.BytesIO(agent_archive()))
@@ -146,13 +156,13 @@ def test_a_process_whose_main_thread_ended_first_is_alive_and_its_exit_code_is_k
     child: Child,
 ) -> None:
     pid = start(child, sys.executable, "-c", MAIN_THREAD_ENDS)
-    deadline = time.monotonic() + 10.0
+    deadline = time.monotonic() + WAIT_S
     while (seen := stat_of(pid)) is not None and seen[0] != "Z":
         assert time.monotonic() < deadline
         time.sleep(0.01)
     state = child.agent.process.probe()
     assert (state.alive, state.pid, state.state) == (True, pid, "S")
-    assert child.agent.kill(wait_s=5.0)
+    assert child.agent.kill(wait_s=WAIT_S)
     state = child.agent.process.probe()
     assert (state.alive, state.code) == (False, -signal.SIGKILL)
 
@@ -160,7 +170,7 @@ def test_a_process_whose_main_thread_ended_first_is_alive_and_its_exit_code_is_k
 def test_an_agent_that_hears_nothing_for_too_long_ends_its_process_and_removes_its_folder(tmp_path: Path) -> None:
     child = Child(tmp_path / "root", removes=True, deadman_s=0.3)
     pid = start(child, "sleep", "60")
-    assert child.process.wait(10.0) == 0
+    assert child.process.wait(WAIT_S) == 0
     assert gone(pid)
     assert not (tmp_path / "root").exists()
 
@@ -172,17 +182,15 @@ def test_a_second_agent_knows_the_process_of_the_first(tmp_path: Path) -> None:
     second = Child(tmp_path)
     seen = second.agent.process.probe()
     assert (seen.alive, seen.pid) == (True, pid)
-    assert second.agent.kill(wait_s=5.0)
+    assert second.agent.kill(wait_s=WAIT_S)
     second.end()
 
 
 def test_a_kill_takes_the_whole_process_group(child: Child, tmp_path: Path) -> None:
     start(child, "sh", "-c", f"sleep 60 & echo $! > {tmp_path}/inner; wait")
     inner = tmp_path / "inner"
-    deadline = time.monotonic() + 5.0
-    while not (inner.exists() and inner.read_text().strip()) and time.monotonic() < deadline:
-        time.sleep(0.01)
-    assert child.agent.kill(wait_s=5.0)
+    wait_until(lambda: inner.exists() and inner.read_text().strip())
+    assert child.agent.kill(wait_s=WAIT_S)
     assert gone(int(inner.read_text()))
 
 
@@ -197,7 +205,7 @@ time.sleep(float(sys.argv[1]))
 def those_that_left(child: Child, tmp_path: Path, main_lasts_s: float) -> list[int]:
     """Start a system whose helpers have groups and sessions of their own, as Postgres' have; return their pids."""
     start(child, sys.executable, "-c", GOES_AWAY, str(main_lasts_s))
-    deadline = time.monotonic() + 10.0
+    deadline = time.monotonic() + WAIT_S
     while len(pids := (tmp_path / "log" / "node.log").read_text().splitlines()) < 3:
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -208,7 +216,7 @@ def those_that_left(child: Child, tmp_path: Path, main_lasts_s: float) -> list[i
 def test_a_pause_and_a_kill_reach_what_left_the_process_group(child: Child, tmp_path: Path) -> None:
     pids = those_that_left(child, tmp_path, 60.0)
     child.agent.process.signal(signal.SIGSTOP)
-    deadline = time.monotonic() + 10.0
+    deadline = time.monotonic() + WAIT_S
     while not all((stat_of(pid) or "-")[0] == "T" for pid in pids):  # the kernel stops them at their next step
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -217,15 +225,14 @@ def test_a_pause_and_a_kill_reach_what_left_the_process_group(child: Child, tmp_
     assert child.agent.process.probe().state != "T"
     child.agent.process.signal(signal.SIGCONT)
     assert all((stat_of(pid) or "-")[0] != "T" for pid in pids)
-    assert child.agent.kill(wait_s=5.0)
+    assert child.agent.kill(wait_s=WAIT_S)
     assert all(gone(pid) for pid in pids)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only main processes are known elsewhere")
 def test_what_outlived_the_main_process_is_ended_before_the_next_start(child: Child, tmp_path: Path) -> None:
     pids = those_that_left(child, tmp_path, 0.0)
-    while child.agent.process.probe().alive:
-        time.sleep(0.01)
+    wait_until(lambda: not child.agent.process.probe().alive)
     assert not any(gone(pid, 0.0) for pid in pids)
     start(child, "sleep", "60")
     assert all(gone(pid) for pid in pids[:2])  # nothing tells whose the last one is: it has no environment
@@ -239,7 +246,7 @@ def test_a_process_that_is_paused_while_its_disk_dies_stays_so(tmp_path: Path) -
         agent.disk.fail()
         assert agent.process.probe().state == "T"
     finally:
-        agent.kill(wait_s=5.0)
+        agent.kill(wait_s=WAIT_S)
 
 
 def test_a_plug_is_pulled_only_when_the_process_stands_still(tmp_path: Path) -> None:
@@ -264,7 +271,7 @@ def test_a_plug_is_pulled_only_when_the_process_stands_still(tmp_path: Path) -> 
 def test_a_process_that_is_started_while_memory_is_short_is_ended_before_the_agent_is(child: Child) -> None:
     start(child, "sleep", "60")
     child.agent.limits.expose(True)
-    child.agent.kill(wait_s=5.0)
+    child.agent.kill(wait_s=WAIT_S)
     assert Path(f"/proc/{start(child, 'sleep', '60')}/oom_score_adj").read_text() == "900\n"
 
 
@@ -273,10 +280,10 @@ def test_a_clock_is_set_only_where_the_server_behind_a_script_reads_it_too(child
         pytest.skip("libfaketime is not installed")
     child.agent.clock.prepare(monotonic=False)
     for server, reads in (("sleep 60", True), ("env -u LD_PRELOAD sleep 60", False)):
-        start(child, "sh", "-c", f"{server} & wait")
-        time.sleep(0.2)
+        shell = psutil.Process(start(child, "sh", "-c", f"{server} & wait"))
+        wait_until(lambda shell=shell: [(p.name(), p.status()) for p in shell.children()] == [("sleep", "sleeping")])
         assert child.agent.read_clock(watch_s=0.1).preloaded is reads
-        child.agent.kill(wait_s=5.0)
+        child.agent.kill(wait_s=WAIT_S)
 
 
 def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child: Child, tmp_path: Path) -> None:
@@ -285,7 +292,7 @@ def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child
     try:
         (tmp_path / "run" / "system.json").write_text(json.dumps([stranger.pid, "1"]))
         assert not child.agent.process.probe().alive
-        child.agent.kill(wait_s=5.0)
+        child.agent.kill(wait_s=WAIT_S)
         assert not gone(stranger.pid, within_s=0.2)
         assert (
             subprocess.run(["pgrep", "-s", str(stranger.pid)], capture_output=True, check=False).stdout.count(b"\n")
@@ -360,12 +367,9 @@ def test_a_process_stands_still_once_all_its_threads_do(tmp_path: Path) -> None:
     try:
         assert not process.wait_stopped(0.2)
         process.signal(signal.SIGSTOP)
-        assert process.wait_stopped(3.0)
+        assert process.wait_stopped(WAIT_S)
         process.signal(signal.SIGCONT)
-        until = time.monotonic() + 3.0
-        while process.wait_stopped(0.0) and time.monotonic() < until:
-            time.sleep(0.01)
-        assert not process.wait_stopped(0.0)
+        wait_until(lambda: not process.wait_stopped(0.0))
     finally:
         process.kill()
-    assert process.wait_stopped(0.5)
+    assert process.wait_stopped(WAIT_S)

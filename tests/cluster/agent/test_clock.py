@@ -6,6 +6,7 @@ import shutil
 import struct
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -91,8 +92,9 @@ def test_time_that_timers_follow_never_goes_back(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("monotonic", [False, True])
 def test_a_process_that_is_started_under_a_rate_begins_at_the_time_that_it_is_and_not_ages_away(
-    tmp_path: Path, monotonic: bool
+    tmp_path: Path, monotonic: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("capsize.cluster.agent.clock.time", SimpleNamespace(monotonic=lambda: 1000.0))
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
     clock = Clock(str(tmp_path))
     clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]

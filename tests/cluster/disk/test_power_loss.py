@@ -15,9 +15,9 @@ import os
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -237,15 +237,16 @@ def test_the_same_seed_leaves_the_same(disk: FuseDisk) -> None:
 @pytest.mark.parametrize("mode", ["strict", "reordered", "directories"])
 def test_a_probe_of_ours_does_not_come_back(disk: FuseDisk, mode: str) -> None:
     for seed in SEEDS:
-        assert disk.probe(wait_s=5.0).outcome == "done"
+        assert disk.probe(wait_s=60.0).outcome == "done"
         disk.lose_power(mode, seed)
         disk.mount()
         assert [there.name for there in Path(disk.mount_point).iterdir()] == ["data"]
 
 
-def test_an_idle_disk_sleeps_between_its_turns(tmp_path: Path) -> None:
+def test_an_idle_disk_sleeps_between_its_turns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     disk = FileSystem(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1", str(tmp_path / "log"))
-    assert disk.rest_ms(ticked_at=time.monotonic() - TICK_S / 2) > 0
+    monkeypatch.setattr("capsize.cluster.disk.mount.time", SimpleNamespace(monotonic=lambda: 100.0))
+    assert disk.rest_ms(ticked_at=100.0 - TICK_S / 2) == pytest.approx(1000 * TICK_S / 2)
 
 
 SYNCS = {

@@ -114,7 +114,7 @@ def test_connections_that_ended_leave_nothing_in_the_proxy(proxy: Proxy, server:
             ends[first_to_go].close()
             ends[1 - first_to_go].close()
             proxy.heal()
-    deadline = time.monotonic() + 5.0
+    deadline = time.monotonic() + 60.0
     while proxy.ping()["ends_open"] and time.monotonic() < deadline:
         time.sleep(0.01)
     assert proxy.ping()["ends_open"] == 0
