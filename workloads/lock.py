@@ -13,10 +13,10 @@ from typing import Any
 from capsize.checker.models import FencedLock
 from capsize.cluster.system import System
 from capsize.errors import DefiniteError
-from capsize.history.cluster.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
 from capsize.workloads.framework.workload import Workload
 
 FREE = "free"
@@ -38,8 +38,8 @@ def locks_without_lease(history: History) -> Iterator[Anomaly]:
                 "lock-without-lease",
                 (
                     f"Client p{op.process} on {op.node} asked for "
-                    f"lock {op.key} at {at(op.call_ns)}, waited, and got it at "
-                    f"{at(op.return_ns or op.call_ns)}.",
+                    f"lock {op.key} at {seconds(op.call_ns)}, waited, and got it at "
+                    f"{seconds(op.return_ns or op.call_ns)}.",
                     f"Its lease had ended meanwhile: the system granted the lock in "
                     f"revision {op.meta.get('revision')}, in "
                     f"which the client's claim to it no longer existed.",

@@ -9,14 +9,10 @@ from __future__ import annotations
 import re
 import signal
 from contextlib import suppress
+from dataclasses import dataclass
 
 SHOWN = 1_500
 """This many characters of the crash output are shown."""
-PROCESS = re.compile(
-    r"(The process (ended with exit code \d+|was ended by signal (?P<signal>\d+))|it did not answer within \S+ s)\. "
-)
-"""How `Driver` begins if the whole process is lost."""
-NOTHING = "It wrote nothing to stderr."
 PYTHON = re.compile(
     r'^  File "[^\n]*, in (?P<function>\S+)\n(?:    (?P<line>.*)\n)?(?:    .*\n)*(?P<error>\w[\w.]*)(?::.*)?$', re.M
 )
@@ -34,18 +30,34 @@ BEGINS = re.compile(r"^(?:=+\d+=+ERROR: |panic: |fatal error: )", re.M)
 VARIABLE = re.compile(r"0x[0-9a-f]+|\d+|\bself\.")
 
 
-def signature(words: str) -> str:
+@dataclass(frozen=True, slots=True)
+class ProcessEnd:
+    """How the whole process of a driver was lost. A negative `code` is a signal; None if the process has not ended."""
+
+    code: int | None = None
+    timeout_s: float | None = None
+    """Set if it did not answer for this long."""
+
+    def __str__(self) -> str:
+        if self.timeout_s is not None:
+            return f"it did not answer within {self.timeout_s:g} s."
+        if self.code is None:
+            return "The process closed its pipes."
+        if self.code >= 0:
+            return f"The process ended with exit code {self.code}."
+        return f"The process was ended by signal {-self.code}."
+
+
+def signature(output: str, end: ProcessEnd | None = None) -> str:
     """Return the words that crashes with the same cause have in common, the most telling first.
 
-    >>> signature("The process was ended by signal 6. driver: log.c:12: logGet: Assertion `index > 0' failed.")
+    >>> signature("driver: log.c:12: logGet: Assertion `index > 0' failed.", ProcessEnd(-6))
     'logGet index >'
     """
-    return " ".join(VARIABLE.sub("", _cause(words.strip())).split())
+    return " ".join(VARIABLE.sub("", _cause(output.strip(), end)).split())
 
 
-def _cause(words: str) -> str:
-    lost = PROCESS.match(words)
-    text = words[lost.end() :] if lost else words
+def _cause(text: str, end: ProcessEnd | None) -> str:
     if frames := list(PYTHON.finditer(text)):
         return " ".join([frames[-1]["error"].rpartition(".")[2], *filter(None, frames[-1].group("function", "line"))])
     if match := ASSERTION.search(text):
@@ -59,13 +71,13 @@ def _cause(words: str) -> str:
         return f"{match['error']} {match['function']}"
     if panic := GO_PANIC.search(text):
         return _of_go(panic[1], text[panic.end() :])
-    lines = [line for line in text.splitlines() if line.strip() and line != NOTHING]
-    if lost is None:
+    lines = [line for line in text.splitlines() if line.strip()]
+    if end is None or end == ProcessEnd():
         return _of_go(lines[0], text) if lines else ""
-    if lost["signal"]:
+    if end.timeout_s is None and end.code is not None and end.code < 0:
         with suppress(ValueError):
-            return " ".join([signal.Signals(int(lost["signal"])).name, *lines[-1:]])
-    return lines[-1] if lines and lost[0].startswith("The") else lost[0]
+            return " ".join([signal.Signals(-end.code).name, *lines[-1:]])
+    return lines[-1] if lines and end.timeout_s is None else str(end)
 
 
 def _of_go(message: str, stack: str) -> str:
@@ -76,14 +88,16 @@ def _of_go(message: str, stack: str) -> str:
     return f"{place[1]} {message.removeprefix('runtime error: ')}"
 
 
-def shortened(words: str) -> str:
-    """Return the part of a long crash output that has the innermost line: of a process's stderr, that is the end."""
-    lost = PROCESS.match(words)
-    head = lost[0] if lost else ""
-    if len(words) <= SHOWN:
-        return words
-    if report := BEGINS.search(words[len(head) :]):
-        return head + words[len(head) + report.start() :][:SHOWN]
-    if lost or PYTHON.search(words):
-        return f"{head}…{words[-SHOWN:]}"
-    return words[:SHOWN]
+def shortened(output: str, end: ProcessEnd | None = None) -> str:
+    """Return how the process ended, and the part of its crash output that has the innermost line.
+
+    Of a process's stderr, that is the end.
+    """
+    if len(output) > SHOWN:
+        if report := BEGINS.search(output):
+            output = output[report.start() :][:SHOWN]
+        elif end is not None or PYTHON.search(output):
+            output = f"…{output[-SHOWN:]}"
+        else:
+            output = output[:SHOWN]
+    return output if end is None else f"{end} {output or 'It wrote nothing to stderr.'}"

@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from capsize.diagnosis.kinds import line
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.rollbacks import Rollback, era_at, rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
+from capsize.text.formatting import seconds
 
 
 def rollback_before(anomaly: Anomaly, history: History) -> Rollback | None:
@@ -40,7 +40,8 @@ def describe_recovery(anomaly: Anomaly, history: History) -> Iterator[Diagnosis]
         data = f"the data of {rollback.source or 'one node'}, which was forced to go on alone"
     yield line(
         "recovery",
-        f"At {at(rollback.resumed_ns)} a new cluster started from {data}. It had to begin with the state of one "
-        f"moment between {at(rollback.earliest_ns)} and {at(rollback.latest_ns)}, for all keys and on all nodes.",
+        f"At {seconds(rollback.resumed_ns)} a new cluster started from {data}. It had to begin with the state of one "
+        f"moment between {seconds(rollback.earliest_ns)} and {seconds(rollback.latest_ns)}, "
+        "for all keys and on all nodes.",
         asdict(rollback),
     )

@@ -71,7 +71,7 @@ class SideBySide:
                 self.reopen()
                 if len(active) == 1:
                     _, run = active[0]
-                    run.abort(events[0], str(died))
+                    run.abort(events[0], died)
                     yield run
                 else:
                     for start, _ in active:

@@ -20,7 +20,7 @@ from capsize.simulator.checks.message_flood import Flood
 from capsize.simulator.checks.successes import Successes
 from capsize.simulator.checks.violations import Violated
 from capsize.simulator.clients import Clients
-from capsize.simulator.drivers.core import MAX_NODES, About, Event
+from capsize.simulator.drivers.core import MAX_NODES, About, CoreDied, Event
 from capsize.simulator.nemesis.admin import ADMIN_REQUESTS
 from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.network import Network
@@ -161,10 +161,10 @@ class Run:
             elapsed_s = (world.now - healed_us) / 1e6
             self.not_recovered = f"{elapsed_s:.1f} virtual seconds after all faults were healed, {flood}"
 
-    def abort(self, event: Event, output: str) -> None:
+    def abort(self, event: Event, died: CoreDied) -> None:
         """End the run early, because the driver's whole process died at `event`."""
         node = self.world.nodes[event[0] % MAX_NODES]
-        self.world.crashes.append(Crash(node.name, self.world.now, output))
+        self.world.crashes.append(Crash(node.name, self.world.now, died.output, died.end))
         self.clients.end_all()
 
     def _run_with_faults(self) -> Steps:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import Any
 
+from capsize.diagnosis.crash_output import ProcessEnd
 from capsize.errors import AdapterError
 from capsize.simulator.checks.message_flood import CHECK_INTERVAL_US, Traffic
 from capsize.simulator.checks.violations import Violated, Violation, parse_violation
@@ -44,6 +45,8 @@ class Crash:
     node: str
     at_us: int
     output: str
+    end: ProcessEnd | None = None
+    """Set if the whole process was lost, and not only this node."""
 
 
 @dataclass(frozen=True, slots=True)

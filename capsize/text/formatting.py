@@ -9,6 +9,9 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from collections.abc import Set
+from decimal import Decimal
+from itertools import pairwise
 from typing import Any
 
 from capsize.text.graphemes import head, joins_emoji
@@ -20,6 +23,9 @@ LONGEST = 400
 _INVISIBLE = re.compile("[\x00-\x1f\x7f-\x9f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff]")
 _NULL = re.compile(r'("(?:[^"\\]|\\.)*"?)|null')
 """A text of JSON, or a null outside of one."""
+
+DECIMALS = (3, 6, 9)
+"""Times are written to the millisecond; finer only where events of a user's file would look simultaneous."""
 
 
 def visible(text: str, longest: int = LONGEST) -> str:
@@ -83,23 +89,41 @@ def name_text(value: Any, longest: int = LONGEST) -> str:
     return visible(value, longest) if isinstance(value, str) else value_text(value, longest)
 
 
-def seconds(time_ns: float | None) -> str:
-    """Return a time of the run in seconds, to the millisecond.
+def seconds(time_ns: float | None, decimals: int = DECIMALS[0]) -> str:
+    """Return a time of the run in seconds. The page links each text of this form; a span of time is a `duration`.
 
-    >>> seconds(12_377_000_000)
-    '12.377 s'
+    >>> seconds(12_377_000_000), seconds(12_377_040_000, 6)
+    ('12.377 s', '12.377040 s')
     """
-    return "–" if time_ns is None else f"{time_ns / 1e9:.3f} s"
+    if time_ns is None:
+        return "–"
+    if decimals == 9:  # a float has too few digits
+        return f"{Decimal(time_ns).scaleb(-9):.9f} s"
+    return f"{time_ns / 1e9:.{decimals}f} s"
+
+
+def decimals_for(times_ns: Set[int]) -> int:
+    """Return the fewest decimals with which `seconds` writes all these times differently.
+
+    >>> decimals_for({0, 5_000_000}), decimals_for({0, 5_000}), decimals_for({0, 5})
+    (3, 6, 9)
+    """
+    ordered = sorted(times_ns)
+    for decimals in DECIMALS[:-1]:
+        close = ((a, b) for a, b in pairwise(ordered) if b - a <= 10 ** (9 - decimals))
+        if all(seconds(a, decimals) != seconds(b, decimals) for a, b in close):
+            return decimals
+    return DECIMALS[-1]
 
 
 def moment(time_ns: float) -> str:
     """Return a time of the run in words. The run's clock starts with the load.
 
     >>> moment(12_377_000_000), moment(-178_000_000)
-    ('12.377 s of the run', '0.178 s before the load began')
+    ('12.377 s of the run', '178.0 ms before the load began')
     """
     if time_ns <= -500_000:
-        return f"{seconds(-time_ns)} before the load began"
+        return f"{duration(-time_ns)} before the load began"
     return f"{seconds(max(time_ns, 0))} of the run"
 
 

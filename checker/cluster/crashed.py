@@ -18,11 +18,12 @@ import numpy as np
 from capsize.checker.checker import safety_verdict
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
-from capsize.history.cluster.active_faults import ActiveFault, at, faults_between
+from capsize.history.cluster.active_faults import ActiveFault, faults_between
 from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
+from capsize.text.formatting import seconds
 from capsize.text.joining import joined
 
 NAME = "crashes"
@@ -110,7 +111,7 @@ def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault
 def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault], history: History) -> Anomaly:
     when, _, crash = crashes[0]
     node, last = str(crash.get("node")), str(crash.get("last_words", ""))
-    ends = [(str(line.value.get("node")), at(line.time_ns)) for line in crashes]
+    ends = [(str(line.value.get("node")), seconds(line.time_ns)) for line in crashes]
     nodes = joined([f"{name} at {time}" for name, time in ends])
     because = [sentence(f"the process of {nodes} ended by itself (code {crash.get('code')}){last and f': {last}'}")]
     because += _unanswered(node, when, history)
@@ -194,7 +195,7 @@ def _unanswered(node: str, when: int, history: History) -> list[str]:
     if not mine:
         return []
     named = [
-        f"{action(op, op.key)} (#{row}, p{op.process}, called at {at(op.call_ns)})" for row, op in mine[:MAX_ASKED]
+        f"{action(op, op.key)} (#{row}, p{op.process}, called at {seconds(op.call_ns)})" for row, op in mine[:MAX_ASKED]
     ]
     more = f", and {len(mine) - MAX_ASKED} more" if len(mine) > MAX_ASKED else ""
     return [f"Requests to {node} that broke off around then: {'; '.join(named)}{more}."]

@@ -17,11 +17,11 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Facts, Verdict
+from capsize.text.formatting import seconds
 from capsize.text.joining import joined
 from capsize.trace.events import TraceEvent
 
@@ -100,7 +100,7 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
         before = disk.at_ns[(disk.at_ns >= 0) & (disk.at_ns <= write.return_ns)]
         if len(before):
             last_ns = int(before[-1])
-            events.append({"node": node, "ev": f"had last synced at {at(last_ns)}", "at_s": last_ns / 1e9})
+            events.append({"node": node, "ev": f"had last synced at {seconds(last_ns)}", "at_s": last_ns / 1e9})
         else:
             events.append({"node": node, "ev": "had synced nothing in this run", "at_s": None})
     last_syncs = joined([f"{event['node']} {event['ev']}" for event in events])
@@ -109,8 +109,8 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
     older = ", but only data from before the call" if some and not count else ""
     client = f"p{write.process} on {write.node}" if write.node else f"p{write.process}"
     because = (
-        f"Client {client} called {write.f} at {at(write.call_ns)} and got ok at {at(write.return_ns)}, but only "
-        f"{count} of {len(disks)} nodes had synced anything since the call.",
+        f"Client {client} called {write.f} at {seconds(write.call_ns)} and got ok at {seconds(write.return_ns)}, "
+        f"but only {count} of {len(disks)} nodes had synced anything since the call.",
         f"By then, {last_syncs}{older}.",
         f"The same holds for {figures['before_durable']:,} of {figures['acknowledged']:,} acknowledged writes: a "
         "power failure at that moment loses them.",
@@ -145,8 +145,8 @@ def check_votes(traces: Iterable[Iterable[TraceEvent]], disks: Mapping[str, Sync
     vote, receipt = min(early, key=lambda pair: pair[0].mono)
     voter, candidate, term = vote.node, receipt.node, vote.msg["term"]
     because = (
-        f"{voter} voted for {candidate} in term {term} at {at(vote.mono - origin_ns)}, and {candidate} had the vote at "
-        f"{at(receipt.mono - origin_ns)}, but {voter} had synced nothing in between.",
+        f"{voter} voted for {candidate} in term {term} at {seconds(vote.mono - origin_ns)}, and {candidate} had the "
+        f"vote at {seconds(receipt.mono - origin_ns)}, but {voter} had synced nothing in between.",
         f"The same holds for {len(early)} of {checked} votes. After a power failure, such a node can vote again in the "
         "same term, for another leader (Raft paper, Figure 2: votedFor is on stable storage).",
     )

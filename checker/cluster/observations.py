@@ -18,13 +18,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.node_status import Status
 from capsize.history.cluster.rollbacks import is_recovering
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Facts, Verdict
+from capsize.text.formatting import seconds
 
 NAME = "observations"
 
@@ -66,7 +66,7 @@ def _check_watch(observation: JsonObject, status: Status) -> Anomaly | None:
 
 
 def _build_anomaly(name: str, reason: str, observation: JsonObject, status: Status) -> Anomaly:
-    when = at(status.time_ns)
+    when = seconds(status.time_ns)
     return Anomaly(
         name,
         (f"{reason} That was seen at {when}.",),

@@ -33,12 +33,13 @@ import numpy as np
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.active_faults import ActiveFault, at, faults_between, may_have
+from capsize.history.cluster.active_faults import ActiveFault, faults_between, may_have
 from capsize.history.cluster.node_status import Status, proven_roles
 from capsize.history.cluster.rollbacks import rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.text.formatting import seconds
 from capsize.text.joining import joined
 
 NAME = "polled-state"
@@ -185,8 +186,8 @@ class _PollChecker:
         for word, before in (status.line.get("before") or {}).items():  # indexes that decreased since the last poll
             after = status.line.get(word)
             reasons = [
-                f"{status.node} reported at {at(status.time_ns)} that its {word.replace('_', ' ')} is {after}, after "
-                f"it had reported {before}; no restart is recorded in between."
+                f"{status.node} reported at {seconds(status.time_ns)} that its {word.replace('_', ' ')} is {after}, "
+                f"after it had reported {before}; no restart is recorded in between."
             ]
             self._anomaly("commit-went-back", status.node, reasons, (last, status))
 
@@ -251,7 +252,7 @@ class _PollChecker:
 def _reported_anomaly(status: Status) -> Anomaly:
     """Return the anomaly that the adapter itself saw."""
     name, _, sentence = str(status.line["wrong"]).partition(": ")
-    return Anomaly(name, (f"{sentence} That was seen at {at(status.time_ns)}.",), events=(_event(status),))
+    return Anomaly(name, (f"{sentence} That was seen at {seconds(status.time_ns)}.",), events=(_event(status),))
 
 
 def _event(status: Status) -> Mapping[str, Any]:
@@ -259,10 +260,15 @@ def _event(status: Status) -> Mapping[str, Any]:
     state = {"role": str(status.role or "?")[:1].upper(), "term": status.term, "vote": status.line.get("vote")}
     state |= {"commit": status.line.get("commit_index"), "applied": status.line.get("applied_index")}
     known = {word: value for word, value in state.items() if value is not None}
-    return {"node": status.node, "ev": f"was polled at {at(status.time_ns)}", "at_s": status.time_ns / 1e9, "st": known}
+    return {
+        "node": status.node,
+        "ev": f"was polled at {seconds(status.time_ns)}",
+        "at_s": status.time_ns / 1e9,
+        "st": known,
+    }
 
 
 def _report(status: Status) -> str:
     verbs = {"leader": "leads", "follower": "follows", "candidate": "stands for election"}
     does = verbs.get(str(status.role), f"is {status.role}")
-    return f"{status.node} reported at {at(status.time_ns)} that it {does} in term {status.term}"
+    return f"{status.node} reported at {seconds(status.time_ns)} that it {does} in term {status.term}"

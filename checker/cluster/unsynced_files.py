@@ -13,10 +13,11 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.active_faults import at, may_have
+from capsize.history.cluster.active_faults import may_have
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.text.formatting import seconds
 
 NAME = "promises"
 
@@ -52,15 +53,15 @@ def _anomaly(broken: Sequence[tuple[Unsynced, str]]) -> Anomaly:
     first, what = broken[0]
     late_s = (first.seen_ns - first.written_ns) / 1e9
     because = [
-        f"{first.node} went on without syncing {what}: it wrote {first.file} at {at(first.written_ns)}, and had not "
-        f"synced it {late_s:.1f} s later.",
+        f"{first.node} went on without syncing {what}: it wrote {first.file} at {seconds(first.written_ns)}, "
+        f"and had not synced it {late_s:.1f} s later.",
         "A power failure undoes this change, although other nodes may rely on it (Raft paper, Figure 2: persistent "
         "state).",
     ]
     if others := [change.node for change, _ in broken[1:]]:
         because.append(f"The same holds for {', '.join(others)}.")
     events = [
-        {"node": change.node, "ev": f"wrote {what} at {at(change.written_ns)}", "at_s": change.written_ns / 1e9}
+        {"node": change.node, "ev": f"wrote {what} at {seconds(change.written_ns)}", "at_s": change.written_ns / 1e9}
         for change, what in broken
     ]
     return Anomaly("promised-before-durable", tuple(because), events=tuple(events), details={"file": first.file})

@@ -20,8 +20,10 @@ from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.rollbacks import rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
+from capsize.history.imported import own_times
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.text.formatting import DECIMALS, decimals_for
 from capsize.trace.clocks.origin import log_position
 
 if TYPE_CHECKING:
@@ -97,7 +99,8 @@ def explain(
     model = as_delivered(model, everything)
     numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}
     until = _until(anomaly, everything, numbers)
-    case = Case(anomaly.key, (), everything, numbers, context or Context.of(history), timed=history.timed, until=until)
+    context = context or Context.of(history)
+    case = Case(anomaly.key, (), everything, numbers, context, history.timed, until, _decimals(history, everything))
     budget = budget or SearchBudget(STEPS)
     proof = smallest_proof(case, model, budget)
     if proof is None:
@@ -125,6 +128,13 @@ def explain(
     if proof.name in ("lost-write", "lost-element", "lost-increment"):
         details["truncations"] = _truncations(proof, case)
     return replace(anomaly, name=proof.name, because=tuple(sentences), operations=tuple(witness), details=details)
+
+
+def _decimals(history: History, operations: Sequence[Operation]) -> int:
+    """Return the decimals of times: as many as lead a reader, and the page, back to one time of an imported file."""
+    if own_times(history) is None:
+        return DECIMALS[0]
+    return decimals_for({time for op in operations for time in (op.call_ns, op.return_ns) if time is not None})
 
 
 def _truncations(proof: Match, case: Case) -> list[dict[str, Any]]:

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.explain.forwarding import Messages, rivals_of
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.node_status import LETTERS, Role, Status, proven_roles
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Operation
+from capsize.text.formatting import duration
 
 if TYPE_CHECKING:
     from capsize.trace.events import TraceEvent
@@ -96,7 +96,7 @@ class RoleHistory:
                 known.append(f"{verb} as {ROLES[was[0]]} of term {was[1]}{self._led(by or node, op, was)}")
             elif polled := self.last_polled(node, op.call_ns, op.return_ns):
                 role = ROLES[LETTERS[str(polled.role)]] + ("" if polled.term is None else f" of term {polled.term}")
-                age = at(op.call_ns - polled.time_ns)
+                age = duration(op.call_ns - polled.time_ns)
                 claims.append(f"{node} reported being {role}, {age} before {number} was called.")
         sentences = [f"According to the traces, {'; '.join(traced[-MOST:])}."] if traced else []
         sentences += [f"According to the nodes' status, {'; '.join(reported[-MOST:])}."] if reported else []

@@ -7,8 +7,8 @@ from typing import Any
 
 from capsize.checker.liveness.majorities import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, MAJORITY_STALLED, Stall
-from capsize.history.cluster.active_faults import at
 from capsize.history.verdict import Anomaly, Facts
+from capsize.text.formatting import seconds
 from capsize.text.joining import joined
 
 CONDITIONS = {PARTIAL_PARTITION: "a partial partition", STALLED_DISK: "a stalled disk"}
@@ -48,13 +48,13 @@ def as_read_note(stall: Stall) -> str:
     """Return a stall of reads alone, with their most frequent error."""
     error, count = next(iter(stall.errors.items()))
     return (
-        f"No read succeeded for {stall.seconds:.1f} s from {at(stall.start_ns)}, "
+        f"No read succeeded for {stall.seconds:.1f} s from {seconds(stall.start_ns)}, "
         f"although {joined(list(stall.nodes))} took writes; reads got {count:,} × {error}"
     )
 
 
 def _promise(stall: Stall) -> str:
-    parts = [f"It lasted from {at(stall.start_ns)} until at least {at(stall.end_ns)}"]
+    parts = [f"It lasted from {seconds(stall.start_ns)} until at least {seconds(stall.end_ns)}"]
     if stall.limit_s is not None:
         parts.append(f"the {'recovery timeout' if stall.final else 'limit'} is {stall.limit_s:g} s")
     if stall.others:
@@ -80,7 +80,7 @@ def _errors(stall: Stall) -> str:
     last = ""
     if stall.last_write_ns:
         node, time_ns = max(stall.last_write_ns.items(), key=lambda item: item[1])
-        last = f"The last write of these nodes succeeded at {at(time_ns)}, on {node}. "
+        last = f"The last write of these nodes succeeded at {seconds(time_ns)}, on {node}. "
     return f"{last}Writes got: {errors}." if errors else ""
 
 

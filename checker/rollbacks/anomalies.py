@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 
 from capsize.checker.models.model import plain
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.rollbacks import Rollback
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Facts
+from capsize.text.formatting import seconds
 
 LOST_WRITE = "recovery-lost-write"
 LATE_WRITE = "recovery-kept-late-write"
@@ -34,7 +34,7 @@ def lost_write(rollback: Rollback, lost: Operation, answer: Operation | None, ke
     """Return the anomaly of a new cluster that starts from before `lost`, which it had to keep."""
     because = (
         f"{_after(rollback)}, key {plain(key)} is back in a state from before {_done(lost)}.",
-        f"Everything that was acknowledged before {at(rollback.earliest_ns)} had to be kept.",
+        f"Everything that was acknowledged before {seconds(rollback.earliest_ns)} had to be kept.",
         *_shown_by(answer),
     )
     return recovery_anomaly(LOST_WRITE, rollback, because, (lost, answer), key)
@@ -44,7 +44,7 @@ def late_write(rollback: Rollback, kept: Operation, answer: Operation | None, ke
     """Return the anomaly of a new cluster that has `kept`, which came too late for its data."""
     because = (
         f"{_after(rollback)}, key {plain(key)} has a state from after {_called(kept)}.",
-        f"The data that the new cluster should start from has nothing from after {at(rollback.latest_ns)}.",
+        f"The data that the new cluster should start from has nothing from after {seconds(rollback.latest_ns)}.",
         *_shown_by(answer),
     )
     return recovery_anomaly(LATE_WRITE, rollback, because, (kept, answer), key)
@@ -84,7 +84,7 @@ def split_transaction(
 
 def _after(rollback: Rollback) -> str:
     what = "restore" if rollback.kind == "restore" else "forced recovery"
-    return f"After the {what} at {at(rollback.resumed_ns)}"
+    return f"After the {what} at {seconds(rollback.resumed_ns)}"
 
 
 def _request(op: Operation) -> str:
@@ -92,18 +92,18 @@ def _request(op: Operation) -> str:
 
 
 def _done(op: Operation) -> str:
-    return _called(op) if op.return_ns is None else f"{_request(op)} was acknowledged at {at(op.return_ns)}"
+    return _called(op) if op.return_ns is None else f"{_request(op)} was acknowledged at {seconds(op.return_ns)}"
 
 
 def _called(op: Operation) -> str:
-    return f"{_request(op)} was called at {at(op.call_ns)}"
+    return f"{_request(op)} was called at {seconds(op.call_ns)}"
 
 
 def _shown_by(op: Operation | None) -> tuple[str, ...]:
     if op is None or op.return_ns is None:
         return ()
     where = f" on {op.node}" if op.node else ""
-    return (f"{_request(op)}{where} shows it: the answer at {at(op.return_ns)} was {_short(op.result)}.",)
+    return (f"{_request(op)}{where} shows it: the answer at {seconds(op.return_ns)} was {_short(op.result)}.",)
 
 
 def _short(value: Value) -> str:

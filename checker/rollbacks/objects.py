@@ -32,11 +32,11 @@ from capsize.checker.rollbacks.moments import (
     whole_era,
     with_window,
 )
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
 
 ENGINE = "rollbacks"
 ERA = "era"
@@ -201,7 +201,7 @@ def _check_moments(
             outcomes.anomalies.append(_mixed_moments(theirs, windows, numbers, rollback))
         elif agreed == "unknown":
             outcomes.undecided.append(
-                f"the budget ran out before it was clear whether the {rollback.kind} at {at(rollback.resumed_ns)} "
+                f"the budget ran out before it was clear whether the {rollback.kind} at {seconds(rollback.resumed_ns)} "
                 "left all keys in the state of one moment; try a larger --budget"
             )
             return

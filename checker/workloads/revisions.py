@@ -10,12 +10,12 @@ forced recovery revisions go back, so each era is checked apart.
 from __future__ import annotations
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.active_faults import at
 from capsize.history.cluster.rollbacks import era_at, rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Verdict
+from capsize.text.formatting import seconds
 
 NAME = "revisions"
 
@@ -57,8 +57,9 @@ def _revision(op: Operation) -> int:
 
 def _anomaly(known: Operation, op: Operation, others: int) -> Anomaly:
     because = [
-        f"A {known.f} of key {known.key} ended at {at(known.return_ns or 0)} and showed revision {_revision(known)}. "
-        f"A {op.f} that began at {at(op.call_ns)} showed only revision {_revision(op)}.",
+        f"A {known.f} of key {known.key} ended at {seconds(known.return_ns or 0)} "
+        f"and showed revision {_revision(known)}. "
+        f"A {op.f} that began at {seconds(op.call_ns)} showed only revision {_revision(op)}.",
     ]
     if others:
         because.append(f"{others:,} more answer{'s were' if others > 1 else ' was'} too old.")

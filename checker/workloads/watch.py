@@ -12,10 +12,10 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from capsize.history.cluster.active_faults import at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
 
 WATCHES = ("watch", "replay")
 Changes = Mapping[Value, Value]
@@ -108,7 +108,7 @@ class _Log:
                 "fractured-read",
                 (
                     f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_listed(changes)}.",
-                    f"The whole write of {_client(writer)}, called at {at(writer.call_ns)}, was: "
+                    f"The whole write of {_client(writer)}, called at {seconds(writer.call_ns)}, was: "
                     f"{_listed(changes_of(writer))}.",
                 ),
                 (writer, watch),
@@ -151,7 +151,7 @@ class _Log:
                 yield Anomaly(
                     "duplicate-event",
                     (
-                        f"Client {_client(writer)} wrote once, at {at(writer.call_ns)}: {_listed(changes)}.",
+                        f"Client {_client(writer)} wrote once, at {seconds(writer.call_ns)}: {_listed(changes)}.",
                         f"That is revision {place} for {_client(first)}, but "
                         f"revision {revision} for {_client(source)}.",
                     ),
@@ -238,7 +238,8 @@ class _Log:
                     "revision-went-back",
                     (
                         f"Client {_client(highest)} learned of revision {newest} at {_until(highest)}.",
-                        f"{_client(writer)} wrote later, from {at(writer.call_ns)} on, but got revision {revision}.",
+                        f"{_client(writer)} wrote later, from {seconds(writer.call_ns)} on, "
+                        f"but got revision {revision}.",
                     ),
                     self._witness({}, highest, writer, source),
                 )
@@ -270,7 +271,7 @@ def _client(op: Operation) -> str:
 
 
 def _until(op: Operation) -> str:
-    return at(op.return_ns or 0)
+    return seconds(op.return_ns or 0)
 
 
 def _listed(changes: Changes) -> str:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsize.cli.scaffold.driver import TEMPLATES
-from capsize.diagnosis.crash_output import shortened, signature
+from capsize.diagnosis.crash_output import signature
 from capsize.simulator.drivers.core import CoreDied, Driver
 
 pytestmark = pytest.mark.program("cc")
@@ -58,5 +58,5 @@ def test_a_node_writes_several_keys_leaves_facts_out_and_ends_without_the_others
 def test_a_build_with_address_sanitizer_shows_the_stack(tmp_path: Path) -> None:
     with built(tmp_path, "-g", "-fsanitize=address") as core, pytest.raises(CoreDied) as died:
         core.exchange([(1, 0, "boot", BOOT), (1, 1, "message", 3, "00")])
-    assert signature(str(died.value)) == "heap-use-after-free hex"
-    assert "in core_message" in shortened(str(died.value))
+    assert signature(died.value.output, died.value.end) == "heap-use-after-free hex"
+    assert "in core_message" in str(died.value)

@@ -37,6 +37,12 @@ def test_nanoseconds_within_one_millisecond_stay_apart(tmp_path: Path) -> None:
     assert re.findall(r"\d\.\d{3} s\b", text) == []
 
 
+def test_the_verdict_keeps_times_within_one_millisecond_apart_too(tmp_path: Path, capsys) -> None:
+    (tmp_path / "log.csv").write_text(STALE.format(*(f"2026-12-21T10:00:00.2500{n}0Z" for n in range(6))))
+    assert invoke(["check", str(tmp_path / "log.csv")]) == 1
+    assert set(re.findall(r"(\d\.\d+) s\b", capsys.readouterr().out)) >= {f"0.0000{n}0" for n in range(1, 6)}
+
+
 def test_a_file_without_times_shows_lines_and_no_invented_times(tmp_path: Path) -> None:
     events = [("write", 1, 1), ("write", 2, 2), ("read", "nil", 1)]
     lines = [

@@ -17,6 +17,7 @@ from capsize.history.formats import read_history
 from capsize.report.html.page import embedded, render, write_html
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.report.html.timeline.lanes import lay_out
+from capsize.text.formatting import duration, moment
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.reader import origin_ns
 from capsize.trace.seeking_reader import open_traces
@@ -166,8 +167,8 @@ def test_sentences_link_to_their_operations(reports: dict[str, Path]) -> None:
 
 
 def test_a_time_before_the_load_or_before_a_call_is_no_moment_of_the_timeline() -> None:
-    for told in ("n2, 0.178 s before the load began, cut its log", "n1 had said 0.300 s before #9 was called"):
-        assert not any(part.kind == "time" for part in parts_of(told))
+    for sentence in (moment(-1_178_000_000), f"n1 reported it {duration(2_300_000_000)} before #9 was called"):
+        assert not any(part.kind == "time" for part in parts_of(sentence))
     assert ("0.178 s", "time", "0.178") in parts_of("answered at 0.178 s, before #9")
 
 

@@ -7,10 +7,10 @@ import traceback
 import pytest
 
 from capsize.campaign.testbeds.real_nodes import anomaly_names
-from capsize.diagnosis.crash_output import SHOWN, shortened, signature
+from capsize.diagnosis.crash_output import SHOWN, ProcessEnd, shortened, signature
 from capsize.history.verdict import Anomaly, Verdict
 
-ABORTED, FAILED = "The process was ended by signal 6. ", "The process ended with exit code 1. "
+ABORTED, FAILED, SEGFAULT, HUNG = ProcessEnd(-6), ProcessEnd(1), ProcessEnd(-11), ProcessEnd(timeout_s=20)
 GO_STACK = """
 
 goroutine 17 [running]:
@@ -38,8 +38,8 @@ SUMMARY: AddressSanitizer: heap-buffer-overflow ../../src/libsanitizer/intercept
 """
 
 
-def name(words: str) -> str:
-    crash = Anomaly("crashed", (words,), details={"signature": signature(words)})
+def name(words: str, end: ProcessEnd | None = None) -> str:
+    crash = Anomaly("crashed", (words,), details={"signature": signature(words, end)})
     return anomaly_names(Verdict("", {}, (crash,)))[0]
 
 
@@ -60,38 +60,43 @@ def raised(log: list[int], index: int, *, voting: bool) -> str:
 def test_python_exceptions_are_named_by_their_innermost_line() -> None:
     assert name(raised([], 3, voting=True)) == "crashed-indexerror-vote-return-log-index"
     assert name(raised([], 3, voting=False)) == "crashed-indexerror-append-del-log-index"
-    assert name(f"{FAILED}starting\n{raised([1], 70, voting=True)}") == name(raised([], 3, voting=True))
+    assert name(f"starting\n{raised([1], 70, voting=True)}", FAILED) == name(raised([], 3, voting=True))
 
 
 @pytest.mark.parametrize(
-    ("words", "expected"),
+    ("end", "words", "expected"),
     [
-        (f"{ABORTED}a\ndriver: src/log.c:12: logGet: Assertion `index > first' failed.", "logget-index-first"),
-        (f"{ABORTED}became leader\nfree(): invalid pointer", "sigabrt-free-invalid-pointer"),
-        ("The process was ended by signal 11. loading snapshot 17", "sigsegv-loading-snapshot"),
-        ("The process was ended by signal 11. It wrote nothing to stderr.", "sigsegv"),
-        (f"{FAILED}starting\nthe disk is full of bees", "the-disk-full-bees"),
-        (FAILED + SANITIZED, "heap-buffer-overflow-log-append"),
-        ("it did not answer within 20 s. became leader", "did-not-answer-within"),
-        (f"panic: runtime error: index out of range [5] with length 3{GO_STACK}", "processlogs-index-out-range-with"),
-        (f"panic: log 17 not found{GO_STACK}", "log-not-found"),
-        (f"runtime error: slice bounds out of range [3:1]{GO_FILES}", "storage-slice-bounds-out-range"),
-        (f"tocommit(9) is out of range{GO_FILES}", "tocommit-out-range"),
-        ("panicked at /src/raft_log.rs:292:13:\nto_commit 9 is out of range", "raft-log-commit-out-range"),
+        (ABORTED, "a\ndriver: src/log.c:12: logGet: Assertion `index > first' failed.", "logget-index-first"),
+        (ABORTED, "became leader\nfree(): invalid pointer", "sigabrt-free-invalid-pointer"),
+        (SEGFAULT, "loading snapshot 17", "sigsegv-loading-snapshot"),
+        (SEGFAULT, "", "sigsegv"),
+        (FAILED, "starting\nthe disk is full of bees", "the-disk-full-bees"),
+        (FAILED, SANITIZED, "heap-buffer-overflow-log-append"),
+        (HUNG, "became leader", "did-not-answer-within"),
         (
+            None,
+            f"panic: runtime error: index out of range [5] with length 3{GO_STACK}",
+            "processlogs-index-out-range-with",
+        ),
+        (None, f"panic: log 17 not found{GO_STACK}", "log-not-found"),
+        (None, f"runtime error: slice bounds out of range [3:1]{GO_FILES}", "storage-slice-bounds-out-range"),
+        (None, f"tocommit(9) is out of range{GO_FILES}", "tocommit-out-range"),
+        (None, "panicked at /src/raft_log.rs:292:13:\nto_commit 9 is out of range", "raft-log-commit-out-range"),
+        (
+            None,
             "java.lang.NullPointerException: no\n\tat java.util.Map.get(Map.java:1)\n\tat a.Log.last(Log.java:7)",
             "nullpointerexception-last",
         ),
-        ("KeyError: 3", "keyerror"),
+        (None, "KeyError: 3", "keyerror"),
     ],
 )
-def test_other_crashes_are_named_by_their_place_or_their_last_message(words: str, expected: str) -> None:
-    assert name(words) == f"crashed-{expected}"
+def test_other_crashes_are_named_by_their_place_or_their_last_message(end, words: str, expected: str) -> None:
+    assert name(words, end) == f"crashed-{expected}"
 
 
 def test_of_long_last_words_the_part_with_the_cause_is_shown() -> None:
     chatter = "heartbeat\n" * SHOWN
-    assert shortened(f"{ABORTED}{chatter}the end").endswith("the end")
-    assert shortened(f"{ABORTED}{chatter}the end").startswith(ABORTED)
-    assert "#1 0x55d1 in log_append" in shortened(FAILED + chatter + SANITIZED + chatter)
+    assert shortened(f"{chatter}the end", ABORTED).endswith("the end")
+    assert shortened(f"{chatter}the end", ABORTED).startswith(str(ABORTED))
+    assert "#1 0x55d1 in log_append" in shortened(chatter + SANITIZED + chatter, FAILED)
     assert shortened(f"panic: log not found\n{chatter}").startswith("panic: log not found")

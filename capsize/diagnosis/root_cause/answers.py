@@ -13,9 +13,9 @@ from capsize.checker.explain.roles import ROLES
 from capsize.checker.models.model import plain
 from capsize.diagnosis.root_cause.consequences import LOSSES
 from capsize.diagnosis.root_cause.parts import short_key
-from capsize.history.cluster.active_faults import at
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
 from capsize.text.joining import joined
 
 SEEN: Mapping[str, tuple[str, str]] = {
@@ -199,4 +199,4 @@ def _where(group: Sequence[Wrong]) -> str:
 def _when(group: Sequence[Wrong]) -> str:
     """Return " between 3.100 s and 4.200 s"."""
     ends = [max(wrong.ends) for wrong in group if wrong.ends]
-    return f" between {at(min(ends))} and {at(max(ends))}" if ends and min(ends) < max(ends) else ""
+    return f" between {seconds(min(ends))} and {seconds(max(ends))}" if ends and min(ends) < max(ends) else ""

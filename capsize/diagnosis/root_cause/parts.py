@@ -16,15 +16,12 @@ from capsize.text.graphemes import middle_out
 LONGEST_KEY = 60
 _ENDLESS = re.compile(r"\S{400,}")
 
-_PART = re.compile(
-    r"#(?P<operation>\d{1,9})\b"
-    r"|\b(?P<time>\d{1,9}\.\d{3}) s\b(?! before (?:the load|#))"
-    r"| \(breaks (?P<rule>I\d+), [^\n]*\)(?=\.$)"  # as `Invariant.sentence` writes it
-)
+_PART = re.compile(r"#(?P<operation>\d{1,9})\b|\b(?P<time>\d{1,10}\.(?:\d{3}){1,3}) s\b")
+"""An operation's number, or a time as `seconds` writes it. The words around them do not matter."""
 
 
 class Part(NamedTuple):
-    """`kind` is "text", or what `target` is: the number of an "operation", a "time" of the run in seconds, a "rule"."""
+    """`kind` is "text", or what `target` is: the number of an "operation", or a "time" of the run in seconds."""
 
     text: str
     kind: str = "text"
@@ -34,8 +31,8 @@ class Part(NamedTuple):
 def parts_of(sentence: str) -> list[Part]:
     """Return the parts of a sentence; their texts together are the sentence.
 
-    >>> [part[1:] for part in parts_of("#7 ended at 1.250 s (breaks I2, one vote: §5.2).") if part.target]
-    [('operation', '7'), ('time', '1.250'), ('rule', 'I2')]
+    >>> [part[1:] for part in parts_of("#7 ended at 1.250 s.") if part.target]
+    [('operation', '7'), ('time', '1.250')]
     """
     parts: list[Part] = []
     position = 0

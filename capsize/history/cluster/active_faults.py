@@ -1,9 +1,11 @@
-"""The intervals in which faults were active, and the formatting of their times."""
+"""The intervals in which faults were active."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+
+from capsize.text.formatting import duration, seconds
 
 RESTARTS = frozenset({"restarts"})
 ENDS = frozenset({"ends", "restarts"})
@@ -37,9 +39,9 @@ class ActiveFault:
         return self.does is None or harm in self.does
 
     def __str__(self) -> str:
-        until = f"until {at(self.end_ns)}" if self.end_ns is not None else "to the end"
+        until = f"until {seconds(self.end_ns)}" if self.end_ns is not None else "to the end"
         until += "" if self.proven else ", as recorded"
-        return f"{self.name} of {', '.join(self.targets) or 'the cluster'} (from {at(self.start_ns)} {until})"
+        return f"{self.name} of {', '.join(self.targets) or 'the cluster'} (from {seconds(self.start_ns)} {until})"
 
 
 def faults_between(faults: Iterable[ActiveFault], start_ns: int, end_ns: int) -> list[ActiveFault]:
@@ -54,19 +56,10 @@ def may_have(faults: Iterable[ActiveFault], harm: str, node: str, start_ns: int,
     return any(node in fault.targets and fault.may(harm) for fault in faults_between(faults, start_ns, end_ns))
 
 
-def at(time_ns: int) -> str:
-    """Return a time of the run in words.
-
-    >>> at(12_377_000_000)
-    '12.377 s'
-    """
-    return f"{time_ns / 1e9:.3f} s"
-
-
 def moment(time_ns: int) -> str:
     """Return a time in words that follow a subject; the run's clock starts with the load.
 
     >>> moment(12_377_000_000), moment(-178_000_000)
-    (' at 12.377 s', ', 0.178 s before the load began,')
+    (' at 12.377 s', ', 178.0 ms before the load began,')
     """
-    return f" at {at(max(time_ns, 0))}" if time_ns > -500_000 else f", {at(-time_ns)} before the load began,"
+    return f" at {seconds(max(time_ns, 0))}" if time_ns > -500_000 else f", {duration(-time_ns)} before the load began,"

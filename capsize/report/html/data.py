@@ -14,11 +14,12 @@ import numpy.typing as npt
 
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
+from capsize.history.imported import is_imported
 from capsize.history.value_table import NONE
 from capsize.report.html.anomaly.bank_accounts import bank_value_text
 from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import ShownAnomaly
-from capsize.report.html.imported import file_columns, file_data, is_imported, own_fields
+from capsize.report.html.imported import file_columns, file_data, own_fields
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.report.html.timeline.lanes import lay_out

@@ -1,21 +1,22 @@
 """Put an imported file's own times and line numbers into the sentences and pictures of its anomalies.
 
-Checkers write times as seconds, to the millisecond. The operations of the anomaly have the exact times.
+Checkers write times as seconds, which may be rounded. The operations of the anomaly have the exact times.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
+from decimal import Decimal
+from itertools import product
 
 from capsize.diagnosis.root_cause.parts import Part, parts_of
 from capsize.history.columns import History
+from capsize.history.imported import is_imported, own_times
 from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
-from capsize.report.html.imported import has_lines, is_imported, own_fields, own_times, place_text, time_text
-from capsize.text.formatting import seconds
+from capsize.report.html.imported import has_lines, own_fields, place_text, time_text
+from capsize.text.formatting import DECIMALS, seconds
 
-_READ = re.compile(r"Client p\d+ (?:on \S+ )?read ")
 LETTER_WIDTH = 2.9
 """Percent of the axis that a character of a time takes."""
 
@@ -55,34 +56,19 @@ def _event_text(history: History, bar: Bar, time_ns: int) -> str:
 
 
 def _with_times(sentence: Sequence[Part], bars: Sequence[Bar], history: History) -> list[Part]:
-    parts = list(sentence)
     if _keeps_seconds(history):
-        return parts
-    row, before = "", ""
-    for place, part in enumerate(parts):
-        if part.kind == "operation" and part.text.startswith("#"):
-            row = part.target
-        elif part.kind in ("time", "operation") and part.text.endswith(" s"):
-            parts[place] = _time_part(part, _meant(part, before, row, bars), history)
-        before = part.text
+        return list(sentence)
+    events: dict[str, list[tuple[int, Bar]]] = {}
+    for bar in bars:
+        for time_ns, decimals in product(bar.times, DECIMALS):
+            events.setdefault(seconds(time_ns, decimals), []).append((time_ns, bar))
+    parts: list[Part] = []
+    for part in sentence:
+        if part.kind == "time" or (part.kind == "operation" and part.text in events):
+            parts.append(_time_part(part, events.get(part.text, []), history))
+        else:
+            parts.append(part)
     return parts
-
-
-def _meant(part: Part, before: str, row: str, bars: Sequence[Bar]) -> list[tuple[int, Bar]]:
-    """Return the calls and answers that a time may stand for; `row` is the operation that was named last.
-
-    Several may share a millisecond. "#5, called at …" and "Client p2 read 1 at …" say which one is meant.
-    """
-    events = [(time, bar) for bar in bars for time in bar.times if seconds(time) == part.text]
-    calls = [(time, bar) for time, bar in events if time == bar.op.call_ns]
-    answers = [(time, bar) for time, bar in events if time == bar.op.return_ns]
-    if before.endswith(("called at ", "answered at ")):
-        meant = [event for event in (calls if before.endswith("called at ") else answers) if str(event[1].row) == row]
-    else:
-        meant = [event for event in answers if before.startswith(f"Client p{event[1].op.process} ")]
-        if _READ.match(before):
-            meant = [event for event in meant if event[1].op.f in ("read", "get")] or meant
-    return meant or events
 
 
 def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) -> Part:
@@ -91,8 +77,9 @@ def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) 
         times = own_times(history)
         if times is None:
             return part
-        time_ns = int(part.text.removesuffix(" s").replace(".", "")) * 10**6
-        rounded = "about " if times.unit_ns < 10 ** (6 + times.decimals) else ""
+        time_ns = int(Decimal(part.target).scaleb(9))
+        step_ns = 10 ** (9 - len(part.target.partition(".")[2]))
+        rounded = "about " if times.unit_ns < step_ns * 10**times.decimals else ""
         return part._replace(text=rounded + time_text(history, time_ns))
     ends = (pick(events, key=lambda event: event[0]) for pick in (min, max))
     first, last = (_event_text(history, bar, time_ns) for time_ns, bar in ends)

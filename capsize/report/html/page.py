@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
+from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -244,12 +245,13 @@ def _summary(
     skipped = len(faults) - len(tried)
     facts += [f"{skipped} skipped"] if skipped else []
     facts.append(upgrade_text(run.verdict))
+    names = {*history.nodes, *(str(anomaly.key) for anomaly in run.verdict.anomalies)}
     return {
         "word": word,
         "headline": in_file_times(
             {
                 "valid": "No anomaly was found.",
-                "invalid": _capitalized(visible(run.root_cause.sentence, 400))
+                "invalid": _capitalized(visible(run.root_cause.sentence, 400), names)
                 or "The sections below say what is wrong.",
                 "unknown": "There is not enough evidence to say valid or invalid." if run.word else NOT_CHECKED,
             }[word],
@@ -277,9 +279,10 @@ def _axes(run: StoredRun) -> list[ShownAxis]:
     return [axis for axis in axes if axis.word != "not judged" and (axis.name, axis.word) != explained]
 
 
-def _capitalized(sentence: str) -> str:
-    """Return a reason of an axis as a sentence; the name of a node or a key stays as it is."""
-    return sentence[0].upper() + sentence[1:] if sentence.startswith(("for ", "no ", "the ")) else sentence
+def _capitalized(sentence: str, names: Collection[str]) -> str:
+    """Return a sentence with a capital, unless it begins with one of `names` or with something that is no word."""
+    first = sentence.partition(" ")[0]
+    return sentence[0].upper() + sentence[1:] if first.isalpha() and first not in names else sentence
 
 
 def _active_faults(anomaly: ShownAnomaly, faults: list[FaultRow]) -> list[str]:

@@ -160,8 +160,9 @@ def _check_health(run: Run) -> Verdict:
 
 
 def _crash_anomaly(crash: Crash) -> Anomaly:
-    reason = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {shortened(crash.output)}"
-    details = {"node": crash.node, "signature": signature(crash.output)}
+    output = shortened(crash.output, crash.end)
+    reason = f"The core of {crash.node} stopped itself after {crash.at_us / 1e6:.3f} s: {output}"
+    details = {"node": crash.node, "signature": signature(crash.output, crash.end)}
     facts = Facts(kind="crashed", nodes=(crash.node,), time_ns=crash.at_us * 1000)
     return Anomaly("crashed", (reason,), details=details, facts=facts)
 

@@ -27,7 +27,7 @@ from typing import Any, Protocol
 import orjson
 
 from capsize.checker.liveness.majorities import CLAIMS
-from capsize.diagnosis.crash_output import NOTHING
+from capsize.diagnosis.crash_output import ProcessEnd, shortened
 from capsize.errors import AdapterError, UsageError
 
 PROTOCOL = 1
@@ -77,7 +77,15 @@ class About:
 
 
 class CoreDied(Exception):
-    """The process of a core ended, or did not answer; the text has its crash output."""
+    """The process of a core ended, or did not answer; `output` is the end of its stderr."""
+
+    def __init__(self, output: str, end: ProcessEnd) -> None:
+        super().__init__(output, end)
+        self.output = output
+        self.end = end
+
+    def __str__(self) -> str:
+        return shortened(self.output, self.end)
 
 
 class Core(Protocol):
@@ -142,14 +150,14 @@ class Driver:
             while True:
                 part = os.read(self._out, READ_BYTES) if self._wait_for_output() else None
                 if part is None:
-                    raise CoreDied(f"it did not answer within {self._timeout_s:g} s. {self._crash_output()}")
+                    raise self._died(self._timeout_s)
                 if not part:
-                    raise CoreDied(self._crash_output())
+                    raise self._died()
                 parts.append(part)
                 if part.endswith(b"\n"):
                     break
         except BrokenPipeError:
-            raise CoreDied(self._crash_output()) from None
+            raise self._died() from None
         answer = parts[0] if len(parts) == 1 else b"".join(parts)
         try:
             answers: Any = orjson.loads(answer)
@@ -167,20 +175,15 @@ class Driver:
             self.meanwhile()
         return False
 
-    def _crash_output(self) -> str:
+    def _died(self, timeout_s: float | None = None) -> CoreDied:
         """Return how the process ended, and the end of its stderr."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._process.wait(1)
         self.show_messages()
-        code = self._process.returncode
         size = self._stderr.seek(0, os.SEEK_END)
         self._stderr.seek(max(0, size - MAX_CRASH_OUTPUT))
-        output = self._stderr.read().decode(errors="replace").strip() or NOTHING
-        if code is None:
-            return output
-        if code >= 0:
-            return f"The process ended with exit code {code}. {output}"
-        return f"The process was ended by signal {-code}. {output}"
+        output = self._stderr.read().decode(errors="replace").strip()
+        return CoreDied(output, ProcessEnd(self._process.returncode, timeout_s))
 
     def show_messages(self) -> None:
         """Copy new messages of the program to capsize's stderr, if it `shows_messages`."""

@@ -18,8 +18,8 @@ from capsize.checker.explain.anomalies.phrases import action, client, counted
 from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models.model import Model
-from capsize.history.cluster.active_faults import at
 from capsize.history.operation import Operation, Value
+from capsize.text.formatting import DECIMALS, seconds
 from capsize.text.joining import joined
 
 MAX_STEPS = 40
@@ -52,7 +52,8 @@ class Match:
 class Case:
     """A key that is not linearizable: the proof so far, every operation on the key, their numbers, the surroundings.
 
-    `until` is the position in the history at which the engine had no order left.
+    `until` is the position in the history at which the engine had no order left. Times are written with
+    `decimals` digits after the point.
     """
 
     key: Value
@@ -62,6 +63,7 @@ class Case:
     context: Context
     timed: bool = True
     until: int | None = None
+    decimals: int = DECIMALS[0]
 
     def number(self, op: Operation) -> str:
         """Return the operation's number: "#93"."""
@@ -97,7 +99,7 @@ class Case:
 
     def at(self, time_ns: int | None, before: str = " at ") -> str:
         """Return " at 12.377 s"; "" if the history has no times."""
-        return "" if time_ns is None or not self.timed else f"{before}{at(time_ns)}"
+        return "" if time_ns is None or not self.timed else f"{before}{seconds(time_ns, self.decimals)}"
 
     def when(self, op: Operation) -> str:
         """Return when and by which server `op` was answered: " at 0.022 s (term 4, index 93)", as far as known."""

@@ -83,12 +83,12 @@ def test_clocks_that_are_placed_roughly_prove_less() -> None:
 def test_what_a_polled_node_said_is_told_as_its_word_and_with_its_age() -> None:
     asked = [(read(500, 510), "#9")]
     assert said((100, "follower", 3), (200, "leader", 4), (900, "follower", 5)).sentences(asked) == [
-        "n1 reported being leader of term 4, 0.300 s before #9 was called."
+        "n1 reported being leader of term 4, 300.0 ms before #9 was called."
     ]
     assert said((200, "leader", 4), (505, "follower", 5)).sentences(asked) == [], "it said another meanwhile"
     assert said((900, "leader", 4)).sentences(asked) == []
     assert said((200, "follower", None)).sentences(asked) == [
-        "n1 reported being a follower, 0.300 s before #9 was called."
+        "n1 reported being a follower, 300.0 ms before #9 was called."
     ]
 
 

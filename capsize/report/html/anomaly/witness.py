@@ -17,7 +17,16 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
-from capsize.text.formatting import answer_text, middle_out, name_text, seconds, several_lines, value_text, visible
+from capsize.text.formatting import (
+    DECIMALS,
+    answer_text,
+    middle_out,
+    name_text,
+    seconds,
+    several_lines,
+    value_text,
+    visible,
+)
 from capsize.trace.events import ROLES
 from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
@@ -254,7 +263,13 @@ def _end(end: JsonObject) -> End:
 
 def linked(sentence: str, bars: list[Bar]) -> list[Part]:
     """Return the parts of a sentence. The exact time of a bar's call or answer stands for its operation."""
-    rows = {seconds(time): str(bar.row) for bar in reversed(bars) if bar.row is not None for time in bar.times}
+    rows = {
+        seconds(time, decimals): str(bar.row)
+        for bar in reversed(bars)
+        if bar.row is not None
+        for time in bar.times
+        for decimals in DECIMALS
+    }
     return [Part(part.text, "operation", rows[part.text]) if part.text in rows else part for part in parts_of(sentence)]
 
 
