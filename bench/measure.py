@@ -9,6 +9,7 @@
     python bench/measure.py runs           what tracing, and capsize's own disk, cost a cluster
     python bench/measure.py relay          the latency of clients that connect directly, and through the relay
     python bench/measure.py harness        capsize's own CPU time for an operation; --against PYTHON: beside another one
+    python bench/measure.py versions --against PYTHON    checks and simulations, beside those of another capsize
     python bench/measure.py report         the page of 100,000 operations: writing, opening, zooming
 
 Two sides are measured in turns, and their ratio is printed: one figure alone tells more of the machine's other work.
@@ -311,6 +312,30 @@ def core(command: str, *, runs: int = 12) -> int:
     return 1 if invalid else 0
 
 
+def versions(folder: Path, other_python: str, *, rounds: int = 3) -> int:
+    """Run the same checks and simulations with this capsize and another one, in turns; return 1 if verdicts differ."""
+    histories = ("kv_c10_small_p0_10k_bad", "kv_c10_small_p5_100k_ok", "kv_c10_uniq_p0_1m_ok")
+    for history in histories:
+        subprocess.run([sys.executable, HERE / "histories.py", folder, history], check=True)
+    write_transactions(folder / "append.edn", 10_000)
+    jobs: dict[str, list[str | Path]] = {
+        **{f"check {name}": ["check", folder / f"{name}.txt", "--quiet"] for name in histories},
+        "check 10,000 transactions": ["check", folder / "append.edn", "--level", "strict-serializable", "--quiet"],
+        "simulate 40 runs": ["simulate", "--core", "raft", "--runs", "40", "--seed", "1", "--store", folder / "store"],
+    }
+    # -P: the current folder may be a checkout, which is not the other capsize
+    sides = (CAPSIZE, (str(Path(other_python).absolute()), "-P", "-m", "capsize"))
+    head("", "this", "other", "this over other")
+    differ = False
+    for name, arguments in jobs.items():
+        costs = [[cost_of([*side, *arguments], rounds=1) for side in sides] for _ in range(rounds)]
+        ours, theirs = (min(side, key=lambda cost: cost.cpu_s) for side in zip(*costs, strict=True))
+        same = ours.exit_code == theirs.exit_code and ours.exit_code in (0, 1)
+        differ = differ or not same
+        row(name, ours.text, theirs.text, f"{ours.cpu_s / theirs.cpu_s:.2f}" if same else "no common verdict")
+    return int(differ)
+
+
 # -- runs ----------------------------------------------------------------------------------------------------------
 def answered(folder: Path, *options: str) -> int:
     """Load three nodes for five seconds as fast as they answer; return how many operations succeeded."""
@@ -464,13 +489,15 @@ PARTS = {
 def main() -> int:
     """Measure one part; return 1 if it showed a wrong verdict."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", choices=["check", "core", "harness", *PARTS])
+    parser.add_argument("part", choices=["check", "core", "harness", "versions", *PARTS])
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
     parser.add_argument(
         "--core", default="raft", help="core: the program around a Raft library (docs/how-to/simulate-a-library.md)"
     )
-    parser.add_argument("--against", metavar="PYTHON", help="harness: the interpreter of another capsize")
+    parser.add_argument("--against", metavar="PYTHON", help="harness, versions: the interpreter of another capsize")
     asked = parser.parse_args()
+    if asked.part == "versions" and not asked.against:
+        parser.error("versions needs --against PYTHON")
     if asked.part == "core":
         return core(asked.core)
     with tempfile.TemporaryDirectory(prefix="capsize-measure-") as folder:
@@ -478,6 +505,8 @@ def main() -> int:
             return check(Path(folder), everything=asked.all)
         if asked.part == "harness":
             return harness(Path(folder), asked.against)
+        if asked.part == "versions":
+            return versions(Path(folder), asked.against)
         return PARTS[asked.part](Path(folder))
 
 
