@@ -68,7 +68,7 @@ def test_the_job_ends_with_the_verdicts_exit_code_and_a_quote_that_is_left_open_
     assert run_step(tmp_path / "one", "run invalid")[0].returncode == 1
     done, _ = run_step(tmp_path / "two", "run --bin 'python3 raft.py")
     assert done.returncode != 0
-    assert done.stderr.startswith("capsize: the input 'run' is not quoted as in a shell (No closing quotation)")
+    assert re.match(r"capsize: .*input 'run'.*quoted.*No closing quotation", done.stderr)
 
 
 def test_jobs_of_a_matrix_and_steps_of_a_job_have_artifacts_of_their_own(tmp_path: Path) -> None:

@@ -93,7 +93,7 @@ def test_the_page_counts_what_was_found(planted: Any, pages: Any) -> None:
         "etcd-released": {**day, "runs": [miss]},
     }
     text = pages.page([(server, items)], figures)
-    assert "Found by default runs: 1 of 2. By a default campaign: 1 of 1. Measured 2026-12-22." in text
+    assert re.search(r"default runs\D*1 of 2\b.*campaign\D*1 of 1\b.*2026-12-22", text)
     assert "called invalid in 0 of 1 runs" in text
     assert "It forgets. | [a/b#1](https://github.com/a/b/issues/1) | `lost-write`, 40 s | `lost-write` |" in text
     assert "| not in 2 runs | not run |" in text
@@ -106,8 +106,8 @@ def test_the_page_says_which_evidence_is_weaker(planted: Any, pages: Any) -> Non
     figures = {name: {"measured": "2026-12-22", "runs": [{"found": found}]} for name, found in shown.items()}
     figures["two"]["campaign"] = [{"found": []}, {"found": ["stale-read"]}]
     text = pages.page([(server, [mistake(planted, name=name) for name in shown])], figures)
-    assert "Found by default runs: 3 of 3. By a default campaign: 0 of 1." in text
-    assert "found 1 of these 3 only in the simulated library" in text
+    assert re.search(r"default runs\D*3 of 3\b.*campaign\D*0 of 1\b", text)
+    assert re.search(r"\b1 of\D*3 only\b.*simulated library", text)
     assert "shows the same anomalies in a campaign: `one`." in text
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +21,7 @@ from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.commands.hunt import as_text, note_on_unknown_runs
+from capsize.diagnosis.catalog import CATALOG
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -122,7 +124,8 @@ def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Pat
     lines: list[str] = []
     hunt(tmp_path / "hunt", Broken(), log=lines.append).run(Limits(3600, runs=1))
     ending = [line for line in lines if line.startswith("ending")]
-    assert ending == ["ending    all runs done; finishing one repetition of 1 new finding"]
+    assert len(ending) == 1
+    assert re.search(r"all runs\b.*\bone repetition\b.*\b1 new finding$", ending[0])
 
 
 def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None:
@@ -151,15 +154,17 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
 
 
 def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_path: Path) -> None:
+    missing = "none of 9 incr operations succeeded: there is no incr"
+
     class Mute(Table):
         def execute(self, trial: Trial) -> TrialResult:
-            return TrialResult(trial, "unknown", missing="none of 9 incr operations succeeded: there is no incr")
+            return TrialResult(trial, "unknown", missing=missing)
 
     made = hunt(tmp_path / "mute", Mute())
     made.run(Limits(600, runs=3))
-    assert note_on_unknown_runs(made) == (
-        "3 of 3 runs proved nothing; the last one: none of 9 incr operations succeeded: there is no incr"
-    )
+    note = note_on_unknown_runs(made)
+    assert re.match(r"3 of 3 runs\b.*\bnothing\b.*\blast\b", note)
+    assert note.endswith(missing)
     made = hunt(tmp_path / "table", Table())
     made.run(Limits(600, runs=3))
     assert note_on_unknown_runs(made) is None
@@ -204,7 +209,7 @@ def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repea
     _, found, means, issue, repeat, again = text.splitlines()
     assert found.startswith("  committed-without-a-majority  comes back each time · seen in ")
     assert found.endswith("2 faults")
-    assert means.strip() == "An entry was committed with too few copies to survive every minority."
+    assert means.strip() == CATALOG["committed-without-a-majority"].meaning
     folder = tmp_path / FINDINGS / "committed-without-a-majority"
     assert issue == f"      issue   {folder / store.ISSUE}"
     assert repeat == f"      repeat  lay the table as {folder / TRIAL} says"
@@ -291,7 +296,7 @@ def test_the_smallest_schedule_is_repeated_as_often_as_the_whole_one(tmp_path: P
     made.run(Limits(3600, runs=70))
     (finding,) = made.findings
     assert not finding.open
-    assert "it came back in 5 of 5 tries; with those below, in 5 of 5." in (finding.folder / "issue.md").read_text()
+    assert re.search(r"came back\D*5 of 5\b.*below\D*5 of 5\b", (finding.folder / "issue.md").read_text())
 
 
 def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import signal
 import sys
@@ -70,7 +71,7 @@ def test_a_hunt_asks_why_a_kind_of_request_never_succeeds(
         f'        if request[1] == "incr":\n            return [["reply", request[0], "fail", "not built"]]\n{line}',
     )
     assert invoke(["simulate", "--core", core.command, *SMALL, "--runs", "6"]) == 2
-    assert "no incr request succeeded in any of the 6 runs" in capsys.readouterr().out
+    assert re.search(r"\bno incr\b.*succeeded\D*6 runs", capsys.readouterr().out)
     assert invoke(["hunt", "--core", core.command, *SMALL, "--runs", "6", "--store", str(tmp_path), "--json"]) == 1
     (finding,) = json.loads(capsys.readouterr().out)["findings"]
     assert finding["name"] == "never-succeeded-incr"

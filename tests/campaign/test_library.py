@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -67,7 +68,8 @@ def test_findings_of_the_library_stand_beside_those_of_the_nodes(
 def test_a_hunt_goes_on_without_a_library_that_cannot_be_built() -> None:
     lines: list[str] = []
     assert with_library(nodes(broken="yes"), {}, lines.append) == nodes(broken="yes")
-    assert lines == ["library   not simulated: this machine has no compiler"]
+    (line,) = lines
+    assert re.fullmatch(r"library .*not simulated.*this machine has no compiler", line), "the adapter's own error"
     assert with_library(nodes("fake_cluster:FakeSystem"), {}, lines.append) == nodes("fake_cluster:FakeSystem")
     assert len(lines) == 1
 

@@ -71,7 +71,7 @@ def test_a_run_that_proved_nothing_says_what_it_lacked() -> None:
         "unknown", ("no read saw a written value", "none of 9 incr operations succeeded: there is no incr")
     )
     verdict = Verdict("run", {Axis.SAFETY: Finding(True), Axis.COVERAGE: lacking, Axis.HARNESS: Finding(True)})
-    assert why_unknown(verdict) == "none of 9 incr operations succeeded: there is no incr"
+    assert why_unknown(verdict) == lacking.because[-1]
 
 
 def test_what_was_asked_for_is_kept_and_the_rest_is_drawn(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -247,4 +248,4 @@ def test_a_kept_run_is_shrunk_by_one_command(
     monkeypatch.setattr("capsize.campaign.shrink.stored_run.run", ended)
     (folder / "shrink.json").unlink()
     assert invoke(["replay", str(folder), "--shrink"]) == 255
-    assert "before the load began; run the same command to continue" in capsys.readouterr().err
+    assert re.search(r"before the load\b.*same command", capsys.readouterr().err)

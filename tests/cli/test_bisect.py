@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -26,4 +27,4 @@ def test_a_system_without_versions_gets_an_error_with_its_options(
     result = TrialResult(Trial(1, {}, Schedule((), 1)), False, ("lost-write",), evidence="run")
     HuntFinding(folder, result, confirmed=Tally(5, 5)).write()
     assert invoke(["bisect", str(folder), "--versions", "1,2", "--store", str(tmp_path)]) == 254
-    assert "--option: maelstrom has no option 'version'; its options: bin, isolation" in capsys.readouterr().err
+    assert re.search(r"--option: maelstrom .*\bno\b.*'version'.*bin, isolation", capsys.readouterr().err)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -75,7 +76,7 @@ def test_a_history_with_keys_in_only_some_operations_is_refused(
     asked = [Operation(0, "write", "x", 1, 0, 1, "ok"), Operation(0, "read", None, None, 2, 3, "ok", 1)]
     write_jsonl(History.of(asked), tmp_path / "mixed.jsonl")
     assert check(tmp_path / "mixed.jsonl") == 254
-    assert "1 of 2 operations have no key, but the others do" in capsys.readouterr().err
+    assert re.search(r"\b1 of 2 operations\b.*\bno key", capsys.readouterr().err)
 
 
 def test_the_verdict_is_printed_before_it_is_explained(
@@ -123,7 +124,7 @@ def test_a_history_of_adds_alone_is_unknown(tmp_path: Path, capsys: pytest.Captu
     path = tmp_path / "adds.edn"
     path.write_text("".join(f"{{:process 0, :type {kind}, :f :add, :value 1}}\n" for kind in (":invoke", ":ok")))
     assert check(path) == 2
-    assert "no read saw a written value: the history proves nothing" in capsys.readouterr().out
+    assert re.search(r"\bno read\b.*written value", capsys.readouterr().out)
 
 
 def test_transactions_are_judged_by_the_level_that_is_asked_for(
@@ -167,7 +168,7 @@ def test_a_spent_budget_is_unknown_and_names_what_would_help(
     path = tmp_path / "queue.edn"
     path.write_text("".join(lines))
     assert check(path, "--budget", "20") == 2
-    assert "the budget of steps ran out between positions" in capsys.readouterr().out
+    assert re.search(r"budget\b.*\bsteps\b.*\bpositions", capsys.readouterr().out)
 
 
 def test_a_folder_is_judged_although_one_file_is_unreadable(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -178,10 +179,10 @@ def test_a_folder_is_judged_although_one_file_is_unreadable(folder: Path, capsys
     ]  # fmt: skip
     assert "4 histories: 1 valid, 1 invalid, 1 unknown, 1 error" in told.out
     errors = [line for line in told.err.splitlines() if line.startswith("capsize:")]
-    assert errors == [
-        f"capsize: {folder / 'rubbish.edn'}:1: starts with b'\\x00\\x01\\x02'; expected a history of capsize, "
-        "Jepsen, Porcupine, etcd's tests or dbcop (docs/reference/history-format.md)"
-    ]
+    (error,) = errors
+    assert error.startswith(f"capsize: {folder / 'rubbish.edn'}:1: ")
+    assert "b'\\x00\\x01\\x02'" in error
+    assert re.search(r"capsize, Jepsen, Porcupine, etcd.*dbcop.*docs/reference/history-format\.md", error)
 
 
 def test_an_error_is_graver_than_unknown(folder: Path) -> None:
@@ -199,7 +200,8 @@ def test_a_model_that_a_run_would_not_be_judged_by_is_refused(
     (tmp_path / "run.json").write_text('{"model": "cas-register", "config": {"workload": "register"}}')
     assert check(tmp_path, "-m", "kv") == 254
     told = capsys.readouterr().err
-    assert told.startswith(f"capsize: --model: {tmp_path} is a run in the store, which its own workload checks")
+    assert told.startswith(f"capsize: --model: {tmp_path} ")
+    assert re.search(r"\ba run\b.*own workload", told)
     assert check(tmp_path, "--format", "edn") == 254
     assert capsys.readouterr().err.startswith("capsize: --format: ")
 

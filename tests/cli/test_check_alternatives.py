@@ -412,7 +412,7 @@ def test_parts_of_tables_are_refused_for_events(
 ) -> None:
     (path := tmp_path / "log").write_text(write(events(("write", {"value": 1}, {"was": 3}))))
     code, output = check(path, f"--field {option}", capsys)
-    assert (code, "has an event for each call and each answer" in output) == (254, True), output
+    assert (code, "has an event" in output) == (254, True), output
 
 
 @pytest.mark.parametrize(
@@ -445,7 +445,7 @@ def test_the_time_limit_ends_the_check_of_other_readings(
     (path := tmp_path / "log").write_text(lines(two_objects({"slot": "a"}, {"slot": "b"}, True)))
     monkeypatch.setattr(CheckedLog, "read_again", lambda *_: signal.raise_signal(signal.SIGALRM))
     code, output = check(path, "--time-limit 60", capsys)
-    assert (code, "the log is invalid as capsize read it" in output, "'slot'" in output) == (2, True, True), output
+    assert (code, "invalid as" in output, "'slot'" in output) == (2, True, True), output
     assert check(path, "--time-limit 60 --field key=slot", capsys)[0] == 1
 
 

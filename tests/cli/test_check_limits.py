@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -62,10 +63,9 @@ def test_the_limit_gives_what_the_last_round_knew() -> None:
 
     verdict = check_with_time_limit(judge, None, 600)
     assert verdict.valid == "unknown"
-    assert verdict.axes[Axis.SAFETY].because == (
-        "--time-limit ended the search after 600 s; no anomaly was found; 2 of 3 keys are valid",
-        "key b: undecided between positions 4 and 90, with 30 operations open and 12 that never returned",
-    )
+    limit, hard_key = verdict.axes[Axis.SAFETY].because
+    assert re.search(r"--time-limit\D*600 s\b.*no anomaly\D*2 of 3 keys\b.*\bvalid", limit)
+    assert re.match(r"key b: undecided\D*4\D+90\D+30\D*open\D*12\D*never returned", hard_key)
 
 
 def test_an_anomaly_stands_if_only_its_explanation_is_late() -> None:

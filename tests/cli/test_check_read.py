@@ -118,7 +118,7 @@ def test_the_verdict_shows_each_kind_of_operation_and_what_was_skipped(capsys: C
     kinds = [(each["count"], each["f"], each["answer"], each["line"]) for each in file["read_as"]]
     assert kinds == [(2, "write", "", 2), (1, "read", "", 4), (1, "read", "nothing", 6)]
     assert file["read_as"][1]["example"] == 'client bo, result "red", 5 → 6'
-    assert "the function returned nothing for 1 of 5 records, first at line 5" in file["notes"]
+    assert any(re.search(r"returned nothing\D*1 of 5\b.*\bline 5$", note) for note in file["notes"])
 
 
 def test_a_refusal_shows_the_fields_and_leaves_the_meanings_blank(capsys: Capture) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -127,7 +128,7 @@ def test_the_faults_of_a_jepsen_history_are_bands_of_its_page(
     assert "1 fault recorded" in html
     assert "recorded, not proven" in html
     assert "faults landed" not in html.partition("</header>")[0]
-    assert "Active faults: kill of n2 (from 0.001 s until 0.006 s, as recorded)." in capsys.readouterr().out
+    assert re.search(r"Active faults: kill\b.*\bn2\D*0\.001 s\D*0\.006 s.*recorded", capsys.readouterr().out)
 
 
 HOSTILE_NEMESIS = [

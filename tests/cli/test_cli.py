@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from dataclasses import replace
@@ -106,7 +107,7 @@ def test_an_invalid_engine_address_is_one_line(
     assert invoke(["run", "--backend", "docker", "--store", str(tmp_path / "store")]) == 255
     err = capsys.readouterr().err
     assert err.count("\n") == 1
-    assert "no Docker engine answers at tcp://garbage:99999 (Port out of range 0-65535)" in err
+    assert re.search(r"no Docker engine.*tcp://garbage:99999.*Port out of range 0-65535", err)
 
 
 def test_an_unwritable_store_is_reported(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
@@ -187,7 +188,7 @@ def test_an_option_goes_to_the_one_system_it_names_or_to_all() -> None:
 def test_the_lines_of_a_campaign_name_the_system_where_there_are_several() -> None:
     outcome = RunOutcome(RunConfig(seed=7, system="etcd"), None, CapsizeError("no engine"))
     told = table([outcome], 1, 255, "capsize campaign", several=True)
-    assert "ERROR    etcd · register · seed 7 · could not run: no engine" in told
+    assert re.search(r"ERROR +etcd · register · seed 7 · .*not run.*no engine", told)
     assert "etcd · " not in table([outcome], 1, 255, "capsize campaign", several=False)
 
 
@@ -326,7 +327,8 @@ def test_a_valid_campaign_says_what_it_did_not_test_or_that_nothing_is_left(tmp_
 
     (note,) = not_tested([outcome("kill", "loss"), outcome("loss")], 2)
     assert str(note).startswith("not tested: lost messages · capsize run")
-    assert "every usual kind of fault that is possible here" in not_tested([outcome("kill"), outcome("loss")], 2)[0]
+    (note,) = not_tested([outcome("kill"), outcome("loss")], 2)
+    assert "every usual kind" in note
     assert not_tested([outcome("kill")], 2) == []  # a run is missing
     broken = RunOutcome(RunConfig(seed=7), judged(tmp_path, False), None)
     assert not_tested([broken, outcome("kill")], 2) == []

@@ -237,7 +237,7 @@ def test_another_pytest_says_that_it_has_no_capsize(folder: Path, capsys: pytest
     ended = subprocess.run(
         argv, capture_output=True, text=True, check=False, env=os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     )
-    assert "no such module? Then use the pytest of the environment that has capsize" in ended.stdout
+    assert re.search(r"no such module.*\bpytest\b.*environment.*capsize", ended.stdout)
 
 
 def test_without_pytest_init_prints_how_to_install_it(

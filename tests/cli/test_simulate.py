@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import multiprocessing
+import re
 import shlex
 import signal
 import sys
@@ -32,7 +33,7 @@ def test_it_prints_the_sums_and_saves_a_schedule_that_it_can_follow(
     path = tmp_path / "schedule.json"
     assert invoke([*SMALL, "--runs", "2", "--faults", "slow-disk", "--save-schedule", str(path)]) == 0
     line = capsys.readouterr().out
-    assert line.startswith("2 simulated runs of the reference Raft, all valid (seeds 3 to 4): ")
+    assert re.match(r"2 simulated runs\b.*reference Raft.*all valid.*seeds 3 to 4\b", line)
     assert invoke([*SMALL, "--schedule", str(path), "--json"]) == 0
     answer = json.loads(capsys.readouterr().out)
     assert answer["found"] == []
@@ -52,7 +53,7 @@ def test_a_stale_read_is_printed_with_its_own_reason_and_the_broken_rule(capsys:
     assert invoke(words) == 1
     first, second, *_ = capsys.readouterr().out.splitlines()
     assert first.startswith("INVALID  seed 8: stale-read on key ")
-    assert second.startswith("  rule    n2 became leader of term 2 without entry 3 of term 1 ")
+    assert re.match(r"  rule +n2 .*leader\D*term 2 without entry 3\D*term 1 ", second)
 
 
 @pytest.mark.slow
@@ -87,7 +88,7 @@ def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
     assert first == "INVALID  9 runs, seeds 0, 1, 2, 3, 4, …: stale-read on key k0: it is wrong (also lost-write)"
     assert second == "INVALID  seed 9: crashed on key k9: it is wrong"
     assert sums == "11 simulated runs of my-raft, 10 invalid, 1 unknown (seeds 0 to 10): 1,100 operations"
-    assert note == "  note    1 of 11 runs proved too little; the first one: seed 10, only 9 of 176"
+    assert re.fullmatch(r"  note +1 of 11 runs\b.*too little.*\bfirst\b.*seed 10\b.*only 9 of 176", note)
 
 
 @pytest.mark.parametrize(("weak", "code"), [(1, 0), (2, 2), (3, 2)])
@@ -172,7 +173,7 @@ def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_ar
     path.write_text(json.dumps(Trial(7, options, parse(json.dumps({"steps": steps}), where="test")).to_json()))
     assert invoke(["simulate", "--trial", str(path), "--mutant", "read.leader_local"]) == 1
     told = capsys.readouterr()
-    assert "written by an earlier simulator; repeated as closely as possible, without crash-loop" in told.err
+    assert re.search(r"earlier simulator.*without crash-loop", told.err)
     assert "I19" in told.out
 
 

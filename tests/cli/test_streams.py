@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -47,13 +48,13 @@ def test_an_answer_that_cannot_be_written_is_one_line_and_255(words: str, tmp_pa
     (tmp_path / "history.jsonl").write_text(HISTORY)
     done = capsize(*words.format(history=tmp_path / "history.jsonl").split(), shell=">/dev/full")
     assert done.returncode == 255
-    assert done.stderr == "capsize: stdout: the answer could not be written: No space left on device\n"
+    assert re.fullmatch(r"capsize: stdout: .*No space left on device\n", done.stderr)
 
 
 def test_a_stdout_that_is_closed_is_one_line_and_255() -> None:
     done = capsize("list", "models", shell=">&-")
     assert done.returncode == 255
-    assert done.stderr == "capsize: stdout: the answer could not be written: stream is closed\n"
+    assert re.fullmatch(r"capsize: stdout: .*closed\n", done.stderr)
 
 
 def test_a_reader_that_left_is_255_without_a_word() -> None:

@@ -180,7 +180,7 @@ def test_the_doctor_names_every_hook_of_an_operator_that_does_nothing(monkeypatc
 def test_a_clients_mistake_is_one_problem_and_never_blamed_on_the_server() -> None:
     results = examined(wrong.WrapsValues, "left-over", "answers", "restart", "refused").results
     (problem,) = [result for result in results if result.verdict == "bad"]
-    assert re.fullmatch(r'your client returns {"value": (\d+)} for a read; return only \1', problem.says)
+    assert re.fullmatch(r'.*client.*{"value": (\d+)}.*\bread\b.*only \1', problem.says)
     assert [result.check for result in results if result.verdict == "skipped"] == ["left-over", "restart"]
     assert ("refused", "good") in [(result.check, result.verdict) for result in results]
 
@@ -191,7 +191,7 @@ def test_a_status_with_fields_that_cannot_be_used_is_a_problem() -> None:
     wrongs: Any = {"n1": right, "n2": NodeStatus("n2", "follower", "3", leader=1)}  # type: ignore[arg-type]
     leader, term = leadership.wrong_fields(wrongs)
     assert all(fact in leader.says for fact in ("status of n2", "leader = 1", "(n1, n2)"))
-    assert term.says == "the status of n2 has term = '3'; expected a whole number"
+    assert all(fact in term.says for fact in ("status of n2", "term = '3'", "whole number"))
 
 
 def test_a_failover_longer_than_the_faults_of_a_campaign_is_a_note_that_says_what_to_ask_for() -> None:

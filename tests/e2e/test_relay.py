@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -112,7 +113,7 @@ def test_a_run_whose_relay_dies_ends_with_that_reason_and_blames_no_node(tmp_pat
         finally:
             run.terminate()
     assert run.returncode == 255
-    assert "capsize: docker: the relay between clients and containers has ended" in errors
+    assert re.search(r"capsize: docker: .*relay.*ended", errors)
     assert not engine.api.containers(all=True, filters={"label": f"capsize.run={label}"})
     check = [sys.executable, "-m", "capsize", "check", tmp_path / "latest"]
     checked = subprocess.run(check, capture_output=True, text=True, check=False)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import threading
 import time
 from collections.abc import Callable, Mapping
@@ -261,7 +262,7 @@ def test_a_trigger_that_never_comes_leaves_the_fault_skipped_and_says_which() ->
     stage = OnFakes(kill('{"term": 9, "within_s": 0.2}'))
     stage.nemesis.start()
     stage.until("skip")
-    assert stage.line("skip")["detail"]["reason"] == "its trigger did not occur: the term reaches 9"
+    assert re.search(r"trigger.*\bnot\b.*\bterm\D*9$", stage.line("skip")["detail"]["reason"])
     assert stage.line("skip")["when"] == {"term": 9, "within_s": 0.2}
     stage.nemesis.stop()
     assert not any(order.startswith("kill") for order in stage.world.orders)

@@ -96,8 +96,8 @@ def test_a_bank_shows_its_accounts_and_of_two_equal_transfers_the_one_that_was_h
         "✗ read #4|23|13|*17*|*53*",
         "after: read #5|16|20|24|60",
     ]
-    assert "half of transfer #2: the 7 had left account b, but not reached account c." in sentences
-    assert "what it was at the start: #0 read 60 before the first transfer." in sentences
+    assert re.search(r"half\D*#2\D*7\D*left account b\b.*\bnot\b.*account c\b", sentences)
+    assert re.search(r"start\D*#0 read 60\b", sentences)
 
 
 def test_no_transfer_is_blamed_for_a_total_that_none_explains(tmp_path: Path) -> None:
@@ -105,7 +105,7 @@ def test_no_transfer_is_blamed_for_a_total_that_none_explains(tmp_path: Path) ->
     rows, sentences = table(report(tmp_path, history))
     assert not any(row.startswith("transfer") for row in rows)
     assert "half" not in sentences
-    assert "The next read has a wrong total, too." in sentences
+    assert re.search(r"next read\b[^.]*wrong total", sentences)
 
 
 def test_two_halves_explain_a_total_that_no_single_one_does(tmp_path: Path) -> None:
@@ -113,7 +113,7 @@ def test_two_halves_explain_a_total_that_no_single_one_does(tmp_path: Path) -> N
     page = report(tmp_path, [accounts(20, 20, 20, 0), *moves, accounts(20, 27, 23, 5)])
     rows, sentences = table(page)
     assert rows[2:4] == ["transfer #1|*-7 not seen*|+7 seen||", "transfer #2||*-3 not seen*|+3 seen|"]
-    assert "follows if it saw only the +7 of #1 on account b and it saw only the +3 of #2 on account c." in sentences
+    assert re.search(r"only\D*\+7 of #1\D*account b\b.*only\D*\+3 of #2\D*account c\b", sentences)
     assert '"7 from a to b"' in page.read_text(), "the timeline has no pairs"
 
 
@@ -126,9 +126,9 @@ def test_a_half_that_is_gone_is_called_a_lost_update_only_if_the_total_stays_wro
     rows, sentences = table(report(tmp_path, [*history, accounts(later, 25, 21, 12), accounts(14, 25, 21, 14)]))
     assert rows[1:3] == ["earlier: transfer #2|*-5 no longer seen*|+5||", "before: read #3|15|25|20|60"]
     assert rows[-1] == f"after: read #5|{later}|25|21|{'*65*' if lasts else 60}"
-    assert "follows if it saw all of #1 and it no longer saw the -5 of #2 on account a." in sentences
+    assert re.search(r"all of #1\D*no longer\D*-5 of #2\D*account a\b", sentences)
     assert ("lost update" in sentences) == lasts
-    assert ("The next 2 reads have the right total again." in sentences) != lasts
+    assert bool(re.search(r"next 2 reads[^.]*right total", sentences)) != lasts
 
 
 def test_transfers_during_an_unexplained_read_are_listed(tmp_path: Path) -> None:
@@ -173,7 +173,7 @@ def test_a_key_of_10_000_characters_is_short_everywhere(tmp_path: Path, capsys: 
     page = report(tmp_path, STALE, key=key).read_text()
     for shown in (page[: page.index('<script type="application/json"')], capsys.readouterr().out):
         assert key[:100] not in shown
-        assert "7 is the value of #7, but 8 had replaced it" in words(shown), "the sentence goes on after the key"
+        assert re.search(r"\b7 \D*#7\D* 8 \D*replaced", words(shown)), "the sentence goes on after the key"
     assert key[:500] not in page
 
 

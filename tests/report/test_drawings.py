@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import random
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -155,16 +156,16 @@ def _allowed(order: Sequence[int], operations: Sequence[Operation]) -> bool:
 def test_a_stale_read_is_a_cycle_of_two() -> None:
     cycle = shortest_cycle(STALE, named(STALE))
     assert [(arrow.before, arrow.after, arrow.kind) for arrow in cycle] == [(1, 2, TIME), (2, 1, OVER)]
-    assert cycle[1].why == "#2 read the value of #0, so #1 replaced it later"
+    assert re.fullmatch(r"#2 read\D*#0\D*#1 replaced\D*", cycle[1].why)
 
 
 def test_a_value_that_a_write_outside_the_witness_may_have_written_makes_no_arrow() -> None:
     witness = [op(1, "cas", (0, 4), True, 2, 3), op(1, "write", 0, None, 4, 5), op(2, "read", None, 4, 6, 7)]
     earlier = [op(3, "write", 4, None, -4, -3), op(3, "write", 0, None, 0, 1)]
     cycle = shortest_cycle(witness, named(witness), earlier)
-    assert [arrow.why for arrow in cycle] == [
-        "#1 was answered before #2 was called", "#2 read the value of #0, so #1 replaced it later",
-    ]  # fmt: skip
+    by_time, by_value = cycle
+    assert re.fullmatch(r"#1\D*answered before #2\D*called", by_time.why)
+    assert re.fullmatch(r"#2 read\D*#0\D*#1 replaced\D*", by_value.why)
 
 
 def test_reads_that_disagree_about_two_writes_are_a_cycle() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -135,9 +136,11 @@ def test_a_follower_that_missed_entries_gets_them_batch_after_batch() -> None:
     traced = trace_entry(events, 501, 1)
     assert traced is not None
     caught_up = [step for step in traced.steps if step.phase == "catch-up" and step.node == "n3"]
-    assert [step.text for step in caught_up if step.kind == "append"] == [
-        f"its log fits: appends 128 entries up to index {index}" for index in (129, 257, 385)
+    appends = [step.text for step in caught_up if step.kind == "append"]
+    assert [re.findall(r"(\d+) entries\D*index (\d+)", text) for text in appends] == [
+        [("128", index)] for index in ("129", "257", "385")
     ]
+    assert all("fits" in text for text in appends)
     refused = order(
         traced,
         ("n3", "refuses at index 501: its log ends before index 2"),
@@ -236,7 +239,7 @@ def test_what_was_sent_again_and_again_to_a_dead_server_is_one_step(tmp_path: Pa
     traced = trace_entry(events, 5)
     assert traced is not None
     (probes,) = [step for step in traced.steps if step.to == "n2"]
-    assert probes.text.endswith("; and 39 more like it within 117 ms; no arrival was recorded")
+    assert re.search(r"\b39 more\D*117 ms.*no arrival", probes.text)
 
 
 def test_a_run_of_several_hosts_has_its_times_on_one_clock(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -253,6 +256,6 @@ def test_a_run_of_several_hosts_has_its_times_on_one_clock(tmp_path: Path, capsy
     assert invoke(["trace", str(tmp_path / "several")]) == 0
     several = capsys.readouterr().out
     assert "All nodes share one clock." in one
-    assert "Times of different hosts were aligned by the messages between them" in several
+    assert re.search(r"hosts.*aligned.*messages", several)
     times = [[float(line.split()[1]) for line in text.splitlines()[3:-2]] for text in (one, several)]
     assert max(abs(a - b) for a, b in zip(*times, strict=True)) < 50

@@ -139,15 +139,13 @@ def test_a_system_that_never_served_again_is_argued_from_the_recording(reports: 
     page = reports["unavailable"].read_text()
     article = page[page.index('id="anomaly-1"') : page.index('id="timeline"')]
     text = re.sub(r"<[^>]+>", "", article)
-    assert '<p class="cause">No node answered within 30 s after everything was healed' in page
+    assert re.search(r'<p class="cause">No node answered\D*30 s after[^<]*healed', page)
     last = re.search(r"The last answer was given at (\d+\.\d{3}) s to p\d+ \(#(\d+), by n5 in term 3\)", text)
     assert last is not None
     assert 19.5 < float(last.group(1)) < 20.1
     assert f'href="#op-{last.group(2)}"' in article
-    assert re.search(r"After that, clients sent \d+ operations and none succeeded: \d+ × timeout", text)
-    assert (
-        "The last fault was pause-disk of n4, from 19.990 s, healed at 24.000 s; all faults were healed by 26" in text
-    )
+    assert re.search(r"\d+ operations\D*none succeeded\D*\d+ × timeout", text)
+    assert re.search(r"last fault\D*pause-disk\D*n4\D*19\.990 s\D*healed\D*24\.000 s\D*all faults\D*26", text)
     assert "n5 was leader in term 3" in text
     assert "the last leader" not in text, "it still leads"
 

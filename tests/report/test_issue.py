@@ -7,6 +7,7 @@ import shlex
 from pathlib import Path
 
 from capsize.cli import invoke
+from capsize.diagnosis.catalog import CATALOG
 from capsize.history.operation import Operation
 from capsize.history.store import read_json, write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -21,7 +22,9 @@ def test_the_issue_of_an_invalid_run_has_its_evidence_and_the_command_that_repea
     folder = build(tmp_path, "invalid", seconds=5)
     write_issue(folder)
     text = (folder / "issue.md").read_text()
-    assert re.match(r"# raft.*: A write was acknowledged, but a later read", text), text
+    title = text.splitlines()[0]
+    assert title.startswith("# raft")
+    assert CATALOG["lost-write"].meaning.removesuffix(".") in title
     assert re.search(r"^- .*\d+\.\d{3} s", text, re.MULTILINE)
     (schedule,) = re.findall(r"```json\n(.*?)\n```", text, re.DOTALL)
     assert schedule == (folder / "schedule.json").read_text().rstrip()

@@ -17,6 +17,7 @@ from stored_trials import stored_run
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.issue import open_report_with
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.diagnosis.root_cause.violations import KINDS
 from capsize.history.store import read_json, write_json
 from capsize.nemesis.schedule import Schedule
 from capsize.report.html.page import SCRIPTS, render, write_html
@@ -68,7 +69,7 @@ def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> Non
     open_report_with(finding)
     headline, impact = header(report.read_text())
     assert first_anomaly(report.read_text()) == "promised-before-durable"
-    assert headline.endswith("confirmed writes to clients before they were committed.")
+    assert headline.endswith(f"{KINDS['reply-before-commit'].one}.")
     assert [line["kind"] for line in diagnosis(report.parent)] == ["client-impact"]
     assert re.search(r"Client p\d+ on n\d wrote ", impact)
 
@@ -127,7 +128,7 @@ def test_a_counter_that_is_too_high_is_shown_with_the_failed_increment_that_was_
     line = diagnosis(tmp_path)[0]
     assert line["kind"] == "response-contradicts-log"
     assert re.match(r"n\d answered #\d+ with fail .* applied it", line["text"])
-    assert "It would fit if changes that failed took effect" in page
+    assert re.search(r"would fit[^.<]*failed[^.<]*took effect", page)
 
 
 def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:

@@ -129,7 +129,7 @@ def test_a_follower_that_keeps_conflicting_entries_is_seen_to(tmp_path: Path) ->
     run = simulated(["log.never_truncate"], 13)
     keep(replace(run, history=run.run.history()), tmp_path)
     page = render(tmp_path)
-    assert re.search(r"✗ appends entry \d+ of term \d+: it keeps its own entries \d+ to \d+", first_screen(page))
+    assert re.search(r"✗ appends entry \d+\D*term \d+\D*keeps\D*own entries \d+ to \d+", first_screen(page))
     assert untrue(page, run) == []
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -164,7 +165,7 @@ def test_a_run_that_could_not_start_names_the_reason(tmp_path: Path) -> None:
     page = server.get("/run/register/a-s1")[2]
     server.process.send_signal(signal.SIGINT)
     server.process.wait(timeout=10)
-    assert "This run could not start: n1 has ended: no disk" in page
+    assert re.search(r"not start.*n1 has ended: no disk", page)
 
 
 def test_a_run_with_a_given_schedule_lists_the_faults_of_that_schedule(

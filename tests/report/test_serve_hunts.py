@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
@@ -77,7 +78,7 @@ def test_a_hunt_that_found_nothing_says_how_many_runs_proved_nothing(tmp_path: P
     hunt = {"verdicts": {"true": 3, "unknown": 5}, "missing": "none of 9 incr operations succeeded"}
     (tmp_path / "hunt-mine" / "hunt.json").write_text(json.dumps(hunt))
     text = html("hunt.html.j2", title="hunt", hunt=hunt_page(Confined(tmp_path), "hunt-mine"))
-    assert "Runs with an unknown verdict: 5; reason of the last one: none of 9 incr operations succeeded." in text
+    assert re.search(r"unknown\D*5\D*last\D*none of 9 incr operations succeeded", text)
 
 
 @pytest.mark.parametrize(

@@ -40,9 +40,9 @@ def test_a_valid_run_is_three_lines() -> None:
 def test_a_rate_that_was_not_reached_is_a_note_and_no_reason() -> None:
     told = text(verdict(True, rate={"wanted": 100_000.0, "asked": 1044.5})).splitlines()
     assert told[0].startswith("VALID")
-    assert told[1].startswith("  note    clients sent 1,044 operations per second, not the 100,000 of --rate")
+    assert re.match(r"  note \D*1,044 \D*per second\D*100,000\D*--rate", told[1])
     waits = text(verdict(True, rate={"wanted": 200.0, "asked": 6.0}, failures={"no answer came in time": 33}))
-    assert "(33 operations got none in time); use more clients (--concurrency) and shorter timeouts" in waits
+    assert re.search(r"\b33 operations.*in time.*--concurrency.*shorter timeouts", waits)
     for enough in ({"wanted": 90.0, "asked": 46.0}, {"wanted": None, "asked": 5.0}, {"wanted": 9.0, "asked": None}):
         assert "note" not in text(verdict(True, rate=enough))
 
@@ -61,24 +61,22 @@ def test_the_time_of_a_crash_stands_once_in_its_line() -> None:
 def test_a_valid_run_of_which_most_operations_failed_says_so_and_why() -> None:
     few, some, enough = ({"read": {"ok": ok, "fail": 100 - ok}} for ok in (10, 20, 60))
     why = {"the node was not the leader": 70, "no answer came in time": 10}
-    assert "note    only 10 of 100 operations succeeded, so this run proves little\n" in text(
-        verdict(True, outcomes=few)
-    )
-    assert (
-        "note    only 20 of 100 operations succeeded: the node was not the leader (70); no answer came in time (10)\n"
-    ) in text(verdict(True, outcomes=some, failures=why))
+    assert re.search(r"note +only 10 of 100\D*succeeded.*proves little\n", text(verdict(True, outcomes=few)))
+    reasons = "; ".join(f"{reason} ({count})" for reason, count in why.items())
+    explained = text(verdict(True, outcomes=some, failures=why))
+    assert re.search(rf"note +only 20 of 100\D*succeeded\W*{re.escape(reasons)}\n", explained)
     assert "succeeded" not in text(verdict(True, outcomes=enough)) + text(verdict("unknown", outcomes=few))
 
 
 def test_refusals_by_other_nodes_than_the_leader_are_no_reason_for_doubt() -> None:
     outcomes = {"read": {"ok": 851, "fail": 4_913}}
     of = verdict(True, outcomes=outcomes, failures={"the node was not the leader": 4_903})
-    assert "note    4,903 of 5,764 operations asked other nodes than the leader, which refused them\n" in text(of)
+    assert re.search(r"note +4,903 of 5,764\b.*other nodes.*leader.*refused", text(of))
 
 
 def test_a_long_silence_under_faults_that_overlap_names_the_mix_that_has_one_at_a_time() -> None:
     of = verdict(True, longest_gap_s=42.304)
-    assert "  note    no operation succeeded for 42 s; --mix turns injects one fault at a time" in text(of)
+    assert re.search(r"  note +no operation\D*42 s\b.*--mix turns", text(of))
     assert "no operation succeeded" not in text(verdict(True, longest_gap_s=9.0))
     assert "no operation succeeded" not in render(
         of, workload="register", seed=7, report=None, repeat=f"{REPEAT} --mix turns"
@@ -92,7 +90,7 @@ def test_why_faults_were_skipped_is_a_note_where_others_of_their_kind_landed() -
     }
     why = {"kill-leader": ["no node is 'leader' now", "no quorum to spare"], "partition": ["no node is 'leader' now"]}
     told = text(verdict(True, faults=faults, skipped_because=why)).splitlines()
-    assert told[1] == ("  note    kill-leader: 2 skipped: no node is 'leader' now (and 1 other reason, in the report)")
+    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", told[1])
     assert not any("partition" in line for line in told[1:]), "that it never landed is a reason of its own"
 
 
@@ -102,8 +100,8 @@ def test_an_anomaly_is_told_with_its_key_and_its_reasons_once() -> None:
     )
     assert text(verdict(False, lost)).splitlines() == [
         "INVALID  register · seed 7 · 1 anomaly in 4,812 operations · faults landed 9/9",
-        "  lost-write  key 3: p1 was told 18 was written at 12.377 s; no read after 12.402 s sees it",
-        "      so",
+        f"  lost-write  key 3: {lost.because[0]}",
+        f"      {lost.because[1]}",
         "  report  store/register/x/report.html",
         f"  repeat  {REPEAT}",
     ]

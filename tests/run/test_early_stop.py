@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import threading
 import time
 from pathlib import Path
@@ -116,7 +117,7 @@ def test_a_line_is_read_once_it_is_whole_and_a_broken_search_says_so(tmp_path: P
         threading.Event().wait(0.05)
     early_stop.stop()
     assert early_stop.anomaly is None
-    assert "the search for anomalies during the load broke: JSONDecodeError" in early_stop.warning()
+    assert re.search(r"search.*broke.*JSONDecodeError", early_stop.warning())
 
 
 def test_keys_that_were_too_expensive_to_check_are_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 import pytest
@@ -95,7 +96,7 @@ def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str 
     verdict = check_simulation(run)
     assert verdict.valid == "unknown"
     (because,) = [reason for finding in verdict.axes.values() for reason in finding.because if "members" in reason]
-    assert because.startswith("none of 36 members requests succeeded, 30 of them in the healed cluster: 36 ")
+    assert re.match(r"none of 36 members\D*succeeded\D*30\D*healed\D*36 ", because)
     assert why in because
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import sys
 from functools import partial
@@ -37,7 +38,7 @@ def test_a_program_that_dies_ends_only_the_run_that_killed_it() -> None:
     runs = {run.seed: check_simulation(run) for run in side.execute(starts(["", "exit", ""]))}
     side.core.close()
     assert [runs[seed].valid for seed in range(3)] == [True, False, True]
-    assert "exit code 1. the disk is full of bees" in runs[1].anomalies[0].because[0]
+    assert re.search(r"exit code 1\b.*the disk is full of bees", runs[1].anomalies[0].because[0])
 
 
 def test_a_core_that_reads_a_clock_is_refused_with_the_first_difference() -> None:

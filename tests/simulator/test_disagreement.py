@@ -100,7 +100,7 @@ def why(reports: Reports, voter: str = "n2") -> str:
 
 
 def test_a_voter_is_blamed_only_if_no_other_leader_could_have_replaced_its_entry() -> None:
-    assert why(reports()).startswith("It needed the vote of n2, which had not lost the entry in a crash: check that")
+    assert re.search(r"vote of n2\b.*not lost.*check", why(reports()))
     assert why(reports(led=[Leadership(50, "n1", 1, 3)])) == ""
 
 

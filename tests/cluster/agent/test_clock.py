@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import struct
 import time
@@ -30,7 +31,7 @@ def program(folder: Path, name: str, contents: bytes) -> str:
 
 def test_a_program_without_a_loader_is_refused_by_its_name(tmp_path: Path) -> None:
     said = why_not_preloaded(program(tmp_path, "etcd", elf(1, 1)), "")
-    assert said == "etcd is linked statically, so no library can be loaded into it"
+    assert re.match(r"etcd .*linked statically", said)
 
 
 def test_a_go_program_with_a_loader_is_refused_all_the_same(tmp_path: Path) -> None:

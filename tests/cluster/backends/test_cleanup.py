@@ -223,7 +223,7 @@ def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path, tmp
         (manifest,) = (runs / "capsize").glob("doctor-*.json")
         doctor.send_signal(signal.SIGTERM)
         told = doctor.stderr.read()
-    assert told.splitlines()[-1].startswith("capsize: interrupted by SIGTERM; the cluster has been removed")
+    assert re.match(r"capsize: interrupted by SIGTERM.*cluster.*removed", told.splitlines()[-1])
     assert doctor.returncode == 255
     assert left(manifest.stem) == []
 

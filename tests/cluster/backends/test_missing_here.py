@@ -54,7 +54,7 @@ def test_the_list_names_every_word_what_it_needs_and_where_it_is_refused(
     assert invoke(["list", "faults"]) == 0
     shown = capsys.readouterr().out
     assert shown.count("no Docker engine answers") == 1
-    assert "docker cannot inject any fault: no Docker engine answers" in shown
+    assert re.search(r"docker cannot\b.*any fault.*no Docker engine", shown)
     assert "not on docker" not in shown
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
@@ -98,10 +99,8 @@ def test_a_folder_that_others_may_write_to_is_passed_over_or_refused(
     assert as_user(USER, lambda: str(runtime_dir())) == str(usual)
     usual.chmod(0o777)
     told = as_user(USER, lambda: str(runtime_dir()))
-    assert told == (
-        f"{BackendError.__name__}: there is no safe folder for run manifests (other users can write to {usual}); "
-        "set XDG_RUNTIME_DIR to a folder that only you can write to (chmod 700)"
-    )
+    assert told.startswith(f"{BackendError.__name__}: ")
+    assert re.search(rf"manifests.*other users.*{re.escape(str(usual))}[^/].*XDG_RUNTIME_DIR.*chmod 700", told)
     home = shared / "home"
     home.mkdir()
     os.chown(home, USER, USER)

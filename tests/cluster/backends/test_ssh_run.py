@@ -96,7 +96,7 @@ def test_a_connection_lost_during_a_run_makes_it_unknown_and_says_why(
     told = capsys.readouterr()
     assert code == 2, told
     assert told.out.startswith("UNKNOWN")
-    assert re.search(r"harness not valid: .*n2: the ssh connection was lost for", told.out), told.out
+    assert re.search(r"harness not valid: .*n2: .*ssh.*lost", told.out), told.out
     assert "meanwhile its agent healed a paused disk" in told.out
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import struct
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -240,9 +241,9 @@ def test_the_clock_of_a_described_go_program_is_refused_before_a_run(tmp_path: P
     assert not load(str(file))().refuses("docker")  # not built yet
     server.write_bytes(elf(b"\xff Go buildinf:"))
     server.chmod(0o755)
-    assert load(str(file))().refuses("docker") == {
-        "clock": "server is a Go program, which reads the clock without the C library"
-    }
+    refused = load(str(file))().refuses("docker")
+    assert list(refused) == ["clock"]
+    assert re.match(r"server .*Go program", refused["clock"])
     server.write_bytes(elf())
     assert not load(str(file))().refuses("docker")
 

@@ -470,7 +470,8 @@ def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_pa
     assert {step.kind for step in followed.schedule.steps} == {"partition"}
     assert "leader" not in {step.fault.target for step in followed.schedule.steps}
     assert not any(step.until for step in followed.schedule.steps)
-    assert followed.left_out == ("isolate-leader: no message of the program shows a leader (docs/how-to/maelstrom.md)",)
+    (left_out,) = followed.left_out
+    assert re.match(r"isolate-leader: no message.*leader.*docs/how-to/maelstrom\.md", left_out)
 
 
 def test_the_repeated_command_names_a_timeout_that_is_not_the_usual_one() -> None:

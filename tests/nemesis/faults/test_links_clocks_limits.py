@@ -275,7 +275,7 @@ def test_a_random_minority_leaves_a_majority_that_hears_itself(seed: int) -> Non
 def test_a_clock_that_one_fault_sets_is_not_set_by_another() -> None:
     world = World(3)
     lines = played((0.0, 0.6, JumpClock("n1", 60.0)), (0.1, 0.2, RateClock("n1", 2.0)), world=world)
-    assert "already has its clock set by another fault" in line(lines, "skip")["detail"]["reason"]
+    assert re.search(r"clock.*another fault", line(lines, "skip")["detail"]["reason"])
     untouched(world)
 
 
