@@ -60,7 +60,7 @@ def test_a_broken_line_of_it_is_found(folder: Path, capsys: pytest.CaptureFixtur
     text = core.read_text()
     assert "[(len(self.members) - 1) // 2]" in text
     core.write_text(text.replace("[(len(self.members) - 1) // 2]", "[-1]"))  # commits what one node has
-    assert invoke(["simulate", "--core", f"python3 {core}", "--seed", "1", "--runs", "2"]) == 1
+    assert any(invoke(["simulate", "--core", f"python3 {core}", "--seed", str(seed)]) == 1 for seed in range(1, 21))
     assert "INVALID" in capsys.readouterr().out
 
 

@@ -24,6 +24,9 @@ from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
 
 STORED = Path(__file__).parents[1] / "golden" / "trials"
+OWN = STORED.parents[1] / "cli" / "trials"
+SEEDS = range(1, 21)
+"""Searched for a run that shows a bug, so that no test depends on what one seed generates."""
 SMALL = ["simulate", "--seed", "3", "--nodes", "3", "--operations", "60"]
 
 
@@ -41,16 +44,20 @@ def test_it_prints_the_sums_and_saves_a_schedule_that_it_can_follow(
 
 
 def test_a_planted_bug_is_printed_with_the_command_that_repeats_it(capsys: pytest.CaptureFixture[str]) -> None:
-    assert invoke([*SMALL, "--mutant", "quorum.minority"]) == 1
-    first, *_, last = capsys.readouterr().out.splitlines()
-    assert first.startswith("INVALID  seed 3: ")
-    repeat = "capsize simulate --seed 3 --nodes 3 --operations 60 --mutant quorum.minority"
-    assert last == f"  repeat  {repeat} --report report.html"
+    for seed in SEEDS:
+        command = f"simulate --seed {seed} --nodes 3 --operations 60 --mutant quorum.minority"
+        code = invoke(command.split())
+        lines = capsys.readouterr().out.splitlines()
+        if code == 1:
+            break
+    assert code == 1
+    first, *_, last = lines
+    assert first.startswith(f"INVALID  seed {seed}: ")
+    assert last == f"  repeat  capsize {command} --report report.html"
 
 
 def test_a_stale_read_is_printed_with_its_own_reason_and_the_broken_rule(capsys: pytest.CaptureFixture[str]) -> None:
-    words = ["simulate", "--seed", "8", "--nodes", "3", "--operations", "100", "--mutant", "quorum.minority"]
-    assert invoke(words) == 1
+    assert invoke(["simulate", "--trial", str(OWN / "quorum.minority--stale-read.json")]) == 1
     first, second, *_ = capsys.readouterr().out.splitlines()
     assert first.startswith("INVALID  seed 8: stale-read on key ")
     assert re.match(r"  rule +n2 .*leader\D*term 2 without entry 3\D*term 1 ", second)
@@ -179,10 +186,14 @@ def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_ar
 
 def test_a_finding_is_a_failed_test_case_unless_it_is_ignored(tmp_path: Path, capsys) -> None:
     junit, summary = tmp_path / "results.xml", tmp_path / "results.md"
-    words = ["simulate", "--seed", "1", "--mutant", "read.follower_local", "--junit", str(junit)]
-    assert invoke([*words, "--summary", str(summary)]) == 1
+    for seed in SEEDS:
+        words = ["simulate", "--seed", str(seed), "--mutant", "read.follower_local", "--junit", str(junit)]
+        code = invoke([*words, "--summary", str(summary)])
+        if re.findall(r'<failure type="(.*?)"', junit.read_text()) == ["stale-read"]:
+            break
+    assert code == 1
     assert '<failure type="stale-read"' in junit.read_text()
-    assert "capsize simulate --seed 1 --mutant read.follower_local" in summary.read_text()
+    assert f"capsize simulate --seed {seed} --mutant read.follower_local" in summary.read_text()
     assert invoke([*words, "--ignore", "stale-read"]) == 0
     assert 'tests="1" failures="0" errors="0"' in junit.read_text()
     assert "1 ignored" in capsys.readouterr().out

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from simulated import keep
+from stored_trials import stored_trial
 from watched import watched
 
 from capsize.report.html.page import write_html
@@ -36,7 +37,7 @@ OUTSIDE = """(node) => {
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A follower answers a read before it knows that the write which it had forwarded is committed."""
     folder = tmp_path_factory.mktemp("stale")
-    keep(watched(["read.follower_local"], 1, lasting=False), folder)
+    keep(watched(["read.follower_local"], stored_trial("read.follower_local", "short-faults")), folder)
     return write_html(folder)
 
 
@@ -123,7 +124,7 @@ CHANGED = """async ([pictures, labels]) => {
 )
 def crowded(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("crowded")
-    keep(watched([request.param], 1), folder)
+    keep(watched([request.param], stored_trial(request.param, "lasting-faults")), folder)
     return write_html(folder)
 
 

@@ -9,7 +9,8 @@ from functools import cache
 from pathlib import Path
 
 import pytest
-from simulated import Simulated, keep, simulated
+from simulated import Simulated, keep
+from stored_trials import stored_run
 from truth_of_scene import untrue
 
 from capsize.report.html.page import render
@@ -18,7 +19,7 @@ from capsize.report.html.summary.mini_timeline_bands import _cut_text
 
 @cache
 def run_of(mutant: str) -> Simulated:
-    return simulated([mutant], SEEDS.get(mutant, 1), lasting=False)
+    return stored_run(mutant, "short-faults")
 
 
 def page_of(mutant: str, folder: Path) -> str:
@@ -71,11 +72,6 @@ CAUSES = {
     "vote.count_duplicates": ["vote granted, term 1, the same message again"],
 }
 """What the first screen must show of a mutant."""
-SEEDS = dict.fromkeys((
-    "snap.no_sessions", "snap.index_mismatch", "snap.nonatomic_write", "disk.stale_last_written",
-    "log.ack_own_last_index", "log.no_tail_truncate", "vote.count_duplicates",
-), 2) | {"snap.boundary_ae": 4, "recover.append_after_torn_tail": 11}  # fmt: skip
-"""The first seed at which a mutant shows, if that is not 1."""
 LONG = (pytest.mark.slow, pytest.mark.long)
 QUICK = ("commit.regress", "log.no_prev_check", "vote.reply_before_persist")
 
@@ -126,7 +122,7 @@ def test_a_false_role_fact_or_place_is_noticed(said: str, instead: str, true_pag
 
 @pytest.mark.slow
 def test_a_follower_that_keeps_conflicting_entries_is_seen_to(tmp_path: Path) -> None:
-    run = simulated(["log.never_truncate"], 13)
+    run = stored_run("log.never_truncate", "lasting-faults")
     keep(replace(run, history=run.run.history()), tmp_path)
     page = render(tmp_path)
     assert re.search(r"✗ appends entry \d+\D*term \d+\D*keeps\D*own entries \d+ to \d+", first_screen(page))

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from stored_trials import trial_path
 
 from capsize.cli import invoke
 from capsize.history.formats import read_history
@@ -219,7 +220,8 @@ def sheets_of(pdf: bytes) -> list[bytes]:
 @pytest.mark.long
 def test_the_timeline_of_a_simulated_run_is_short(tmp_path: Path, open_page: OpenPage) -> None:
     path = tmp_path / "page.html"
-    assert invoke(["simulate", "--seed", "1", "--mutant", "read.follower_local", "--report", str(path)]) == 1
+    trial = trial_path("read.follower_local", "lasting-faults")
+    assert invoke(["simulate", "--trial", str(trial), "--report", str(path)]) == 1
     page = open_page(path, 1280, 800)
     timeline, faults = page.locator("#timeline").bounding_box(), page.locator("#faults").bounding_box()
     assert faults["y"] + faults["height"] - timeline["y"] < 1450

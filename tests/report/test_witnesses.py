@@ -15,12 +15,14 @@ import pytest
 import simulated
 from directed import SCENARIOS, play
 from simulated import first_run, keep, keep_simulation
+from stored_trials import stored_run, stored_trial
 from truth import broken_rule, problems
 from truth_of_lines import untrue_lines
 from truth_of_pictures import diagrams, traces_of, untrue_in_diagram, untrue_in_lanes, untrue_in_name
 from truth_of_scene import untrue
 from watched import Watched, watched
 
+from capsize.campaign.trial import Trial
 from capsize.history.columns import History
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.schedule import Schedule, Step
@@ -129,9 +131,9 @@ def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: 
     check(followed(bug, tmp_path))
 
 
-def false_statements(bug: str, seed: int, folder: Path, *, lasting: bool = True) -> list[str]:
+def false_statements(bug: str, source: int | Trial, folder: Path) -> list[str]:
     """Return what the sentences and the pictures of a run's report state, and the simulator contradicts."""
-    outcome = watched([bug], seed, lasting=lasting)
+    outcome = watched([bug], source)
     if not outcome.verdict.anomalies:
         return []
     verdict, false = keep(outcome, folder), []
@@ -211,23 +213,24 @@ def test_a_fault_in_the_explanations_is_noticed(
     bug: str, where: str, fault: Any, noticed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(f"capsize.{where}", fault)
-    assert any(re.search(noticed, text) for text in false_statements(bug, 1, tmp_path, lasting=False))
+    trial = stored_trial(bug, "short-faults")
+    assert any(re.search(noticed, text) for text in false_statements(bug, trial, tmp_path))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("bug", "seed", "said", "instead"),
+    ("bug", "said", "instead"),
     [
-        ("dedup.evict_early", 1, "a repeat of entry ", "a repeat of entry 1"),
-        ("sm.map_order", 1, r"(No other entry from \d+ to )\d+", r"\g<1>135"),
-        ("reply.index_only", 4, "appended it as entry 16 of term 3", "appended it as entry 16 of term 4"),
-        ("reply.timeout_as_fail", 4, "with fail after", "with ok after"),
-        ("quorum.unsorted_match", 1, "never without n1", "never without n3"),
+        ("dedup.evict_early", "a repeat of entry ", "a repeat of entry 1"),
+        ("sm.map_order", r"(No other entry from \d+ to )\d+", r"\g<1>135"),
+        ("reply.index_only", "appended it as entry 16 of term 3", "appended it as entry 16 of term 4"),
+        ("reply.timeout_as_fail", "with fail after", "with ok after"),
+        ("quorum.unsorted_match", "never without n1", "never without n3"),
     ],
 )
 @pytest.mark.long
-def test_a_false_opening_line_is_noticed(bug: str, seed: int, said: str, instead: str, tmp_path: Path) -> None:
-    outcome = watched([bug], seed, lasting=False)
+def test_a_false_opening_line_is_noticed(bug: str, said: str, instead: str, tmp_path: Path) -> None:
+    outcome = watched([bug], stored_trial(bug, "short-faults"))
     keep(outcome, tmp_path)
     page = render(tmp_path)
     assert untrue_lines(page, outcome) == []
@@ -235,19 +238,19 @@ def test_a_false_opening_line_is_noticed(bug: str, seed: int, said: str, instead
 
 
 def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: Path) -> None:
-    outcome = simulated.simulated(["quorum.minority"], 1)
+    outcome = stored_run("quorum.minority", "lasting-faults")
     verdict = keep(outcome, tmp_path)
     check([(verdict, outcome.history, outcome.recorded)])
     assert any("applied a different entry" in line for one in verdict["anomalies"] for line in one["because"])
 
 
 def test_a_write_that_was_deleted_from_every_log_is_lost_and_the_read_is_right(tmp_path: Path) -> None:
-    anomalies = keep(simulated.simulated(["reply.before_commit"], 1), tmp_path)["anomalies"]
+    anomalies = keep(stored_run("reply.before_commit", "lost-write"), tmp_path)["anomalies"]
     assert [one["name"] for one in anomalies if one["operations"]] == ["lost-write"]
 
 
 def test_messages_arrive_after_they_were_sent_although_clocks_drift() -> None:
-    events = simulated.simulated(["read.follower_local"], 1).recorded
+    events = stored_run("read.follower_local", "lasting-faults").recorded
     sent = {event.msg["id"]: event.mono for event in events if event.ev == "send"}
     assert any(event.own_ns != event.mono for event in events)
     assert all(sent[event.msg["id"]] <= event.mono for event in events if event.ev == "recv")

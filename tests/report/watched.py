@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import simulated
-from simulated import healed_at_once
 
 from capsize.campaign.testbeds.simulated import simulated_testbed
+from capsize.campaign.trial import Trial
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers import reference
@@ -139,13 +139,13 @@ class WithoutTrace(reference.ReferenceRaft):
         return [{key: part for key, part in answer.items() if key != "facts"} for answer in super().exchange(events)]
 
 
-def watched(bugs: list[str], seed: int, *, traces: bool = True, lasting: bool = True) -> Watched:
-    """Return the run of `capsize simulate --seed … --mutant …`, with its faults in its history."""
+def watched(bugs: list[str], source: int | Trial, *, traces: bool = True) -> Watched:
+    """Return the run of the mutants from a seed or a stored trial, with its faults in its history."""
     testbed, runs = simulated_testbed("raft", fixed={"mutant": ",".join(bugs)}), []
 
     def start(handle: int) -> Run:
-        trial = testbed.draw(seed)
-        plain = testbed.start(trial if lasting else healed_at_once(trial))(handle)
+        trial = source if isinstance(source, Trial) else testbed.draw(source)
+        plain = testbed.start(trial)(handle)
         runs.append(WatchedRun(plain.settings, replace(plain.about, traces=traces), handle=handle, record=not traces))
         return runs[-1]
 

@@ -43,12 +43,14 @@ REASONS = [
     ("commits-with-minority", 0, f"{HAD}$"),
 ]
 """The mistake, the first seed that is tried, and a part of the reason. `$` is its end."""
+MAX_SEEDS = 250
+"""The first seed only saves time. With another generator the search must still find the rarest reason."""
 
 
 @pytest.mark.parametrize(("mistake", "seed", "reason"), REASONS, ids=[mistake for mistake, *_ in REASONS])
 @pytest.mark.slow
 def test_the_verdict_says_how_a_mistake_let_nodes_apply_different_entries(mistake: str, seed: int, reason: str) -> None:
-    for run in runs(mistake, range(seed, seed + 20)):
+    for run in runs(mistake, range(seed, seed + MAX_SEEDS)):
         verdict = check_simulation(run)
         lines = [anomaly.because[0] for anomaly in verdict.anomalies if anomaly.name == "applied-different-entries"]
         if any(reason in NAMES.sub("#", f"{line}$") for line in lines):
