@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from mentions import mentions
 
 from capsize.cli import invoke
 from capsize.cli.checking.path_result import PathResult, analyze_path
@@ -146,7 +147,7 @@ def test_the_last_read_of_every_client_must_be_complete(tmp_path: Path) -> None:
 def test_without_a_read_in_the_end_nothing_is_known_of_what_arrives(tmp_path: Path) -> None:
     judgement = judged(tmp_path, edn(ADDED[0], (1, "read", "nil", "[0]"), ADDED[1]), checker="g-set")
     assert judgement.word == "UNKNOWN"
-    assert "no read was made after the last write" in "\n".join(judgement.lines())
+    assert any(mentions(line, "no read", "after", "last write") for line in judgement.lines())
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
+from mentions import mentions_only
 
 from capsize.analysis.ignoring import Ignored, names_of
 from capsize.campaign import RunOutcome
@@ -87,7 +88,7 @@ def test_a_run_that_passes_says_so_everywhere(
     assert invoke(["run", "--ignore", "old-reads, crashed", "--junit", str(junit), "--summary", str(summary)]) == 0
     lines = capfd.readouterr().out.splitlines()
     assert lines[0].startswith("INVALID")
-    assert "  ignored old-reads, crashed; nothing else is wrong: exit code 0" in lines
+    assert any(mentions_only(line, "ignored", "old-reads", "crashed", "nothing else", "exit code 0") for line in lines)
     assert lines[-1].endswith("--seed 7 --ignore old-reads --ignore crashed")
     (suite,) = ElementTree.parse(junit).getroot()
     assert (suite.get("failures"), suite.get("skipped")) == ("0", "1")

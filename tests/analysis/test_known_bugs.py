@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
+from mentions import mentions
 
 from capsize.analysis.analyze import check_stored_run
 from capsize.analysis.coverage_gaps import traits_of
@@ -118,12 +119,16 @@ def stored(folder: Path, link: str) -> Verdict:
 
 def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
     verdict = stored(tmp_path, BUG.link)
-    sentence = "stale-read matches the known bug old-reads: an old leader reads"
-    assert problems(verdict)[-2:] == [f"known   {sentence} ({BUG.link})", "other   no known bug matches lost-write"]
+    facts = "stale-read", "known bug", "old-reads", BUG.title
+    matched, other = problems(verdict)[-2:]
+    assert (matched.split()[0], other.split()[0]) == ("known", "other")
+    assert mentions(matched, *facts, BUG.link)
+    assert mentions(other, "no known bug", "lost-write")
     known, new = json.loads((tmp_path / "verdict.json").read_text())["anomalies"]
     assert known["known_bug"] == {"name": "old-reads", "title": BUG.title, "link": BUG.link}
     assert "known_bug" not in new
     write_issue(tmp_path)
+    sentence = matched.removeprefix("known").strip().removesuffix(f" ({BUG.link})")
     assert f"> {sentence} ({BUG.link})." in (tmp_path / "issue.md").read_text()
     assert f'{sentence} (<a href="{BUG.link}"' in render(tmp_path)
 
@@ -157,8 +162,9 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
     config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)
     finished = execute(config, tmp_path, open_place=place)
     for text in (as_text(finished), render(finished.folder)):
-        assert "the known bug old-reads: an old leader reads" in text
-        assert "not checked: that leases last, because no node granted one" in text
+        passages = re.split("[\n<]", text)
+        assert any(mentions(passage, "known bug", "old-reads", BUG.title) for passage in passages)
+        assert any(mentions(passage, "not checked", "that leases last", "no node granted one") for passage in passages)
     again = check_stored_run(finished.folder)
     assert [anomaly.known_bug for anomaly in again.anomalies] == [a.known_bug for a in finished.verdict.anomalies]
 

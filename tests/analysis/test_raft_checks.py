@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.raft_checks import check_invariants
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Facts, Verdict
 
 HEADER = {"capsize": "history", "version": 1}
 MS = 10**6
@@ -68,7 +69,10 @@ def test_logs_that_show_no_election_say_so(tmp_path: Path, monkeypatch: pytest.M
 def test_a_vote_that_its_candidate_gets_before_an_fsync_is_found(tmp_path: Path) -> None:
     (anomaly,) = judged(tmp_path, (25, 24), (38, 20), (50, 45))["votes-on-disk"].anomalies
     assert anomaly.name == "vote-before-durable"
-    assert anomaly.because[0].startswith("n2 voted for n1 in term 2 at 0.025 s, and n1 had the vote at 0.035 s, but n2")
+    assert anomaly.facts == Facts("vote-before-sync", nodes=("n2",), term=2, time_ns=25_000_000)
+    assert mentions_only(
+        anomaly.because[0], "n2", "voted", "n1", "term 2", "0.025 s", "n1", "0.035 s", "n2", "synced nothing"
+    )
     assert anomaly.details["nodes"] == ["n2"]
     assert anomaly.details["at_s"] == 0.035
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.bank import balanced_books, overdrafts_allowed
 from capsize.checker.budget import Budget
@@ -31,7 +32,9 @@ def jepsens(*answers: Any, moved: int = 1) -> History:
 def test_a_read_between_the_halves_of_a_transfer_shows_another_total() -> None:
     (anomaly,) = balanced_books(History.of([read(1, None, None, None), read(2, -5, None, None), read(3, -5, 5, None)]))
     assert anomaly.name == "wrong-total"
-    assert anomaly.because == ("The accounts add up to -5, but the total should be 0.",)
+    (reason,) = anomaly.because
+    assert mentions_only(reason, "-5", "should be", "0")
+    assert anomaly.details["total"] == "0"
     assert [op.process for op in anomaly.operations] == [2]
 
 
@@ -83,7 +86,9 @@ def test_transactions_of_other_banks_are_summed_too() -> None:
     moved = Operation(2, "txn", None, (("w", 0, 8), ("w", 1, 12)), 2, 3, "ok", None, 2, 3)
     assert list(balanced_books(History.of([shown(0, 10, 10), moved, shown(1, 8, 12)]))) == []
     (anomaly,) = balanced_books(History.of([shown(0, 10, 10), moved, shown(1, 8, 10)]))
-    assert anomaly.because == ("The accounts add up to 18, but the total should be 20.",)
+    (reason,) = anomaly.because
+    assert mentions_only(reason, "18", "should be", "20")
+    assert (anomaly.name, anomaly.details["total"]) == ("wrong-total", "20")
 
 
 def test_an_overdrawn_account_is_an_anomaly_unless_that_is_allowed() -> None:

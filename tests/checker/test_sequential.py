@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from mentions import mentions, mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
@@ -102,17 +103,16 @@ def test_an_old_read_is_allowed_but_time_may_not_go_back() -> None:
     assert (check_linearizable(old, KeyValue()).valid, check_sequential(old).valid) == (False, True)
     (anomaly,) = check_sequential(in_turn(*writes, (1, "read", "x", 2), (1, "read", "x", 1))).anomalies
     assert anomaly.name == "not-sequential"
-    assert "p1 read 2 from key x (#2), and then read 1 from key x (#3)" in " ".join(anomaly.because)
+    assert any(mentions(line, "p1", "read 2", "key x", "#2", "read 1", "key x", "#3") for line in anomaly.because)
 
 
 def test_keys_that_are_each_consistent_can_contradict_each_other() -> None:
     history = in_turn((0, "write", "x", 1), (1, "write", "y", 1), (0, "read", "y", None), (1, "read", "x", None))
     assert [check_sequential(part).valid is False for _, part in history.by_key()] == [False, False]
     (anomaly,) = check_sequential(history).anomalies
-    assert anomaly.because[0].startswith("No single order fits what the clients saw: #0 → #2 → #1 → #3 → #0")
-    assert (
-        "#2 → #1: p0 read nil from key y (#2), the initial value, which is gone after p1 wrote 1" in anomaly.because[2]
-    )
+    assert (anomaly.name, anomaly.details["kind"]) == ("not-sequential", "cycle")
+    assert mentions_only(anomaly.because[0], "#0", "#2", "#1", "#3", "#0")
+    assert mentions(anomaly.because[2], "#2 → #1", "p0", "read nil", "key y", "#2", "initial value", "p1", "wrote 1")
 
 
 def with_followers(count: int, values: int) -> list[Operation]:

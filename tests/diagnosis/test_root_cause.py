@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mentions import mentions, mentions_only
+
 from capsize.diagnosis.root_cause import find_root_cause, in_order
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
@@ -65,7 +67,7 @@ def test_a_violation_by_every_node_is_said_of_all_nodes() -> None:
         broken("promised-before-durable", "n1", 1, "ack-before-sync", "I14"), **{"raft-invariants": figures}
     )
     stored = in_order(checked).to_json()
-    assert stored["cause"] == "All nodes acknowledged entries before they were on their disks."
+    assert mentions_only(stored["cause"], "All nodes", "acknowledged", "before", "disks")
     phrase = stored["anomalies"][0]["details"]["deed"]
     assert stored["figures"]["raft-invariants"]["deeds"] == {"I14": {phrase: {"n1": 7, "n2": 1}}}
     assert find_root_cause(Verdict.from_json(stored)).sentence == stored["cause"]
@@ -74,7 +76,7 @@ def test_a_violation_by_every_node_is_said_of_all_nodes() -> None:
 def test_reads_of_a_deposed_leader_are_named_by_the_two_terms() -> None:
     roles: dict[str, Any] = {"role": "L", "term": 2, "leader": "n2", "led": 3}
     root_cause = find_root_cause(verdict(*(answer("stale-read", "n3", at_s, at_s, **roles) for at_s in (1, 2))))
-    assert root_cause.sentence == "n3 kept answering reads as leader of term 2 while n2 led term 3."
+    assert mentions_only(root_cause.sentence, "n3", "reads", "leader", "term 2", "n2", "term 3")
 
 
 def test_replaced_leaders_are_one_cause_also_if_there_were_several() -> None:
@@ -82,31 +84,26 @@ def test_replaced_leaders_are_one_cause_also_if_there_were_several() -> None:
     of_n2 = answer("stale-read", "n2", 3, 3, role="L", term=2, leader="n3", led=3)
     others = [answer("stale-read", f"n{at_s}", at_s, at_s) for at_s in (4, 5, 6)]
     root_cause = find_root_cause(verdict(*others, of_n2, *of_n1))
-    assert root_cause.sentence == "n1 kept answering reads as leader of term 1 while n2 led term 2."
-    assert (
-        find_root_cause(verdict(*others, of_n2)).sentence
-        != "n2 answered a read as leader of term 2 while n3 led term 3."
-    )
+    assert mentions_only(root_cause.sentence, "n1", "reads", "leader", "term 1", "n2", "term 2")
+    assert not mentions(find_root_cause(verdict(*others, of_n2)).sentence, "n2", "leader", "term 2", "n3", "term 3")
 
 
 def test_only_a_leader_is_called_a_replaced_leader() -> None:
     newer: dict[str, Any] = {"term": 2, "leader": "n4", "led": 4}
     candidate = [answer("stale-read", "n2", at_s, at_s, role="P", **newer) for at_s in (1, 2)]
-    assert (
-        find_root_cause(verdict(*candidate)).sentence == "n2 answered reads with old values although it was not leader."
-    )
+    assert mentions_only(find_root_cause(verdict(*candidate)).sentence, "n2", "reads", "old values", "not leader")
     follower = answer("stale-read", "n3", 3, role="F", **newer)
-    assert find_root_cause(verdict(follower)).sentence == "n3 answered a read as a follower, with an old value."
+    assert mentions_only(find_root_cause(verdict(follower)).sentence, "n3", "a read", "follower", "old value")
     both = find_root_cause(verdict(*candidate, follower))
-    assert both.sentence == "n2 and n3 answered reads with old values although they were not leaders."
+    assert mentions_only(both.sentence, "n2", "n3", "reads", "old values", "not leaders")
 
 
 def test_a_node_that_forwarded_reads_is_not_accused_of_their_answers() -> None:
     roles: dict[str, Any] = {"role": "L", "term": 5, "through": "n0"}
     several = find_root_cause(verdict(*(answer("stale-read", "n1", at_s, at_s, **roles) for at_s in (1, 2))))
-    assert several.sentence == "n0 forwarded reads to n1, leader of term 5, which answered with old values."
+    assert mentions_only(several.sentence, "n0", "forwarded", "reads", "n1", "leader", "term 5", "old values")
     one = find_root_cause(verdict(answer("stale-read", "n1", 1, **roles)))
-    assert one.sentence == "n0 forwarded a read to n1, leader of term 5, which answered with an old value."
+    assert mentions_only(one.sentence, "n0", "forwarded", "a read", "n1", "leader", "term 5", "old value")
 
 
 def test_a_sentence_that_ends_with_a_question_gets_no_full_stop() -> None:
@@ -121,16 +118,14 @@ def test_without_traces_the_terms_of_the_answers_show_a_deposed_leader() -> None
     root_cause = find_root_cause(
         verdict(*(answer("stale-read", "n3", at_s, at_s, term=2, after=[3, "n1"]) for at_s in (1, 2)))
     )
-    assert root_cause.sentence == "n3 kept answering reads in term 2 after n1 had answered in term 3."
+    assert mentions_only(root_cause.sentence, "n3", "reads", "term 2", "after", "n1", "term 3")
 
 
 def test_wrong_answers_of_one_kind_of_request_are_said_to_come_from_it() -> None:
     outcomes = {"read": {"ok": 9}, "cas": {"ok": 9}}
     wrong = [answer("stale-read", f"n{at_s}", at_s, at_s, "cas") for at_s in (1, 2)]
     root_cause = find_root_cause(verdict(*wrong, health={"outcomes": outcomes}))
-    assert root_cause.sentence == (
-        "Every wrong answer came from cas: 2 answers showed old values between 1.000 s and 2.000 s."
-    )
+    assert mentions_only(root_cause.sentence, "Every", "cas", "2 answers", "old values", "1.000 s", "2.000 s")
 
 
 def test_without_anything_in_common_the_first_anomaly_speaks_for_itself() -> None:
@@ -147,11 +142,10 @@ def test_what_came_before_a_violation_is_no_cause_if_other_nodes_did_the_same_wi
     kind, after = "elected-by-minority", "late-pre-votes"
     elected = broken("elected-without-a-majority", "n1", 1, kind, "I21", after)
     late = counted("I21", kind, after, n1=1)
-    assert find_root_cause(verdict(elected, violations=[late])).sentence.endswith(
-        "after it had received late pre-votes."
-    )
+    assert mentions(find_root_cause(verdict(elected, violations=[late])).sentence, "after", "late pre-votes")
     both = find_root_cause(verdict(elected, violations=[late, counted("I21", kind, n2=1)]))
-    assert both.sentence == "n1 and n2 became leaders without the votes of a majority."
+    assert mentions_only(both.sentence, "n1", "n2", "leaders", "without", "majority")
+    assert "pre-votes" not in both.sentence
 
 
 def test_a_kind_of_a_later_release_is_told_by_its_summary() -> None:

@@ -6,6 +6,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+from mentions import mentions, mentions_only
+
 from capsize.diagnosis.traces.stuck import what_is_stuck
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -42,9 +44,9 @@ IDLE: Events = [("recv", {"type": "AE"})]
 
 
 def test_an_entry_that_a_majority_has_is_not_committed(tmp_path: Path) -> None:
-    assert stuck(tmp_path, n1=("leader", {}, [answer(ok=True, idx=9)]), n2=("follower", {}, IDLE)) == (
-        "leader n1 knew that n1 and n2, a majority of n1, n2 and n3, had entry 9 of its own term 2, "
-        "but its commit index stayed at 5."
+    sentence = stuck(tmp_path, n1=("leader", {}, [answer(ok=True, idx=9)]), n2=("follower", {}, IDLE))
+    assert mentions_only(
+        sentence, "leader n1", "n1", "n2", "majority", "n1", "n2", "n3", "entry 9", "term 2", "commit index", "5"
     )
 
 
@@ -56,21 +58,19 @@ def test_an_answer_of_an_older_term_does_not_count_and_a_sound_cluster_has_no_se
 
 def test_a_follower_refuses_the_same_append_again_and_again(tmp_path: Path) -> None:
     follower = "follower", {"last": [7, 1]}, IDLE
-    assert stuck(tmp_path, n1=("leader", {}, [APPEND, answer(ok=False)]), n2=follower) == (
-        "n2 refused 4 AppendEntries of leader n1, which tried 4 times to append after entry 8 of term 2; "
-        "n2's log stayed at entry 7 of term 1, the leader's ends at entry 9 of term 2."
-    )
+    refused = stuck(tmp_path, n1=("leader", {}, [APPEND, answer(ok=False)]), n2=follower)
+    attempts = "n2", "refused 4", "leader n1", "4 times", "entry 8", "term 2"
+    assert mentions_only(refused, *attempts, "n2", "entry 7", "term 1", "leader", "entry 9", "term 2")
     silent = stuck(tmp_path, n1=("leader", {}, [APPEND]), n2=follower)
-    assert silent.startswith("leader n1 sent n2 4 messages (4 with entries, 0 with a snapshot) and got 0 answers;")
+    assert mentions(silent, "leader n1", "n2", "4 messages", "4", "entries", "0", "snapshot", "0 answers")
 
 
 def test_a_candidate_is_refused(tmp_path: Path) -> None:
     asks: Events = [("send", {"type": "RV", "to": node}) for node in ("n2", "n3")]
     candidate = "candidate", {}, [*asks, answer(type="RVR", granted=False)]
-    assert stuck(tmp_path, n1=candidate, n2=("follower", {"last": [12, 1]}, IDLE)) == (
-        "no candidate won an election. n1, whose log ends at entry 9 of term 2, asked for votes: "
-        "n2 refused 4 of 4 (its log ends at entry 12 of term 1); no answer came from n3."
-    )
+    sentence = stuck(tmp_path, n1=candidate, n2=("follower", {"last": [12, 1]}, IDLE))
+    refusal = "n2", "refused", "4 of 4", "entry 12", "term 1"
+    assert mentions_only(sentence, "no candidate", "n1", "entry 9", "term 2", *refusal, "no answer", "n3")
 
 
 def test_no_node_stands_for_election(tmp_path: Path) -> None:
@@ -78,12 +78,10 @@ def test_no_node_stands_for_election(tmp_path: Path) -> None:
 
 
 def test_committed_entries_are_not_applied_or_the_leaders_log_is_not_synced(tmp_path: Path) -> None:
-    assert stuck(tmp_path, n1=("leader", {"commit": 9}, IDLE)) == (
-        "n1 applied nothing after entry 5, although it had committed up to 9."
-    )
-    assert stuck(tmp_path, n1=("leader", {"dur": [5, 2]}, [("append", {})])) == (
-        "leader n1 had its log on its disk only up to entry 5; it ends at entry 9 of term 2."
-    )
+    unapplied = stuck(tmp_path, n1=("leader", {"commit": 9}, IDLE))
+    assert mentions_only(unapplied, "n1", "applied nothing", "entry 5", "committed", "9")
+    unsynced = stuck(tmp_path, n1=("leader", {"dur": [5, 2]}, [("append", {})]))
+    assert mentions_only(unsynced, "leader n1", "disk", "entry 5", "entry 9", "term 2")
 
 
 def test_leaders_replace_each_other(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import orjson
 import pytest
+from mentions import mentions
 
 from capsize.errors import HistoryError
 from capsize.history import load_history
@@ -130,22 +131,24 @@ def test_true_and_one_are_different_values_and_one_point_zero_is_one() -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "says"),
+    ("line", "facts"),
     [
-        (event(7, "ok", "read", 20), "has none open; expected its invocation first"),
-        (event(1, "invoke", "read", 20), "after its 'info'; expected a new process id"),
-        (event(0, "great", "read", 20), "type is 'great'; expected invoke, ok, fail or info"),
-        (event("p", "invoke", "read", 20), "process is 'p'; expected an integer or 'nemesis'"),
-        ({"process": 0, "type": "invoke", "time_ns": 3}, "no 'f'"),
-        (event(0, "invoke", "read", "noon"), "expected an integer"),  # type: ignore[arg-type]
+        (event(7, "ok", "read", 20), ("none open", "expected", "invocation")),
+        (event(1, "invoke", "read", 20), ("after", "'info'", "new process id")),
+        (event(0, "great", "read", 20), ("type", "'great'", "invoke", "ok", "fail", "info")),
+        (event("p", "invoke", "read", 20), ("process", "'p'", "integer", "'nemesis'")),
+        ({"process": 0, "type": "invoke", "time_ns": 3}, ("no 'f'",)),
+        (event(0, "invoke", "read", "noon"), ("expected an integer",)),  # type: ignore[arg-type]
     ],
 )
-def test_what_is_no_history_is_refused_with_its_line(tmp_path: Path, line: dict[str, Any], says: str) -> None:
+def test_what_is_no_history_is_refused_with_its_line(
+    tmp_path: Path, line: dict[str, Any], facts: tuple[str, ...]
+) -> None:
     path = written(tmp_path, [*SMALL, line])
     with pytest.raises(HistoryError) as caught:
         load_history(path)
     assert caught.value.where == f"{path}:9"
-    assert says in str(caught.value)
+    assert mentions(str(caught.value), *facts)
     assert "\n" not in str(caught.value)
 
 

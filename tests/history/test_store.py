@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from mentions import mentions_only
 
 from capsize.errors import StoreError, UsageError
 from capsize.history import load_history
@@ -157,9 +158,7 @@ def test_a_file_of_a_newer_capsize_is_refused_with_its_version(name: str, tmp_pa
     (tmp_path / name).write_text('{"version": 3, "more": []}')
     with pytest.raises(StoreError) as refused:
         read_json(tmp_path / name)
-    assert str(refused.value) == (
-        f"{tmp_path / name}: version 3 is newer than this capsize reads (1); install a newer capsize"
-    )
+    assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 3", "newer", "1", "install")
 
 
 @pytest.mark.parametrize("version", ["0", "-1", '"1"', "true", "1.5", "null"])

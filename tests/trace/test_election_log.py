@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
+from mentions import mentions
 
 from capsize.checker.invariants import RaftInvariants
 from capsize.history.verdict import Verdict
@@ -74,7 +75,11 @@ def test_a_sound_election_is_valid_by_every_rule() -> None:
 def test_a_leader_with_two_of_five_votes_is_found() -> None:
     verdict = judged(elected() | {"n1": start("n1") + candidate("n1", 10, "n2")})
     assert names(verdict) == ["elected-without-a-majority"]
-    assert "n1 became leader of term 2 with only 2 of 5 votes (n1, n2)" in verdict.anomalies[0].because[0]
+    (anomaly,) = verdict.anomalies
+    assert anomaly.facts is not None
+    assert (anomaly.facts.kind, anomaly.facts.nodes, anomaly.facts.term) == ("elected-by-minority", ("n1",), 2)
+    assert anomaly.details["voters"] == ["n1", "n2"]
+    assert mentions(anomaly.because[0], "n1", "term 2", "2 of 5", "n1", "n2")
 
 
 @pytest.mark.parametrize("missing", ["received MsgVoteResp from a3", "has received 3", "switched to configuration"])

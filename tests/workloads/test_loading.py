@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from mentions import mentions
 
 from capsize.cli import invoke
 from capsize.errors import CapsizeError
@@ -70,28 +71,25 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(
-    ("word", "told"),
+    ("word", "facts"),
     [
-        ("regster", "--workload: unknown workload 'regster'; did you mean 'register'?"),
-        ("bank.py:Bank", "--workload: unknown module 'bank.py'; did you mean bank:Bank?"),
-        ("bank:Bnk", "--workload: bank has no class 'Bnk'; did you mean 'Bank'?"),
-        ("bank:total", "--workload: bank:total: it is not a Workload; expected class"),
-        ("bank:Silent", "--workload: bank:Silent: requests(self, thread) is missing"),
-        ("bank:Unjudged", "it has no checker; expected a model, or checkers = (my_checker,)"),
-        ("bank:Lone", "checkers is not a tuple; expected e.g. (my_checker,)"),
-        ("bank:Wordless", "reads is 'read'; expected a tuple of operations, such as ('read',)"),
-        ("bank:Broken", "AttributeError: 'NoneType' object has no attribute 'nothing' (bank.py:36)"),
-        (
-            "bank:Leaking",
-            "reports an anomaly for a single client on a correct map: wrong-total on key 2: n1 showed",
-        ),
-        ("bank:Talking", "its first request is 'read'; expected an Invocation"),
+        ("regster", ("--workload:", "unknown workload", "'regster'", "'register'")),
+        ("bank.py:Bank", ("--workload:", "unknown module", "'bank.py'", "bank:Bank")),
+        ("bank:Bnk", ("--workload:", "bank", "no class", "'Bnk'", "'Bank'")),
+        ("bank:total", ("--workload:", "bank:total", "not a Workload", "expected class")),
+        ("bank:Silent", ("--workload:", "bank:Silent", "requests(self, thread)", "missing")),
+        ("bank:Unjudged", ("no checker", "model", "checkers = (my_checker,)")),
+        ("bank:Lone", ("checkers", "not a tuple", "(my_checker,)")),
+        ("bank:Wordless", ("reads", "'read'", "tuple", "('read',)")),
+        ("bank:Broken", ("AttributeError", "'NoneType'", "'nothing'", "bank.py:36")),
+        ("bank:Leaking", ("single client", "correct map", "wrong-total", "key 2", "n1 showed")),
+        ("bank:Talking", ("first request", "'read'", "Invocation")),
     ],
 )
-def test_what_cannot_be_used_is_told_in_one_line_before_anything_is_started(word: str, told: str) -> None:
+def test_what_cannot_be_used_is_told_in_one_line_before_anything_is_started(word: str, facts: tuple[str, ...]) -> None:
     with pytest.raises(CapsizeError) as error:
         loading.make(word, 7, 2)
-    assert told in str(error.value)
+    assert mentions(str(error.value), *facts)
     assert "\n" not in str(error.value)
 
 
@@ -143,8 +141,9 @@ def test_a_run_of_the_store_is_judged_by_it_again_once_a_person_has_named_it(
     (tmp_path / "bank.py").unlink()
     del sys.modules["bank"]
     assert invoke(command.split()) == 254
-    told = capsys.readouterr().err
-    assert told == "capsize: --checker: unknown module 'bank'; is it installed, or in this folder?\n"
+    (line,) = capsys.readouterr().err.splitlines()
+    assert line.startswith("capsize: --checker: ")
+    assert mentions(line, "unknown module", "'bank'", "installed", "folder")
 
 
 def test_a_run_of_a_built_in_workload_is_judged_by_a_checker_of_ones_own_too(

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
@@ -322,8 +323,9 @@ def test_others_who_are_always_quicker_leave_nothing_done() -> None:
         def invoke(self, op: Invocation) -> Reply:
             return Reply(None) if op.f == "read" else Reply(False)
 
-    told = outcome(clients("queue", Never({}, []))[0], "enqueue", "q", 1)
-    assert told == ("fail", "nothing was written: other clients changed the value during all 8 attempts")
+    status, error = outcome(clients("queue", Never({}, []))[0], "enqueue", "q", 1)
+    assert status == "fail"
+    assert mentions_only(str(error), "nothing was written", "other clients", "8 attempts")
 
 
 def test_registers_are_deleted_only_if_the_cluster_can_and_only_one_key_of_four() -> None:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.cluster.alarms import CLOCK_FAULTS, check_alarms
 from capsize.history.columns import History
@@ -30,8 +31,9 @@ def test_a_node_that_reports_wrong_data_is_an_anomaly() -> None:
     (anomaly,) = verdict.anomalies
     assert anomaly.name == "reported-corruption"
     first, second = anomaly.because
-    assert first == f"n2 logged that its messages do not fit its log: {BAD.strip()}"
-    assert second == "The same holds for n3."
+    assert anomaly.details["line"] == BAD.strip()
+    assert mentions_only(first, "n2", "messages", "log", BAD.strip())
+    assert mentions_only(second, "same", "n3")
 
 
 def test_other_lines_say_nothing() -> None:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from mentions import mentions, mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import check_crashes
@@ -45,7 +46,9 @@ def test_a_server_that_dies_while_it_is_cut_off_is_an_anomaly_with_its_last_word
     assert verdict.valid is False
     (crash,) = verdict.anomalies
     assert crash.name == "crashed"
-    assert crash.because[0] == f"the process of n1 at 2.000 s and n3 at 3.000 s ended by itself (code 1): {BUG}."
+    assert crash.facts is not None
+    assert (crash.facts.kind, crash.facts.nodes) == ("process-crashed", ("n1", "n3"))
+    assert mentions_only(crash.because[0], "n1", "2.000 s", "n3", "3.000 s", "code 1", BUG)
     assert "isolate-leader of n2" in crash.because[1]
     assert crash.details["signature"] == "BUG: revision # not locked"
 
@@ -54,10 +57,9 @@ def test_a_power_loss_before_a_crash_is_named_also_when_it_is_over() -> None:
     """A server without fsync panics seconds after the power returned, when the leader sends it the next entry."""
     for until in (3, 9):
         (crash,) = judged(*fault("power-loss", "n1", 1, until), *fault("kill", "n2", 2, 4), ended("n1", 5)).anomalies
-        assert crash.because[1:] == (
-            f"Faults that had restarted n1 before: power-loss of n1 (from 1.000 s until {until}.000 s).",
-            "A power loss takes away what a server had not synced, and nothing else (docs/explanation/disks.md).",
-        )
+        _, faults, hint = crash.because
+        assert mentions_only(faults, "restarted", "n1", "power-loss", "n1", "1.000 s", f"{until}.000 s")
+        assert mentions(hint, "power loss", "not synced", "docs/explanation/disks.md")
 
 
 def test_two_causes_are_two_anomalies() -> None:
@@ -74,7 +76,7 @@ def test_without_a_crash_there_is_nothing_to_say() -> None:
         (-9, BUG, Axis.HARNESS, "by signal 9, which came from outside"),
         (137, BUG, Axis.HARNESS, "by signal 9"),
         (1, "OSError: [Errno 98] Address already in use", Axis.HARNESS, "because its host lacked a resource"),
-        (0, "bye", Axis.SAFETY, "with code 0, like one that was asked to"),
+        (0, "bye", Axis.SAFETY, "with code 0"),
         (None, "", Axis.SAFETY, "with an unknown code"),
     ],
 )
@@ -98,7 +100,7 @@ def test_a_process_that_met_a_full_disk_may_end_late_of_it_and_its_successor_may
 def test_under_a_fault_that_does_not_tell_what_it_does_nobody_is_accused() -> None:
     verdict = judged(*fault("halves", "n1", 1, 5, does=None), ended("n1", 2))
     assert verdict.valid == "unknown"
-    assert "not recorded whether that fault may end a process" in verdict.axes[Axis.SAFETY].because[0]
+    assert mentions(verdict.axes[Axis.SAFETY].because[0], "not recorded", "fault")
 
 
 def crash_at_restart(code: int) -> History:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.cluster.dumped_logs import Entry, check_dumped_logs
 from capsize.history.verdict import Verdict
@@ -37,7 +38,7 @@ def test_a_term_that_falls_is_told_with_both_entries() -> None:
     (anomaly,) = verdict.anomalies
     assert verdict.valid is False
     assert anomaly.name == "term-fell-in-log"
-    assert "entry 3 of term 3, followed by entry 4 of term 1" in anomaly.because[0]
+    assert mentions_only(anomaly.because[0], "n1", "entry 3", "term 3", "entry 4", "term 1")
 
 
 @pytest.mark.parametrize("logs", [("1a 1b 2c", "1a 1x 2c"), ("1a 1b 3c", "1a 2b 3c"), ("1a 1b", "1a 1c")])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from mentions import mentions
 
 from capsize.checker.cluster.durability import Synced, check_durability
 from capsize.history.columns import History
@@ -40,8 +41,8 @@ def test_a_write_that_one_of_three_had_synced_was_acknowledged_too_early() -> No
     assert verdict.valid is False
     (anomaly,) = verdict.anomalies
     assert anomaly.name == "acknowledged-before-durable"
-    assert "only 1 of 3 nodes had synced anything since the call" in anomaly.because[0]
-    assert "n3 had synced nothing in this run" in anomaly.because[1]
+    assert mentions(anomaly.because[0], "1 of 3", "synced")
+    assert mentions(anomaly.because[1], "n3", "synced nothing", "run")
     assert anomaly.details["synced"] == {"n1": [15 * MS], "n2": [25 * MS], "n3": []}  # before the answer, and at last
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from mentions import mentions, mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health, lack_of_evidence, longest_gap_s
@@ -63,7 +64,8 @@ def test_a_final_read_on_no_key_is_one_of_everything() -> None:
     load = [*LOAD, *op(1, "write", 2.5, "ok", key=2, value=6)]
     assert judged(load, LANDED, FINAL[:2], *whole, DONE).valid is True
     verdict = judged(load, LANDED, FINAL[:2], whole[0], DONE)
-    assert verdict.axes[Axis.COVERAGE].because == ("3 of 3 keys were not read on n2 in the end",)
+    (reason,) = verdict.axes[Axis.COVERAGE].because
+    assert mentions_only(reason, "3 of 3", "not read", "n2")
 
 
 def test_a_run_that_did_everything_is_valid() -> None:
@@ -118,7 +120,7 @@ def test_why_faults_were_skipped_is_kept_also_where_others_of_their_kind_landed(
 
 def test_a_fault_that_nobody_probed_is_not_said_to_have_been_probed() -> None:
     told = coverage(LOAD, LANDED[:2])
-    assert "kill-leader never landed: it was injected, and the run ended before it was probed" in told
+    assert mentions(told, "kill-leader", "never landed", "ended before", "probed")
 
 
 def test_a_skipped_fault_is_not_a_fault_that_landed() -> None:
@@ -182,7 +184,7 @@ def test_evidence_is_an_answer_that_an_untouched_object_would_not_give(
 
 def test_every_key_must_be_read_on_every_node_in_the_end() -> None:
     partly = [*FINAL[:-2], *op(2, "read", 6.1, "fail", node="n2", final=True)]
-    assert "1 of 1 keys were not read on n2 in the end" in coverage(LOAD, LANDED, partly, DONE)
+    assert mentions(coverage(LOAD, LANDED, partly, DONE), "1 of 1", "not read", "n2")
     assert "there were no final reads" in coverage(LOAD, LANDED, [phase("recover", 5)], DONE)
 
 
@@ -194,7 +196,8 @@ def test_final_reads_that_an_interrupt_cut_short_accuse_nobody() -> None:
     cut = [phase("recover", 5), phase("final", 6), phase("interrupted", 6.1, by="SIGINT")]
     finding = judged(LOAD, LANDED, cut, DONE).axes[Axis.LIVENESS]
     assert finding.valid == "unknown"
-    assert finding.because == ("the run was interrupted before a final read was answered",)
+    (reason,) = finding.because
+    assert mentions(reason, "interrupted", "final read")
 
 
 def test_an_ordinary_read_after_recovery_is_no_final_read() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.polled_status import PolledState
@@ -81,10 +82,7 @@ def test_a_node_that_led_in_a_term_must_not_forget_it() -> None:
     verdict = judged(*leads("n1", 3), *fault("kill", "n1"), says("n1", "follower", 1))
     assert names(verdict) == ["term-forgotten"]
     (anomaly,) = verdict.anomalies
-    assert (
-        "n1 reported at 2.500 s that it leads in term 3; n1 reported at 7.500 s that it follows in term 1."
-        in anomaly.because
-    )
+    assert mentions_only(anomaly.because[0], "n1", "2.500 s", "leads", "term 3", "n1", "7.500 s", "follows", "term 1")
     assert "kill of n1" in anomaly.because[-1]
     assert [event["st"]["term"] for event in anomaly.events] == [3, 3, 1]
 

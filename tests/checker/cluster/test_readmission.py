@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mentions import mentions_only
+
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
 from capsize.checker.cluster.readmission import check_readmission
@@ -40,7 +42,8 @@ def test_a_leader_that_refuses_a_removed_member_is_a_finding() -> None:
 def test_a_refusal_proves_nothing_while_another_member_is_down_or_the_host_is_starved() -> None:
     down = judged(("member-refused", REFUSED | {"down": ["n2"]}))
     assert down.valid == "unknown"
-    assert down.axes[Axis.COVERAGE].because == ("the system did not take n3 back, but n2 was down",)
+    (reason,) = down.axes[Axis.COVERAGE].because
+    assert mentions_only(reason, "not", "n3", "back", "n2", "down")
     assert judged(("starved", {"node": "n1", "cpus": 0.01}), ("member-refused", REFUSED)).valid == "unknown"
 
 

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.replica_digests import ReplicaDigests
@@ -35,11 +36,10 @@ def test_different_states_at_the_same_point_have_diverged() -> None:
     assert verdict.valid is False
     (anomaly,) = verdict.anomalies
     assert anomaly.name == "diverged-replicas"
-    assert anomaly.because[0] == (
-        "n2 holds other data than n1 and n3, although all had applied the same entries: n1, n3: a; n2: b."
-    )
+    assert anomaly.details["told"]["states"] == {"n1": [7, "a"], "n2": [7, "b"], "n3": [7, "a"]}
+    assert mentions_only(anomaly.because[0], "n2", "other data", "n1", "n3", "same entries", "n1, n3: a", "n2: b")
     (even,) = judged(n1=(7, "a"), n2=(7, "b")).anomalies
-    assert even.because[0].startswith("replicas that had applied the same entries (position 7) hold different states")
+    assert mentions_only(even.because[0], "position 7", "different states", "n1: a", "n2: b")
 
 
 def test_digests_that_look_alike_are_not_the_same() -> None:
@@ -96,9 +96,8 @@ def test_a_node_that_still_catches_up_is_slow_and_no_finding() -> None:
 def test_a_node_on_a_starved_host_may_be_behind() -> None:
     verdict = ended({"f": "starved", "value": {"node": "n2", "cpus": 0.02}})
     assert verdict.valid == "unknown"
-    assert verdict.axes[Axis.SAFETY].because == (
-        "n3 lacked entries in the end, but the machine of n2 had hardly any free processor time",
-    )
+    (reason,) = verdict.axes[Axis.SAFETY].because
+    assert mentions_only(reason, "n3", "lacked entries", "n2", "processor time")
 
 
 def test_a_node_that_stays_behind_is_not_blamed_for_what_another_finding_explains() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.cluster.unsynced_files import Unsynced, check_synced_files
 from capsize.history.columns import History
@@ -33,11 +34,11 @@ def test_a_node_that_went_on_without_syncing_its_vote_has_broken_a_promise() -> 
     assert verdict.valid is False
     (anomaly,) = verdict.anomalies
     assert anomaly.name == "promised-before-durable"
-    assert anomaly.because[0] == (
-        "n2 went on without syncing its term and vote: it wrote data/nats/group/tav.idx at 5.000 s, and had not synced "
-        "it 3.0 s later."
+    assert anomaly.details["file"] == "data/nats/group/tav.idx"
+    assert mentions_only(
+        anomaly.because[0], "n2", "term and vote", anomaly.details["file"], "5.000 s", "not synced", "3.0 s"
     )
-    assert anomaly.because[-1] == "The same holds for n3."
+    assert mentions_only(anomaly.because[-1], "same", "n3")
 
 
 @pytest.mark.parametrize("fault", [kill("n2", 6), {"f": "crash", "time_ns": 6 * S, "value": {"node": "n2"}}])

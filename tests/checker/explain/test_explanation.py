@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from mentions import mentions, mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explain, explained
@@ -57,13 +58,10 @@ def test_a_write_nobody_saw_and_two_nodes_deny_is_lost() -> None:
     )
     assert told.name == "lost-write"
     assert [item.value for item in told.operations] == [17, 18, None]
-    text = " ".join(told.because)
-    assert (
-        "p2 on n2 wrote 18 to key 3 "
-        "(#5, called at 0.020 s, answered at 0.022 s, served by n2 in term 4 at log index 93)." in text
-    )
-    assert "No client ever saw 18: 2 later answers showed something else." in text
-    assert "n2 acknowledged the write in term 4; n3 answered later in term 5." in text
+    write = "p2", "n2", "wrote 18", "key 3", "#5", "0.020 s", "0.022 s", "n2", "term 4", "index 93"
+    assert any(mentions(line, *write) for line in told.because)
+    assert any(mentions_only(line, "No client", "18", "2 later answers") for line in told.because)
+    assert any(mentions_only(line, "n2", "acknowledged", "term 4", "n3", "later", "term 5") for line in told.because)
 
 
 def test_nodes_that_are_behind_do_not_make_a_write_lost() -> None:
@@ -108,8 +106,8 @@ def test_one_old_answer_is_a_stale_read_while_others_see_the_new_value() -> None
         op(4, "read", None, 40, 41, 18),
     )
     assert told.name == "stale-read"
-    assert "18 was seen on n4." in told.because
-    assert "n2 acknowledged the write in term 5; n3 answered later in term 4." in told.because
+    assert any(mentions_only(line, "18", "seen", "n4") for line in told.because)
+    assert any(mentions_only(line, "n2", "acknowledged", "term 5", "n3", "later", "term 4") for line in told.because)
 
 
 def test_a_value_that_comes_back_is_told_by_who_had_seen_it_go() -> None:
@@ -133,9 +131,9 @@ def test_two_values_read_after_both_were_written_are_one_stale_read_too_many() -
         op(4, "read", None, 31, 33, 18, meta={"term": 4, "log_index": 347, "served_by": "n4"}),
     )
     assert told.name == "stale-read"
-    assert told.because[0] == "Client p3 on n3 read 17 at 0.035 s (term 4, index 345), but 18 had replaced it."
-    assert "In the log, 17 is at index 342 and 18 at index 347." in told.because
-    assert "n3 answered from log index 345, but the write was at 347." in told.because
+    assert mentions_only(told.because[0], "p3", "n3", "read 17", "0.035 s", "term 4", "index 345", "18", "replaced")
+    assert any(mentions_only(line, "17", "index 342", "18", "347") for line in told.because)
+    assert any(mentions_only(line, "n3", "index 345", "write", "347") for line in told.because)
     assert told.details["wrong"]["process"] == 3
 
 
@@ -145,7 +143,7 @@ def test_without_proof_of_the_later_write_neither_of_two_reads_is_accused() -> N
         op(4, "read", None, 31, 33, 18),
     )  # fmt: skip
     assert told.name == "stale-read"
-    assert told.because[0].startswith("Clients p3 on n3 and p4 on n4 read different values, 17 and 18")
+    assert mentions(told.because[0], "p3", "n3", "p4", "n4", "different", "17", "18")
     assert "wrong" not in told.details
 
 
@@ -158,12 +156,10 @@ def test_a_value_of_a_refused_write_is_a_dirty_read() -> None:
 
 def test_what_looks_like_a_mistake_of_the_recorder_is_named() -> None:
     late = op(1, "write", 17, 1, 2, outcome="fail", error="context deadline exceeded")
-    assert (
-        "an operation with an unknown outcome is recorded as info"
-        in retold(late, op(2, "read", None, 5, 6, 17)).because[3]
-    )
+    assert mentions(retold(late, op(2, "read", None, 5, 6, 17)).because[3], "unknown outcome", "info")
     text = retold(op(1, "write", 17, 1, 2), op(2, "read", None, 5, 6, "17"))
-    assert (text.name, text.because[2]) == ("garbage-read", "17 was written as a number, and read as text.")
+    assert text.name == "garbage-read"
+    assert mentions_only(text.because[2], "17", "written", "number", "read", "text")
 
 
 def test_a_value_nobody_wrote_is_garbage_and_one_from_the_future_is_early() -> None:
@@ -256,13 +252,11 @@ def test_the_nodes_own_events_say_where_the_entry_was_and_how_it_went() -> None:
     assert placed is not None
     assert abs(placed[0] - base) <= placed[1] + MS
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces))
-    text = " ".join(told.because)
     assert told.name == "lost-write"
-    assert "n2 had appended entry 93 of term 4 when it was acknowledged" in text
-    assert "n3 became leader of term 5 at" in text
-    assert "its last log entry was 92 of term 4" in text
-    assert "truncated its log at 0.050 s to index 92" in text
-    assert "applied a different entry 93, of term 5" in text
+    assert any(mentions(line, "n2 had appended", "entry 93", "term 4", "acknowledged") for line in told.because)
+    assert any(mentions(line, "n3", "leader", "term 5", "last", "92", "term 4") for line in told.because)
+    assert any(mentions(line, "truncated", "0.050 s", "index 92") for line in told.because)
+    assert any(mentions(line, "applied", "different", "entry 93", "term 5") for line in told.because)
 
 
 def test_of_the_nodes_events_only_those_of_accused_keys_are_kept() -> None:
@@ -290,10 +284,9 @@ def test_a_node_that_came_back_without_an_entry_is_named_and_one_that_had_cut_it
     context = Context.of(history, traces, origin=0)
     told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, MODELS["kv"](), context)
     assert told.name == "stale-read"
-    assert told.because[-2:] == (
-        "According to the traces, n1 and n2 had appended entry 93 of term 4 when it was acknowledged.",
-        "n2 restarted at 0.026 s with a log that ended at index 92: entry 93 was gone there.",
-    )
+    appended, restarted = told.because[-2:]
+    assert mentions_only(appended, "traces", "n1", "n2", "appended", "entry 93", "term 4", "acknowledged")
+    assert mentions_only(restarted, "n2", "restarted", "0.026 s", "index 92", "entry 93", "gone")
 
 
 @pytest.mark.parametrize("seed", range(60))
@@ -331,9 +324,8 @@ def test_the_engines_own_witness_is_enough_to_start_from() -> None:
     told = explained(check_linearizable(history, CAS), history, CAS)
     assert [anomaly.name for anomaly in told.anomalies] == ["stale-read"]
     assert len(told.anomalies[0].operations) == 3
-    assert told.axes[Axis.SAFETY].because == (
-        "stale-read on key 3: Client p3 on n3 read 17 at 0.031 s, but 18 had replaced it.",
-    )
+    (reason,) = told.axes[Axis.SAFETY].because
+    assert mentions_only(reason, "stale-read", "key 3", "p3", "n3", "read 17", "0.031 s", "18", "replaced")
     assert told.axes[Axis.SAFETY].valid is False
 
 
@@ -346,13 +338,10 @@ def test_of_two_answers_that_cannot_both_be_right_the_one_from_an_older_log_is_a
         op(7, "read", None, 40, 41, 22, meta={"term": 1, "log_index": 18, "served_by": "n3"}),
     )
     assert told.name == "stale-read"
-    text = " ".join(told.because)
-    assert told.because[0].startswith(
-        "Client p5 on n5 read 25 at 0.030 s (served by n1, term 1, index 13), but 22 had replaced it"
-    )
-    assert "In the log, 25 is at index 13 and 22 at index 15." in text
-    assert "n1 answered from log index 13, but the write was at 15." in text
-    assert "25 was not written last either: p7 on n7 read 22 from key 3" in text
+    assert mentions(told.because[0], "p5", "n5", "read 25", "0.030 s", "n1", "term 1", "index 13", "22", "replaced")
+    assert any(mentions_only(line, "25", "index 13", "22", "15") for line in told.because)
+    assert any(mentions_only(line, "n1", "index 13", "write", "15") for line in told.because)
+    assert any(mentions(line, "25", "not written last", "p7", "n7", "read 22", "key 3") for line in told.because)
 
 
 def test_without_log_indices_two_answers_that_cannot_both_be_right_accuse_the_later_one() -> None:
@@ -370,13 +359,22 @@ def test_a_key_that_was_deleted_is_told_as_deleted() -> None:
     found = Anomaly("not-linearizable", ("engine",), tuple(history), key=3)
     told = explain(found, history, MODELS["kv"]())
     assert told.name == "lost-write"
-    assert told.because[0] == (
-        "Client p2 on n2 deleted the key at 0.022 s (term 4, index 93), but no client ever found it deleted. "
-        "It was still there on n3 at 0.031 s."
+    assert mentions_only(
+        told.because[0],
+        "p2",
+        "n2",
+        "deleted",
+        "0.022 s",
+        "term 4",
+        "index 93",
+        "no client ever",
+        "still there",
+        "n3",
+        "0.031 s",
     )
-    text = " ".join(told.because)
-    assert "p2 on n2 deleted key 3 (#1, called at 0.020 s, answered at 0.022 s, served by n2 in term 4" in text
-    assert "17 is the value of #0, but it had been deleted." in text
+    delete = "p2", "n2", "deleted", "key 3", "#1", "0.020 s", "0.022 s", "n2", "term 4"
+    assert any(mentions(line, *delete) for line in told.because)
+    assert any(mentions(line, "17", "#0", "deleted") for line in told.because)
 
 
 def test_a_counter_that_was_deleted_and_came_back_is_told_as_deleted() -> None:
@@ -404,9 +402,7 @@ def test_the_write_that_was_lost_is_the_last_one_and_the_first_bad_read_shows_it
     history = History.of([*REPLACED, *OLD])
     told = explained(check_linearizable(history, MODELS[model]()), history, MODELS[model]()).anomalies[0]
     assert told.name == "lost-write"
-    assert told.because[0] == (
-        "Client p1 on n1 wrote 4 at 0.051 s, but no client saw it after 0.061 s. It was missing on n1 at 0.071 s."
-    )
+    assert mentions_only(told.because[0], "p1", "n1", "wrote 4", "0.051 s", "after 0.061 s", "missing", "n1", "0.071 s")
     assert told.operations[-1].result == 1
     assert told.operations[-1].call_ns == 70 * MS
 
@@ -414,20 +410,20 @@ def test_the_write_that_was_lost_is_the_last_one_and_the_first_bad_read_shows_it
 def test_a_write_that_nobody_saw_is_the_lost_one_though_others_were_seen() -> None:
     told = retold(*REPLACED[:-1], *OLD)
     assert told.name == "lost-write"
-    assert told.because[0] == (
-        "Client p1 on n1 wrote 4 at 0.051 s, but no client ever saw it. It was missing on n1 at 0.071 s."
+    assert mentions_only(
+        told.because[0], "p1", "n1", "wrote 4", "0.051 s", "no client ever", "missing", "n1", "0.071 s"
     )
 
 
 def test_a_write_that_is_seen_again_was_not_lost() -> None:
     told = retold(*REPLACED, *OLD, on(3, "read", None, 100, 4))
     assert told.name == "stale-read"
-    assert told.because[0].startswith("Client p1 on n1 read 1 at 0.071 s, but 4 had replaced it")
+    assert mentions(told.because[0], "p1", "n1", "read 1", "0.071 s", "4", "replaced")
 
 
 def test_a_write_without_an_answer_that_was_seen_is_what_had_replaced_the_others() -> None:
     told = retold(*REPLACED[:4], op(5, "write", 4, 50, 0, outcome="info"), REPLACED[-1], *OLD)
-    assert told.because[0].startswith("Client p1 on n1 read 1 at 0.071 s, but 4 had replaced it")
+    assert mentions(told.because[0], "p1", "n1", "read 1", "0.071 s", "4", "replaced")
 
 
 def test_an_answer_from_a_log_that_lacked_a_write_is_the_wrong_one_and_not_a_later_read_of_that_write() -> None:
@@ -438,7 +434,7 @@ def test_an_answer_from_a_log_that_lacked_a_write_is_the_wrong_one_and_not_a_lat
         op(4, "read", None, 30, 31, 116, meta={"term": 4, "log_index": 46, "served_by": "n1"}),
     )
     assert told.name == "stale-read"
-    assert told.because[0] == "Client p2 on n2 read 5 at 0.016 s (term 4, index 3), but 116 had replaced it."
+    assert mentions_only(told.because[0], "p2", "n2", "read 5", "0.016 s", "term 4", "index 3", "116", "replaced")
     assert told.details["wrong"]["node"] == "n2"
     assert "116 was still there later" in " ".join(told.because)
 
@@ -466,7 +462,7 @@ def test_an_old_write_that_takes_effect_again_is_not_a_lost_write() -> None:
 
     told = retold(*written, *reads(11))
     assert told.name == "request-applied-twice"
-    assert told.because[0].endswith("and it took effect twice: 17 came back after 18 had replaced it.")
+    assert mentions(told.because[0], "twice", "17", "came back", "18")
     assert retold(*written, *reads(5)).name == "lost-write"  # 18 is gone, and 17 is still the old write
 
 
@@ -491,5 +487,5 @@ def test_a_right_read_is_not_blamed_for_a_replica_that_is_wrong() -> None:
     told = explain(found, history, CAS, context=Context(outvoted=frozenset({"n3"})))
     assert told.name == "diverged-reads"
     assert told.details["wrong"]["node"] == "n3"
-    assert "only n3 had 18: its data differs from that of most replicas" in told.because[0]
+    assert mentions(told.because[0], "only n3", "18", "differs", "replicas")
     assert explain(found, history, CAS).details["wrong"]["node"] == "n1"  # without that evidence

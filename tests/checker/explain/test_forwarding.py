@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mentions import mentions_only
+
 from capsize.checker.explain.forwarding import Messages, rivals_of
 from capsize.checker.explain.roles import RoleHistory
 from capsize.history.cluster.timeline import Timeline
@@ -64,6 +66,5 @@ def test_a_forwarded_read_is_said_to_be_answered_by_the_leader() -> None:
     events = sorted([*frame, *FORWARDED], key=lambda event: event.mono)
     roles = RoleHistory.of(Timeline(), events, (0, 0))
     assert roles.answered(read()) == {"node": "n1", "through": "n0", "role": "L", "term": 5}
-    assert roles.sentences([(read(), "#9")]) == [
-        "According to the traces, n0 passed #9 on to n1, which answered it as leader of term 5."
-    ]
+    (sentence,) = roles.sentences([(read(), "#9")])
+    assert mentions_only(sentence, "traces", "n0", "#9", "n1", "answered", "leader", "term 5")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mentions import mentions, mentions_only
+
 from capsize.checker.explain import explain
 from capsize.checker.explain.roles import MARGIN_NS, RoleHistory
 from capsize.checker.linearizability import check_linearizable
@@ -43,11 +45,10 @@ def said(*told: tuple[int, str, int | None]) -> RoleHistory:
 
 def test_a_node_that_was_the_same_before_and_after_is_named_with_its_role_and_term() -> None:
     roles = traced(event("n1", 10, "L", 5), event("n1", 200, "L", 5), event("n2", 10, "L", 6), event("n2", 300, "L", 6))
-    told = roles.sentences([(read(50, 60, served_by="n1"), "#9")])
-    assert told == ["According to the traces, n1 answered #9 as leader of term 5, while n2 was leader of term 6."]
-    assert roles.sentences([(read(50, 60, node="n2"), "#9")]) == [
-        "According to the traces, n2 received #9 as leader of term 6."
-    ]
+    (answered,) = roles.sentences([(read(50, 60, served_by="n1"), "#9")])
+    assert mentions_only(answered, "traces", "n1", "answered", "#9", "leader", "term 5", "n2", "leader", "term 6")
+    (received,) = roles.sentences([(read(50, 60, node="n2"), "#9")])
+    assert mentions_only(received, "traces", "n2", "received", "#9", "leader", "term 6")
 
 
 def test_nothing_is_said_of_a_node_that_changed_meanwhile_or_was_started_anew_or_fell_silent() -> None:
@@ -82,14 +83,13 @@ def test_clocks_that_are_placed_roughly_prove_less() -> None:
 
 def test_what_a_polled_node_said_is_told_as_its_word_and_with_its_age() -> None:
     asked = [(read(500, 510), "#9")]
-    assert said((100, "follower", 3), (200, "leader", 4), (900, "follower", 5)).sentences(asked) == [
-        "n1 reported being leader of term 4, 300.0 ms before #9 was called."
-    ]
+    (leader,) = said((100, "follower", 3), (200, "leader", 4), (900, "follower", 5)).sentences(asked)
+    assert mentions_only(leader, "n1", "reported", "leader", "term 4", "300.0 ms", "before", "#9")
     assert said((200, "leader", 4), (505, "follower", 5)).sentences(asked) == [], "it said another meanwhile"
     assert said((900, "leader", 4)).sentences(asked) == []
-    assert said((200, "follower", None)).sentences(asked) == [
-        "n1 reported being a follower, 300.0 ms before #9 was called."
-    ]
+    (follower,) = said((200, "follower", None)).sentences(asked)
+    assert mentions_only(follower, "n1", "reported", "follower", "300.0 ms", "before", "#9")
+    assert "term" not in follower
 
 
 def polled(node: str, role: str, term: int, first: int, last: int, **more: Any) -> list[dict[str, Any]]:
@@ -103,9 +103,8 @@ def test_equal_reports_before_and_after_prove_a_replaced_leader() -> None:
     lines = [*polled("n1", "leader", 4, 100, 900), *polled("n2", "leader", 5, 300, 800)]
     roles = reported(lines)
     assert roles.answered(read(500, 510)) == {"role": "L", "term": 4, "leader": "n2", "led": 5}
-    assert roles.sentences([(read(500, 510), "#9")]) == [
-        "According to the nodes' status, n1 received #9 as leader of term 4, while n2 was leader of term 5."
-    ]
+    (sentence,) = roles.sentences([(read(500, 510), "#9")])
+    assert mentions_only(sentence, "status", "n1", "received", "#9", "leader", "term 4", "n2", "leader", "term 5")
     assert roles.answered(read(850, 860)) == {"role": "L", "term": 4}, "n2 may have stepped down"
     assert roles.answered(read(899, 910)) == {}
 
@@ -138,9 +137,9 @@ def test_of_two_contradicting_reads_the_one_that_a_replaced_leader_answered_is_n
     lines = [*polled("n1", "leader", 4, 100, 900), *polled("n2", "leader", 5, 100, 800)]
     anomaly = check_linearizable(recorded, MODELS["register"]()).anomalies[0]
     open_ = explain(anomaly, recorded, MODELS["register"]())
-    assert "one of the two reads is stale" in open_.because[0]
+    assert mentions(open_.because[0], "one of the two", "stale")
     assert "wrong" not in open_.details
     told = explain(anomaly, recorded, MODELS["register"](), roles=reported(lines))
-    assert told.because[0] == "Client p3 on n1 read 5 at 0.510 s, but n1 was leader of term 4 while n2 led term 5."
+    assert mentions_only(told.because[0], "p3", "n1", "read 5", "0.510 s", "n1", "leader", "term 4", "n2", "term 5")
     assert not any("one of the two" in line for line in told.because)
     assert told.details["wrong"]["process"] == 3

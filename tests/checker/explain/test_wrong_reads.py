@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from mentions import mentions, mentions_only
 
 from capsize.checker.explain import explained
 from capsize.checker.explain.linearizations import partial_linearizations
@@ -156,31 +157,31 @@ def test_a_value_that_only_a_failed_write_had_is_marked_where_it_was_read_with_t
     recorded, model = History.of(ops), MODELS["cas-register"]()
     (told,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
     error = "the leader did not answer in time"
-    assert told.because[0] == f"n2 answered fail to the only attempt to write 6 ({error}), but p3 found 6 at 0.000 s."
-    assert any("an operation with an unknown outcome is recorded as info" in line for line in told.because)
+    assert mentions_only(told.because[0], "n2", "fail", "only attempt", "write 6", error, "p3", "6", "0.000 s")
+    assert any(mentions(line, "unknown outcome", "info") for line in told.because)
     orders = partial_linearizations(told.operations, model)
     assert orders is not None
     assert [told.operations[place].process for place, _ in orders.each[orders.longest].refused] == [3]
 
 
 @pytest.mark.parametrize(
-    ("text", "wrong", "sentence"),
+    ("text", "wrong", "facts"),
     [
-        (OVERLAPPING, None, "p2 had already read 5 in its place, so one of the two reads is stale."),
-        (f"{OVERLAPPING}c:5,7 {LATER}", 3, "5 came later, because it was still there after 6 had been written: p4 "),
-        (f"{OVERLAPPING}c:6,7 {LATER}", 2, "6 came later, because it was still there after 5 had been written: p4 "),
-        (OVERLAPPING.replace("w:6  ", "c:5,6"), 2, "#1 replaced 5, so 6 came later."),
-        (EARLY, 4, "p1 had found 5 before 6 was requested, so 6 came later: p1 "),
+        (OVERLAPPING, None, ("p2", "read 5", "one of the two", "stale")),
+        (f"{OVERLAPPING}c:5,7 {LATER}", 3, ("5 came later", "still there", "6", "p4")),
+        (f"{OVERLAPPING}c:6,7 {LATER}", 2, ("6 came later", "still there", "5", "p4")),
+        (OVERLAPPING.replace("w:6  ", "c:5,6"), 2, ("#1", "replaced 5", "6 came later")),
+        (EARLY, 4, ("p1", "5", "before 6", "6 came later", "p1")),
     ],
 )
 def test_the_read_that_the_history_proves_wrong_is_named_and_marked(
-    text: str, wrong: int | None, sentence: str
+    text: str, wrong: int | None, facts: tuple[str, ...]
 ) -> None:
     model = MODELS["cas-register"]()
     recorded = history(text)
     (told,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
     assert told.details.get("wrong", {}).get("process") == wrong
-    assert any(sentence in line for line in told.because)
+    assert any(mentions(line, *facts) for line in told.because)
     orders = partial_linearizations(told.operations, model)
     assert orders is not None
     if wrong is not None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 import pytest
+from mentions import mentions
 
 from capsize.checker.invariants import INVARIANTS, InvariantChecker
 from capsize.history.verdict import Axis
@@ -300,9 +301,9 @@ def test_who_fell_before_the_leaders_term_was_on_its_disk_had_not_answered_it() 
 def test_a_lease_begins_with_the_round_that_a_majority_answered() -> None:
     assert judge(LEADS + "n1 read_index rid=r lease at=390", "I25").valid is True
     late = judge(LEADS + "n1 read_index rid=r lease at=410", "I25")
-    assert "although the newest round that a majority answered began 310 ms earlier" in late.anomalies[0].because[0]
+    assert mentions(late.anomalies[0].because[0], "majority", "310 ms")
     alone = judge(LEADS.replace("cfg=n1,n2,n3", "cfg=n1,n2,n3,n4,n5") + "n1 read_index rid=r lease at=390", "I25")
-    assert "although no majority had answered it" in alone.anomalies[0].because[0]
+    assert mentions(alone.anomalies[0].because[0], "no majority")
 
 
 def test_a_read_of_an_earlier_life_is_none_of_this_one() -> None:
@@ -343,9 +344,11 @@ def test_a_request_applied_twice_is_one_anomaly_however_many_nodes_applied_it() 
     verdict = judge("\n".join(nodes), "I20")
     assert verdict.valid is False
     first, second = verdict.anomalies
-    assert "n3 let request 7 of client c1 change its state again at index 2" in first.because[0]
-    assert "n3 let request 7 of client c1 change its state again at index 3" in second.because[0]
-    assert all("; n1 and n2 did the same (breaks I20" in anomaly.because[0] for anomaly in (first, second))
+    for anomaly, index in ((first, 2), (second, 3)):
+        assert anomaly.facts is not None
+        assert (anomaly.facts.kind, anomaly.facts.index) == ("request-applied-again", index)
+        assert (anomaly.details["invariant"], anomaly.details["node"]) == ("I20", "n3")
+        assert mentions(anomaly.because[0], "n3", "request 7", "c1", f"index {index}", "n1", "n2", "I20")
     assert first.details["also_on"] == ["n1", "n2"]
     assert verdict.figures["broken"]["I20"] == 6
 
@@ -378,7 +381,9 @@ def test_a_disk_that_forgot_what_it_held_is_noticed_without_any_promise() -> Non
     """A lone server acknowledges nothing to anybody; its disk had the entry all the same."""
     told = "n1 recover\nn1 append 1.1:a 2.1:b\nn1 persist log\nn1 recover last=1.1"
     (anomaly,) = judge(told, "I13").anomalies
-    assert "its disk had held it up to index 2" in anomaly.because[0]
+    assert anomaly.facts is not None
+    assert (anomaly.facts.kind, anomaly.facts.index) == ("synced-entries-lost", 2)
+    assert mentions(anomaly.because[0], "disk", "index 2")
     assert judge(told.replace("n1 persist log", "n1 persist log\nn1 truncate 1"), "I13").valid is True
 
 
@@ -390,7 +395,9 @@ def test_a_server_that_acknowledged_nothing_is_made_no_voter() -> None:
     )
     promoted = "n1 append 2.1:cfg!n1,n2,n3\nn1 config cfg=n1,n2,n3"
     (anomaly,) = judge(start + promoted, "I18").anomalies
-    assert "made n3 a voter in term 1 before n3 had acknowledged any entry" in anomaly.because[0]
+    assert anomaly.facts is not None
+    assert (anomaly.facts.kind, anomaly.facts.term) == ("voter-not-caught-up", 1)
+    assert mentions(anomaly.because[0], "n3", "voter", "term 1", "n3", "any entry")
     caught_up = "n3 send AER>n1 #b ok idx=1 term=1\nn1 recv #b\n"
     assert judge(start + caught_up + promoted, "I18").valid is True
 
@@ -402,7 +409,9 @@ def test_a_read_is_not_confirmed_without_having_been_taken_on() -> None:
         "n1 send RIR>n2 #b ok idx=5 rid=r2"
     )
     (anomaly,) = judge(told, "I19").anomalies
-    assert "confirmed read r2 for n2 without recording a read index first" in anomaly.because[0]
+    assert anomaly.facts is not None
+    assert anomaly.facts.kind == "read-without-round"
+    assert mentions(anomaly.because[0], "r2", "n2", "read index")
     silent = "n1 become_leader term=2\nn1 send RIR>n2 #b ok idx=5 rid=r2"
     assert judge(silent, "I19").anomalies == ()
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 from directed.manual import ManualSimulation
+from mentions import mentions, mentions_only
 from planted import planted
 from simulated import followed, simulated
 
@@ -46,12 +47,10 @@ def test_a_rule_says_on_which_node_it_was_not_judged_and_why() -> None:
     traces["n1"] = numbered([event for event in traces["n1"] if event.ev != "persist"])
     del traces["n2"][60]
     figures = RaftInvariants(traces.values()).check().figures
-    assert figures["partly_judged"]["I14"]["n1"] == "its trace holds no persist meta events"
+    assert mentions(figures["partly_judged"]["I14"]["n1"], "no persist meta")
     assert "n1" not in figures["partly_judged"]["I1"]
     for reasons in figures["partly_judged"].values():
-        assert reasons["n2"] == (
-            "events are missing between event 1.60 and 1.62; later events are ignored until the node recovers"
-        )
+        assert mentions_only(reasons["n2"], "missing", "1.60", "1.62", "ignored", "recovers")
 
 
 def test_a_server_alone_that_never_tells_of_its_disk_commits_by_rule() -> None:

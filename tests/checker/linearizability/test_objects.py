@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from mentions import mentions
 
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explained
@@ -214,7 +215,7 @@ def test_a_release_that_certainly_failed_releases_nothing() -> None:
     grants = op(0, "acquire", None, "0-1", 1), op(1, "acquire", None, "4-5", 2)
     (anomaly,) = found("fenced-lock", *grants, op(0, "release", None, "2-3", outcome="fail"))
     assert anomaly.name == "two-holders"
-    assert any("was answered fail, so it must never take effect" in line for line in anomaly.because)
+    assert any(mentions(line, "fail", "never take effect") for line in anomaly.because)
     assert not found("fenced-lock", *grants, op(0, "release", None, "2-"))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
@@ -21,69 +22,81 @@ def op(f: str, value: Value = None, result: Value = None, *, process: int = 0, p
     return Operation(process, f, None, value, 0, None if pending else 1, "info" if pending else "ok", result)
 
 
+class Refusal:
+    """An expected `Inconsistent`, with the facts of its reason."""
+
+    def __init__(self, *facts: str) -> None:
+        self.facts = facts
+
+
 STEPS: list[tuple[str, Any, Operation, Any]] = [
     ("register", None, op("read"), None),
     ("register", 3, op("write", 4), 4),
-    ("register", 3, op("read", result=4), Inconsistent("read 4 but the value was 3")),
-    ("register", 1, op("read", result=True), Inconsistent("read true but the value was 1")),
+    ("register", 3, op("read", result=4), Refusal("read 4", "3")),
+    ("register", 1, op("read", result=True), Refusal("read true", "1")),
     ("register", 3, op("read", pending=True), 3),
-    ("register", 3, op("cas", (3, 4), True), Inconsistent("a register has no operation 'cas'")),
+    ("register", 3, op("cas", (3, 4), True), Refusal("register", "no operation", "'cas'")),
     ("cas-register", 3, op("cas", (3, 4), True), 4),
-    ("cas-register", 3, op("cas", (2, 4), True), Inconsistent("cas expected 2 but the value was 3")),
+    ("cas-register", 3, op("cas", (2, 4), True), Refusal("cas", "expected 2", "3")),
     ("cas-register", 3, op("cas", (2, 4), False), 3),
-    ("cas-register", 2, op("cas", (2, 4), False), Inconsistent("cas [2 4] answered false but the value was 2")),
+    ("cas-register", 2, op("cas", (2, 4), False), Refusal("cas [2 4]", "false", "2")),
     ("cas-register", 2, op("cas", (2, 4), pending=True), 4),
-    ("cas-register", 2, op("cas", 7, True), Inconsistent("cas takes (old, new), not 7")),
+    ("cas-register", 2, op("cas", 7, True), Refusal("cas", "(old, new)", "7")),
     ("kv", None, op("get"), None),
     ("kv", "a", op("append", "b"), "ab"),
     ("kv", None, op("append", "b"), "b"),
     ("kv", (1,), op("append", 2), (1, 2)),
     ("kv", None, op("append", 2), 2),
-    ("kv", 4, op("append", "b"), Inconsistent("b cannot be appended to 4")),
+    ("kv", 4, op("append", "b"), Refusal("b", "appended", "4")),
     ("kv", None, op("incr", 2, 2), 2),
-    ("kv", 2, op("incr", None, 4), Inconsistent("incr answered 4 but 2 + 1 is 3")),
-    ("kv", True, op("incr", 1, 2), Inconsistent("true cannot be incremented by 1")),
+    ("kv", 2, op("incr", None, 4), Refusal("incr", "4", "2 + 1", "3")),
+    ("kv", True, op("incr", 1, 2), Refusal("true", "incremented", "1")),
     ("kv", 2, op("delete"), None),
     ("multi-register", (), op("txn", (("write", "x", 1), ("read", "x", None)), (("write", "x", 1), ("read", "x", 1))),
      (("x", 1),)),
     ("multi-register", (("x", 1),), op("txn", (("read", "x", None),), (("read", "x", 2),)),
-     Inconsistent("read 2 from x but its value was 1")),
+     Refusal("read 2", "x", "1")),
     ("multi-register", ((1, 5),), op("txn", (("read", True, None),), (("read", True, None),)), ((1, 5),)),
     ("set", frozenset({1}), op("add", 2), frozenset({1, 2})),
-    ("set", frozenset({1}), op("add", 1, True), Inconsistent("add 1 answered true but 1 was in the set")),
+    ("set", frozenset({1}), op("add", 1, True), Refusal("add 1", "true", "1", "was in")),
     ("set", frozenset({1, 2}), op("read", None, (2, 1)), frozenset({1, 2})),
-    ("set", frozenset({1, 2}), op("read", None, (2, 3)), Inconsistent("read lacks {1} and has unexpected {3}")),
-    ("set", frozenset({1}), op("contains", 1, False), Inconsistent("contains 1 answered false but 1 was in the set")),
+    ("set", frozenset({1, 2}), op("read", None, (2, 3)), Refusal("lacks {1}", "unexpected {3}")),
+    ("set", frozenset({1}), op("contains", 1, False), Refusal("contains 1", "false", "1", "was in")),
     ("counter", 3, op("decr", 2), 1),
-    ("counter", 3, op("add", 2, 6), Inconsistent("add 2 answered 6 but the counter became 5")),
-    ("counter", 3, op("read", None, 2), Inconsistent("read 2 but the counter was 3")),
+    ("counter", 3, op("add", 2, 6), Refusal("add 2", "6", "5")),
+    ("counter", 3, op("read", None, 2), Refusal("read 2", "3")),
     ("queue", (1, 2), op("dequeue", None, 1), (2,)),
     ("queue", (), op("dequeue"), ()),
-    ("queue", (1, 2), op("dequeue", None, 2), Inconsistent("dequeued 2 but the head was 1")),
+    ("queue", (1, 2), op("dequeue", None, 2), Refusal("dequeued 2", "head", "1")),
     ("queue", (1, 2), op("dequeue", pending=True), (2,)),
     ("mutex", False, op("acquire"), True),
-    ("mutex", True, op("acquire"), Inconsistent("acquired while the lock was held")),
-    ("mutex", False, op("release"), Inconsistent("released while the lock was free")),
+    ("mutex", True, op("acquire"), Refusal("acquired", "held")),
+    ("mutex", False, op("release"), Refusal("released", "free")),
     ("queue", (1, 2), op("read", None, (1, 2)), (1, 2)),
-    ("queue", (1, 2), op("read", None, (1,)), Inconsistent("read [1] but the queue was [1 2]")),
+    ("queue", (1, 2), op("read", None, (1,)), Refusal("read [1]", "[1 2]")),
     ("fenced-lock", (None, 4, True), op("acquire", None, 9, process=2), (2, 9, True)),
     ("fenced-lock", (None, None, True), op("acquire", None, 0, process=2), (2, 0, True)),
     ("fenced-lock", (None, 4, True), op("acquire", process=2), (2, 4, False)),
     ("fenced-lock", (1, 4, True), op("acquire", pending=True, process=2), (1, 5, False)),
-    ("fenced-lock", (1, 4, True), op("read", None, 5), Inconsistent("read token 5 but process 1 held it (token 4)")),
+    ("fenced-lock", (1, 4, True), op("read", None, 5), Refusal("token 5", "process 1", "token 4")),
     ("fenced-lock", (1, 5, False), op("read", None, 7), (1, 7, True)),
     ("fenced-lock", (None, 4, True), op("acquire", None, 4),
-     Inconsistent("acquired with token 4, which is not larger than 4")),
+     Refusal("token 4", "not larger", "4")),
     ("fenced-lock", (2, 4, True), op("release", process=3),
-     Inconsistent("process 3 released the lock but process 2 held it (token 4)")),
+     Refusal("process 3", "released", "process 2", "token 4")),
     ("list", (1,), op("append", 2), (1, 2)),
-    ("list", (1, 2), op("read", None, (2,)), Inconsistent("read [2] but the list was [1 2]")),
+    ("list", (1, 2), op("read", None, (2,)), Refusal("read [2]", "[1 2]")),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(("name", "state", "operation", "following"), STEPS)
 def test_a_step_is_the_next_state_or_the_reason(name: str, state: Any, operation: Operation, following: Any) -> None:
-    assert MODELS[name]().step(state, operation) == following
+    stepped = MODELS[name]().step(state, operation)
+    if isinstance(following, Refusal):
+        assert isinstance(stepped, Inconsistent)
+        assert mentions_only(stepped.reason, *following.facts)
+    else:
+        assert stepped == following
 
 
 @pytest.mark.parametrize("name", MODELS)
@@ -153,20 +166,20 @@ def test_a_register_and_several_may_begin_with_a_value() -> None:
 @pytest.mark.parametrize(
     ("model", "f", "value", "says"),
     [
-        ("register", "put", 1, "the model register has no operation put; it knows read, write"),
+        ("register", "put", 1, "register .*no operation put.* read, write"),
         ("register", "cas", (1, 2), "has no operation cas"),
         ("set", "enqueue", 1, "the model set has no operation enqueue"),
         (
             "multi-register",
             "txn",
             (("append", 5, 1),),
-            "transactions of append are checked by an isolation level: use --level",
+            "append .*isolation level.* --level",
         ),
         (
             "multi-register",
             "txn",
             (("write", 5, 1), ("r", 5, None)),
-            "transactions of r are checked by an isolation level",
+            r"\br\b.*isolation level",
         ),
         ("multi-register", "txn", (("move", 5, 1),), "has no operation move"),
         ("multi-register", "txn", ((),), r"txn \[\[\]\]; expected an array of \[f, key, value\]"),

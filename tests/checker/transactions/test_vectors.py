@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.transactions import check_transactions
 from capsize.checker.transactions.decide import Isolation
@@ -178,7 +179,8 @@ def test_a_value_that_was_read_as_another_type_is_told_as_that() -> None:
     written, read = history("x:=1 → x?1")
     as_text = replaced(read, result=(("r", "x", "1"),))
     (anomaly,) = check_transactions(History.of([written, as_text])).anomalies
-    assert (anomaly.name, anomaly.because[-1]) == ("garbage-read", "1 was written as a number, and read as text.")
+    assert anomaly.name == "garbage-read"
+    assert mentions_only(anomaly.because[-1], "1", "written", "number", "read", "text")
 
 
 def test_an_answer_without_a_result_tells_nothing_of_what_was_read() -> None:

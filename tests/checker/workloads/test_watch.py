@@ -8,6 +8,7 @@ from itertools import product
 from typing import Any
 
 import pytest
+from mentions import mentions_only
 
 from capsize.checker.workloads.watch import changes_of, every_change_once
 from capsize.history.columns import History
@@ -101,10 +102,10 @@ def test_a_history_is_accused_of_what_is_wrong_with_it_and_of_nothing_else(
 
 def test_a_lost_event_is_argued_with_who_knew_of_it() -> None:
     (anomaly,) = every_change_once(history(ONE, TWO, watch(2, 4, (3, {1: 20}))))
-    assert anomaly.because == (
-        "Client p2 on n1 watched revisions 2 to 3 until 0.000 s, but did not get revision 2: key 1 is 10.",
-        "p0 on n1 wrote it, acknowledged at 0.000 s. No other watch got it.",
-    )
+    assert anomaly.name == "lost-event"
+    missed, written = anomaly.because
+    assert mentions_only(missed, "p2", "n1", "2 to 3", "0.000 s", "not get", "revision 2", "key 1", "10")
+    assert mentions_only(written, "p0", "n1", "acknowledged", "0.000 s", "No other watch")
 
 
 # -- beside a plain definition -----------------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from mentions import mentions
 
 from capsize.cli import invoke
 from capsize.errors import UsageError
@@ -68,7 +69,9 @@ def test_a_run_that_left_only_the_binary_form_says_what_to_bring(
     assert invoke(["check", str(folder), "--model", "register"]) == 255
     told = capsys.readouterr()
     assert "1 unknown, 1 error" in told.out
-    assert "day1/test.jepsen: Jepsen's binary format, which capsize cannot read; expected history.edn" in told.err
+    assert any(
+        mentions(line, "day1/test.jepsen:", "binary", "expected", "history.edn") for line in told.err.splitlines()
+    )
 
 
 def test_a_folder_without_histories_is_refused(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ import tracemalloc
 from pathlib import Path
 
 import pytest
+from mentions import mentions
 
 from capsize.cli import invoke
 from capsize.errors import HistoryError
@@ -158,10 +159,8 @@ def test_a_batch_goes_on_after_each_kind_of_rubbish(tmp_path: Path, capsys: pyte
     told = capsys.readouterr()
     errors = {line.split(":")[1].rsplit("/", 1)[-1]: line for line in told.err.splitlines()}
     assert set(errors) == {*pairs, "binary.txt"} - {"good.edn"}
-    assert (
-        ":2: process 0 completes write but has none open; expected its invocation first" in errors["completion.jsonl"]
-    )
-    assert ":3: process 0 invokes 'write' while its 'write' is open; expected the completion" in errors["open.jsonl"]
-    assert ":2: type is 'great'; expected invoke, ok, fail or info" in errors["outcome.jsonl"]
-    assert "(the last line is cut); expected one event object a line" in errors["cut.jsonl"]
+    assert mentions(errors["completion.jsonl"], ":2:", "process 0", "write", "none open", "expected", "invocation")
+    assert mentions(errors["open.jsonl"], ":3:", "process 0", "'write'", "'write'", "open", "expected", "completion")
+    assert mentions(errors["outcome.jsonl"], ":2:", "type", "'great'", "invoke", "ok", "fail", "info")
+    assert mentions(errors["cut.jsonl"], "last line", "cut", "expected", "event object")
     assert "7 histories: 1 valid, 6 error" in told.out

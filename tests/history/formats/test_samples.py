@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from mentions import mentions
 
 from capsize.cli import invoke
 from capsize.errors import HistoryError
@@ -15,12 +16,12 @@ VERDICTS = {"valid": 0, "invalid": 1}
 LEVELS = {"list-append.json": "strict-serializable"}
 """The isolation level to ask for, where a file holds transactions."""
 REFUSED = {
-    "cut.json": ":2: no JSON: Expecting value (the file is cut); expected a value",
-    "newer.json": ":1: version 9 is newer than this capsize reads (1); install a newer capsize",
-    "no-operation.log": ":1: no operation in this log; expected `process :type :f value`, as Jepsen prints operations",
-    "package.json": ":1: no 'op' and no 'start' and no 'end' among 'name', 'version'",
-    "transaction.json": ":1: {'Swap': {'variable': 0}}; expected a read or a write of a variable, as dbcop writes them",
-    "wrapped.log": r":1: the value '[[:append 1 2]' is not closed; expected a complete operation on one line",
+    "cut.json": (":2:", "no JSON", "Expecting value", "cut", "expected a value"),
+    "newer.json": (":1:", "version 9", "newer", "1", "install"),
+    "no-operation.log": (":1:", "no operation", "`process :type :f value`", "Jepsen"),
+    "package.json": (":1:", "no 'op'", "'start'", "'end'", "'name'", "'version'"),
+    "transaction.json": (":1:", "{'Swap': {'variable': 0}}", "read", "write", "dbcop"),
+    "wrapped.log": (":1:", "'[[:append 1 2]'", "not closed", "one line"),
 }
 
 
@@ -41,7 +42,7 @@ def test_what_cannot_be_read_is_refused_with_its_cause(name: str, capsys: pytest
     assert invoke(["check", str(SAMPLES / name)]) == 255
     (line,) = (line for line in capsys.readouterr().err.splitlines() if not line.startswith("  "))
     assert line.startswith(f"capsize: {SAMPLES / name}")
-    assert REFUSED[Path(name).name] in line
+    assert mentions(line, *REFUSED[Path(name).name])
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

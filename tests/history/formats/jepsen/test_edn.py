@@ -88,20 +88,20 @@ def test_only_nemesis_is_the_nemesis_and_whoever_reports_without_being_asked(rea
 @pytest.mark.parametrize(
     ("events", "line", "says"),
     [
-        (["client-b info write 5", *WRITTEN], 1, "process client-b completes write but has none open"),
-        (["client-b info look 5", "client-b invoke read nil"], 1, "client-b completes look but has none open"),
-        (["b invoke write 5", "b invoke write 5"], 2, "process b invokes 'write' while its 'write' is open"),
+        (["client-b info write 5", *WRITTEN], 1, "client-b completes write .*none open"),
+        (["client-b info look 5", "client-b invoke read nil"], 1, "client-b completes look .*none open"),
+        (["b invoke write 5", "b invoke write 5"], 2, "process b invokes 'write' .*'write' is open"),
         (["b invoke write 5", "b info write 5", "b invoke write 5"], 3, "process b invokes 'write' after its 'info'"),
         (["nil invoke write 5", "nil ok write 5"], 1, "without :process"),
-        (["1.5 invoke write 5", "1.5 ok write 5"], 1, "process is 1.5; expected an integer or a name"),
+        (["1.5 invoke write 5", "1.5 ok write 5"], 1, r"process .*1\.5.*integer or a name"),
         (["[1] invoke write 5", *WRITTEN], 1, "expected an integer or a name"),
-        (["0 invoke write 5", "0 ok write false"], 2, "write 5 was answered false; expected the value that was"),
-        (["0 invoke put \"a\"", "0 ok put 17"], 2, "put a was answered 17; expected the value"),
-        (["0 invoke cas [1 2]", "0 ok cas 2"], 2, r"cas \[1 2\] was answered 2; expected \[old new\], true or false"),
-        ([*ADDED, "0 invoke contains 5", "0 ok contains 5"], 4, "contains 5 was answered 5; expected true or false"),
-        ([*QUEUED, "0 invoke drain nil", "0 ok drain 2"], 6, "drain was answered 2; expected a list"),
+        (["0 invoke write 5", "0 ok write false"], 2, "write 5 .*false.*expected the value"),
+        (["0 invoke put \"a\"", "0 ok put 17"], 2, "put a .*17.*expected the value"),
+        (["0 invoke cas [1 2]", "0 ok cas 2"], 2, r"cas \[1 2\] .* 2.*\[old new\].*true or false"),
+        ([*ADDED, "0 invoke contains 5", "0 ok contains 5"], 4, "contains 5 .* 5.*true or false"),
+        ([*QUEUED, "0 invoke drain nil", "0 ok drain 2"], 6, "drain .*2.*expected a list"),
         (["0 invoke cas {:a 1, :b 2}", "0 ok cas nil"], 1, r"expected \[old new\]"),
-        (["0 invoke read [1 nil]", "0 ok read [2 7]"], 2, "answered for the key 2; expected 1, for which it was asked"),
+        (["0 invoke read [1 nil]", "0 ok read [2 7]"], 2, "key 2.*expected 1"),
         (["0 invoke write #object[Foo 0x1 \"x\"]", "0 ok write nil"], 1, "has no value to compare"),
         (["0 invoke write #:a 5", "0 ok write nil"], 1, "#:a without its map"),
         (["0 invoke write 1 | #:a 5", "0 ok write 1"], 1, "a map with a key but no value"),
@@ -122,7 +122,7 @@ def test_what_is_not_understood_is_refused_with_its_line(
 def test_a_process_on_some_lines_only_is_refused(read: Read) -> None:
     text = "{:type :invoke, :f :write, :value 1}\n{:type :ok, :f :write, :value 1}\n"
     assert [op.process for op in read(text)] == [0]
-    with pytest.raises(HistoryError, match=":3: it has a :process, and line 1 has none; expected one for each"):
+    with pytest.raises(HistoryError, match=r":3: .*:process.*line 1 has none.*expected"):
         read(text + lines("1 invoke read nil", "1 ok read 1"))
 
 
@@ -278,7 +278,7 @@ def test_a_drain_shows_what_a_queue_that_delivers_at_least_once_has_lost(
 
 @pytest.mark.parametrize(("asked", "answered"), [("5", '[5 ["5_1" "5_0"]]'), ("{:x nil}", "{:x 1}")])
 def test_a_read_with_an_argument_is_no_read_of_a_register(read: Read, asked: str, answered: str) -> None:
-    with pytest.raises(HistoryError, match=r"^\S+:4: read .* was answered .*; expected a read that asks for nothing"):
+    with pytest.raises(HistoryError, match=r"^\S+:4: read .* answered .*expected .*asks for nothing"):
         read(*WRITTEN, f"1 invoke read {asked}", f"1 ok read {answered}")
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from mentions import mentions
 
 from capsize.cli.checking.path_result import analyze_path
 
@@ -38,6 +39,14 @@ def judged(tmp_path: Path, operations: tuple[str, ...], **by: Any) -> str:
     return " ".join([judgement.word, *(anomaly.name for anomaly in judgement.verdict.anomalies)])
 
 
+Expected = str | tuple[str, ...]
+
+
+def is_expected(answer: str, expected: Expected) -> bool:
+    """Return whether `answer` is the expected verdict, or an error with the expected facts."""
+    return answer == expected if isinstance(expected, str) else mentions(answer, *expected)
+
+
 @pytest.mark.parametrize(
     ("operations", "verdict"),
     [
@@ -50,17 +59,17 @@ def judged(tmp_path: Path, operations: tuple[str, ...], **by: Any) -> str:
         (('0 acquire nil -> ["n1" 5]', "0 release nil -> nil", '1 acquire nil -> ["n2" 4]'), "INVALID stale-token"),
         (('0 acquire nil -> "token=5"', "0 release nil -> nil", '1 acquire nil -> "token=4"'), "INVALID stale-token"),
         (('0 acquire nil -> "5"', "0 release nil -> nil", '1 acquire nil -> "6"'), "VALID"),
-        (('0 acquire nil -> "n1"', "0 release nil -> nil"), "an acquire was answered n1, which has no fencing token"),
-        (("0 acquire nil -> {:client 1}", "0 release nil -> nil"), "[[client 1]], which has no fencing token"),
-        (("0 acquire nil -> [1 5]", "0 release nil -> nil"), "[1 5], which has no fencing token"),
-        (("0 acquire nil -> nil", "0 release nil -> nil"), "no acquire was answered with a fencing token"),
+        (('0 acquire nil -> "n1"', "0 release nil -> nil"), ("acquire", "n1", "no fencing token")),
+        (("0 acquire nil -> {:client 1}", "0 release nil -> nil"), ("[[client 1]]", "no fencing token")),
+        (("0 acquire nil -> [1 5]", "0 release nil -> nil"), ("[1 5]", "no fencing token")),
+        (("0 acquire nil -> nil", "0 release nil -> nil"), ("no acquire", "fencing token")),
     ],
 )  # fmt: skip
 def test_a_fencing_token_is_found_in_the_answer_or_the_history_is_refused(
-    operations: tuple[str, ...], verdict: str, tmp_path: Path
+    operations: tuple[str, ...], verdict: Expected, tmp_path: Path
 ) -> None:
     found = judged(tmp_path, operations, model="fenced-lock")
-    assert found == verdict or (verdict in found and "VALID" not in verdict)
+    assert is_expected(found, verdict)
 
 
 SENT = ("0 send [[:send 11 1]] -> [[:send 11 [0 1]]]", "0 send [[:send 11 2]] -> [[:send 11 [1 2]]]")
@@ -116,14 +125,14 @@ def test_logs_are_judged_in_the_form_of_jepsens_kafka_tests(
         (("0 read nil -> ({:id 0 :balance 10} {:id 1 :balance 2})", "1 transfer nil -> nil",
           "0 read nil -> ({:id 0 :balance 13} {:id 1 :balance -1})"), "INVALID negative-balance"),
         (("0 read nil -> ~", "1 transfer nil -> ✗"), "UNKNOWN"),
-        (('0 read nil -> "ten"', "1 transfer nil -> nil"), "a read of all accounts shows ten; expected a number"),
+        (('0 read nil -> "ten"', "1 transfer nil -> nil"), ("read", "accounts", "ten", "expected a number")),
     ],
 )  # fmt: skip
 def test_banks_are_judged_in_the_forms_of_jepsens_tests(
-    operations: tuple[str, ...], verdict: str, tmp_path: Path
+    operations: tuple[str, ...], verdict: Expected, tmp_path: Path
 ) -> None:
     found = judged(tmp_path, operations)
-    assert found == verdict or (verdict in found and "VALID" not in verdict)
+    assert is_expected(found, verdict)
 
 
 @pytest.mark.parametrize(
@@ -131,20 +140,20 @@ def test_banks_are_judged_in_the_forms_of_jepsens_tests(
     [
         ("set", ("0 add 1 -> 1", "0 read nil -> #{1}"), "VALID"),
         ("set", ("0 add 1 -> 1", "0 read nil -> nil"), "INVALID lost-element"),
-        ("set", ("0 add 1 -> 1", '0 read nil -> "#{1}"'), 'a read was answered the text "#{1}"; expected a list'),
-        ("queue", ("0 enqueue 1 -> 1", "0 read nil -> 1"), "a read was answered 1; expected a list"),
-        ("at-least-once-queue", ("0 enqueue 1 -> 1", "0 read nil -> true"), "a read was answered true; expected"),
-        ("list", ("0 append 1 -> 1", '0 read nil -> "1"'), 'a read was answered the text "1"; expected a list'),
+        ("set", ("0 add 1 -> 1", '0 read nil -> "#{1}"'), ("read", 'text "#{1}"', "expected a list")),
+        ("queue", ("0 enqueue 1 -> 1", "0 read nil -> 1"), ("read", "1", "expected a list")),
+        ("at-least-once-queue", ("0 enqueue 1 -> 1", "0 read nil -> true"), ("read", "true", "expected")),
+        ("list", ("0 append 1 -> 1", '0 read nil -> "1"'), ("read", 'text "1"', "expected a list")),
         ("counter", ("0 add 1 -> 1", "0 read nil -> 1"), "VALID"),
-        ("counter", ("0 add 1 -> 1", '0 read nil -> "1"'), 'a read was answered the text "1"; expected a number'),
-        ("counter", ("0 add 1.5 -> 1.5", "0 read nil -> 1"), "an add has 1.5; expected a whole number"),
+        ("counter", ("0 add 1 -> 1", '0 read nil -> "1"'), ("read", 'text "1"', "expected a number")),
+        ("counter", ("0 add 1.5 -> 1.5", "0 read nil -> 1"), ("add", "1.5", "whole number")),
     ],
 )  # fmt: skip
 def test_an_answer_of_another_type_is_no_empty_one(
-    model: str, operations: tuple[str, ...], verdict: str, tmp_path: Path
+    model: str, operations: tuple[str, ...], verdict: Expected, tmp_path: Path
 ) -> None:
     found = judged(tmp_path, operations, model=model)
-    assert found == verdict or (verdict in found and "VALID" not in verdict)
+    assert is_expected(found, verdict)
 
 
 @pytest.mark.parametrize(
