@@ -321,14 +321,16 @@ def versions(folder: Path, other_python: str, *, rounds: int = 3) -> int:
     jobs: dict[str, list[str | Path]] = {
         **{f"check {name}": ["check", folder / f"{name}.txt", "--quiet"] for name in histories},
         "check 10,000 transactions": ["check", folder / "append.edn", "--level", "strict-serializable", "--quiet"],
-        "simulate 40 runs": ["simulate", "--core", "raft", "--runs", "40", "--seed", "1", "--store", folder / "store"],
+        "simulate 40 runs": ["simulate", "--runs", "40", "--seed", "1", "--nodes", "5", "--operations", "300"],
     }
     # -P: the current folder may be a checkout, which is not the other capsize
     sides = (CAPSIZE, (str(Path(other_python).absolute()), "-P", "-m", "capsize"))
     head("", "this", "other", "this over other")
     differ = False
     for name, arguments in jobs.items():
-        costs = [[cost_of([*side, *arguments], rounds=1) for side in sides] for _ in range(rounds)]
+        costs: list[list[Cost]] = []
+        while len(costs) < (rounds if costs and costs[0][0].cpu_s > 1 else 4 * rounds):  # short ones vary more
+            costs.append([cost_of([*side, *arguments], rounds=1) for side in sides])
         ours, theirs = (min(side, key=lambda cost: cost.cpu_s) for side in zip(*costs, strict=True))
         same = ours.exit_code == theirs.exit_code and ours.exit_code in (0, 1)
         differ = differ or not same

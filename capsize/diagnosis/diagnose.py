@@ -11,25 +11,21 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.preemptions import describe_preemptions
 from capsize.diagnosis.recovery import describe_recovery, rollback_before
 from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
 from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
-from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
-from capsize.diagnosis.traces.circumstances import circumstances
-from capsize.diagnosis.traces.simulated_core import describe_standstill, describe_violation
-from capsize.diagnosis.traces.stuck import what_is_stuck
-from capsize.diagnosis.traces.write_outcomes import contradicted_response
-from capsize.diagnosis.unavailability import describe_unavailability
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Diagnosis, Verdict
 from capsize.text.formatting import visible
-from capsize.trace.node_timeline import NodeTimeline, node_timelines
 from capsize.trace.seeking_reader import Traces, open_traces
+
+if TYPE_CHECKING:
+    from capsize.trace.node_timeline import NodeTimeline
 
 log = logging.getLogger(__name__)
 MAX_TEXT = 600
@@ -77,7 +73,7 @@ def diagnose(
 
 
 class _Parts:
-    """The independent parts of a diagnosis."""
+    """The independent parts of a diagnosis. Each imports what it needs: most do not apply to a bare history."""
 
     def __init__(
         self, verdict: Verdict, root_cause: RootCause, traces: Traces, nodes: Sequence[NodeTimeline] | None
@@ -86,6 +82,8 @@ class _Parts:
 
     @cached_property
     def nodes(self) -> Sequence[NodeTimeline]:
+        from capsize.trace.node_timeline import node_timelines
+
         return node_timelines(self.traces, []) if self._nodes is None else self._nodes
 
     def in_order(self) -> list[Callable[[], Iterable[Diagnosis]]]:
@@ -96,7 +94,7 @@ class _Parts:
             self.broken_rule,
             lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),
             self.preemptions,
-            lambda: circumstances(self.root_cause.problems[0].lead, self.traces),
+            self.circumstances,
             self.applied_entries,
             self.responses,
             self.stuck,
@@ -113,12 +111,25 @@ class _Parts:
     def broken_rule(self) -> Iterator[Diagnosis]:
         lead = self.root_cause.problems[0].lead
         if lead.name == "violation":
+            from capsize.diagnosis.traces.simulated_core import describe_violation
+
             yield from describe_violation(lead)
 
     def preemptions(self) -> Iterator[Diagnosis]:
         return describe_preemptions(self.traces.history)
 
+    def circumstances(self) -> Iterator[Diagnosis]:
+        lead = self.root_cause.problems[0].lead
+        if lead.events or not lead.operations or self.traces.files:
+            from capsize.diagnosis.traces.circumstances import circumstances
+
+            yield from circumstances(lead, self.traces)
+
     def applied_entries(self) -> Iterator[Diagnosis]:
+        if not any(problem.lead.events for problem in self.root_cause.problems):
+            return
+        from capsize.diagnosis.traces.apply import OF_DATA, what_was_applied
+
         first = self.root_cause.problems[0]
         of_data = next((problem for problem in self.root_cause.problems if problem.lead.name in OF_DATA), first)
         if of_data is first or first.lead.operations:  # wrong responses that no violated invariant explains
@@ -126,12 +137,17 @@ class _Parts:
 
     def responses(self) -> Iterator[Diagnosis]:
         if self.traces.files:
+            from capsize.diagnosis.traces.write_outcomes import contradicted_response
+
             yield line(
                 "response-contradicts-log", contradicted_response(main_anomalies(self.root_cause)[0], self.traces)
             )
 
     def stuck(self) -> Iterator[Diagnosis]:
         if self.liveness_is_broken:
+            from capsize.diagnosis.traces.simulated_core import describe_standstill
+            from capsize.diagnosis.traces.stuck import what_is_stuck
+
             yield line("stuck", what_is_stuck(self.nodes, self.traces))
             yield from describe_standstill(self.verdict.anomalies, self.traces)
 
@@ -145,11 +161,13 @@ class _Parts:
             for anomaly in anomalies:
                 # The search would blame transfers that a rollback was allowed to lose.
                 if anomaly.name == "wrong-total" and rollback_before(anomaly, self.traces.history) is None:
-                    from capsize.diagnosis.bank.wrong_total import explain_wrong_total  # only banks need its imports
+                    from capsize.diagnosis.bank.wrong_total import explain_wrong_total
 
                     yield from explain_wrong_total(anomaly, self.traces.history)
 
     def unavailability(self) -> Iterator[Diagnosis]:
         has_stall = any("stall" in anomaly.details for anomaly in self.verdict.anomalies)  # it has these facts itself
         if self.liveness_is_broken and not has_stall:
+            from capsize.diagnosis.unavailability import describe_unavailability
+
             yield from describe_unavailability(self.traces.history, self.nodes)

@@ -10,7 +10,6 @@ import json
 import re
 import shlex
 from collections.abc import Set
-from decimal import Decimal
 from itertools import pairwise
 from typing import Any
 
@@ -98,7 +97,8 @@ def seconds(time_ns: float | None, decimals: int = DECIMALS[0]) -> str:
     if time_ns is None:
         return "–"
     if decimals == 9:  # a float has too few digits
-        return f"{Decimal(time_ns).scaleb(-9):.9f} s"
+        whole, fraction = divmod(abs(int(time_ns)), 10**9)
+        return f"{'-' if time_ns < 0 else ''}{whole}.{fraction:09} s"
     return f"{time_ns / 1e9:.{decimals}f} s"
 
 
