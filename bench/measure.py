@@ -257,7 +257,7 @@ def simulated(seed: int) -> tuple[bool, float]:
     from capsize.campaign.testbeds.simulated import simulated_testbed
 
     began, testbed = time.process_time(), simulated_testbed("raft", nodes=5, operations=300)
-    outcome = testbed.execute(testbed.draw(seed))
+    outcome = testbed.execute(testbed.generate(seed))
     return outcome.valid is True, time.process_time() - began
 
 
@@ -288,7 +288,7 @@ def core(command: str, *, runs: int = 12) -> int:
     testbed = SimulatedCore(command, side.core.about, words_for(side.core.about), side.core.about.kinds, nodes=5)
 
     def trial(seed: int) -> Trial:
-        drawn = testbed.draw(seed)
+        drawn = testbed.generate(seed)
         return Trial(seed, {**drawn.options, "time_limit_s": 9.0}, drawn.schedule)
 
     events = operations = invalid = 0

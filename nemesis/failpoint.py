@@ -52,7 +52,7 @@ class ArmedFailpoint:
         self._until = time.monotonic() + trigger.within_s if trigger.within_s else None
 
     @property
-    def place(self) -> str:
+    def failpoint(self) -> str:
         """The failpoint."""
         return self._trigger.place
 

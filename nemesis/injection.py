@@ -243,7 +243,7 @@ class Injection(Targeting):
         if self._line.get("targets") != [name]:  # record it only once for each node
             self._line["targets"] = [name]
             self._intent = {"leader": situation.leader, "term": situation.term}
-            self._intend({"armed": armed.place})
+            self._intend({"armed": armed.failpoint})
         aims_at_leader = self.fault.target == "leader"
         return armed.wait(name, lambda: self.shared.leader()[0] if aims_at_leader else None)
 

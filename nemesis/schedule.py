@@ -65,7 +65,7 @@ class Schedule:
         return replace(self, steps=tuple(replace(step, until=None) if in_vain(step.until) else step for step in steps))
 
 
-def draw(seed: int, kinds: Kinds, time_limit_s: float, *, pattern: SchedulePattern = USUAL) -> Schedule:
+def generate_schedule(seed: int, kinds: Kinds, time_limit_s: float, *, pattern: SchedulePattern = USUAL) -> Schedule:
     """Return a random schedule for a load of `time_limit_s`. Every fault ends before the load does.
 
     Each kind occurs at least once, except in a swarm; usually about three times in 30 s.

@@ -36,7 +36,7 @@ ANSWER_S = 0.15
 """How long a poll waits for nodes that do not respond."""
 
 Seen = Mapping[str, Any]
-Look = Callable[[], Seen | None]
+Poll = Callable[[], Seen | None]
 """Returns what was seen if the event has happened, else None."""
 
 
@@ -60,7 +60,7 @@ class Trigger(ABC):
     @abstractmethod
     def __str__(self) -> str: ...
 
-    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
         """Start to watch for the event."""
         raise NotImplementedError(f"{self} is not polled")
 
@@ -96,7 +96,7 @@ class BecomesLeader(Trigger):
         node = "a node" if self.node == ANY else self.node
         return f"{node} becomes leader{f', {self.nth} times' if self.nth != 1 else ''}"
 
-    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
         before, in_term = active.admin.leader(ANSWER_S)
         left = self.nth
 
@@ -127,7 +127,7 @@ class TermReaches(Trigger):
     def __str__(self) -> str:
         return f"the term reaches {self.term}"
 
-    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
         def observe() -> Seen | None:
             for name, status in active.admin.statuses(ANSWER_S).items():
                 if status.term is not None and status.term >= self.term:
@@ -159,7 +159,7 @@ class LogMatches(Trigger):
     def __str__(self) -> str:
         return f"a line of {'some' if self.node == ANY else self.node + chr(39) + 's'} log matches {self.pattern!r}"
 
-    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
         pattern = re.compile(self.pattern)
         logs = {name: LogTail(active, name) for name in (active.names if self.node == ANY else (self.node,))}
 
@@ -188,7 +188,7 @@ class After(Trigger):
     def __str__(self) -> str:
         return f"the step {self.step} is {self.word}"
 
-    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
         def observe() -> Seen | None:
             happened = steps.happened[self.word]
             came = bool(happened) if self.step == ANY else self.step in happened
@@ -223,7 +223,7 @@ class Serving(Trigger):
     def __str__(self) -> str:
         return "the cluster takes writes"
 
-    def watch(self, active: ActiveFaults, steps: StepsDone) -> Look:
+    def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
         began = time.monotonic()
         first_served: float | None = None
 

@@ -92,7 +92,7 @@ def page() -> str:
         runs=max(score.runs for score in bugs),
         date=data["date"],
         controls=sum(name in harmless for name in simulated),
-        accused=sum(score.accused for name, score in simulated.items() if name in harmless),
+        accused=sum(score.broke_safety for name, score in simulated.items() if name in harmless),
         alarms=int(simulated[CLEAN].found),
         real=sum(score.caught is not None for score in real_bugs),
         real_bugs=len(real_bugs),

@@ -192,24 +192,24 @@ class Undecided(UsageError):
     """The log was read, but only the user knows what its object promises."""
 
 
-def undecided(history: History, criteria: Sequence[ConsistencyModel]) -> UsageError:
-    """Return the error that asks the user to choose one of `criteria`, with the command for each."""
-    path, names = _path(history), " or ".join(criterion.name for criterion in criteria)
-    commands = ", or ".join(_command(history, criterion) for criterion in criteria)
+def undecided(history: History, models: Sequence[ConsistencyModel]) -> UsageError:
+    """Return the error that asks the user to choose one of `models`, with the command for each."""
+    path, names = _path(history), " or ".join(model.name for model in models)
+    commands = ", or ".join(_command(history, model) for model in models)
     return Undecided(f"{path}: {names}? The operations fit both, the answers fit only one. Choose with {commands}")
 
 
-def also_possible(history: History, criterion: ConsistencyModel, others: Sequence[ConsistencyModel]) -> str:
-    """Return the note for a history that breaks `criterion`, while it is unknown whether it breaks the weaker ones."""
+def also_possible(history: History, model: ConsistencyModel, others: Sequence[ConsistencyModel]) -> str:
+    """Return the note for a history that breaks `model`, while it is unknown whether it breaks the weaker ones."""
     commands = ", or ".join(_command(history, other) for other in others)
     names = " or ".join(other.name for other in others)
-    return f"checked as a {criterion.name} ({criterion.promise}); if it is a {names}, use {commands}"
+    return f"checked as a {model.name} ({model.promise}); if it is a {names}, use {commands}"
 
 
-def _command(history: History, criterion: ConsistencyModel) -> str:
-    """Return the command that checks the history against `criterion`, and what that promises."""
-    command = shlex.join(["capsize", "check", _path(history), *history.options, *criterion.options])
-    return f"{command} ({criterion.promise})"
+def _command(history: History, model: ConsistencyModel) -> str:
+    """Return the command that checks the history against `model`, and what that promises."""
+    command = shlex.join(["capsize", "check", _path(history), *history.options, *model.options])
+    return f"{command} ({model.promise})"
 
 
 def _eventual_counter(history: History) -> str:

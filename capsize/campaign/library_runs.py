@@ -74,7 +74,7 @@ def _simulate(testbed: SimulatedCore, first: int, folder: Path, sums: dict[str, 
         plain = bool(trials) and not _has_fault(trials[-1])
         played += len(trials)
         if not trials:
-            trials = [testbed.draw(first + number) for number in range(generated, generated + BATCH_SIZE)]
+            trials = [testbed.generate(first + number) for number in range(generated, generated + BATCH_SIZE)]
             generated += BATCH_SIZE
         for result in testbed.execute_all(trials):
             figures.update(result.figures)

@@ -144,7 +144,7 @@ def execute(
     *,
     argv: Sequence[str],
     listener: ProgressListener,
-    open_place: ClusterFactory = create_cluster,
+    open_backend: ClusterFactory = create_cluster,
     workers: Workers | None = None,
 ) -> Iterator[RunOutcome]:
     """Execute all runs, and yield their outcomes in order. Ends after an interrupted run.
@@ -155,7 +155,7 @@ def execute(
     if not configs:
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
-    task = OneRun(root, tuple(argv), file.name, listener if isinstance(workers, InProcess) else None, open_place)
+    task = OneRun(root, tuple(argv), file.name, listener if isinstance(workers, InProcess) else None, open_backend)
     with interruptible() as interruption:
         interruption.gentle = True
 
@@ -197,7 +197,7 @@ class OneRun:
     argv: tuple[str, ...]
     campaign: str
     listener: ProgressListener | None
-    open_place: ClusterFactory
+    open_backend: ClusterFactory
 
     def execute(self, config: RunConfig) -> Finished:
         """Execute the run; raises CapsizeError if it cannot start."""
@@ -206,7 +206,7 @@ class OneRun:
             self.root,
             argv=self.argv,
             listener=self.listener,
-            open_place=self.open_place,
+            open_backend=self.open_backend,
             campaign=self.campaign,
             library_module=LIBRARY_MODULE,
         )

@@ -51,7 +51,7 @@ def line(progress: RunProgress) -> str:
     return " · ".join(parts)
 
 
-def in_place() -> bool:
+def can_redraw() -> bool:
     """Return whether stderr is a terminal that can redraw lines."""
     return sys.stderr.isatty() and not os.environ.get("CI") and os.environ.get("TERM", "") not in ("", "dumb")
 
@@ -74,10 +74,10 @@ class Progress:
         self._quiet, self._status_every_s = quiet, status_every_s
         self._until_end = contextlib.ExitStack()
         self._live: Any = None
-        self._said_s = 0.0
+        self._printed_s = 0.0
         self._phase = ""
         self._counted: list[tuple[float, int]] = []
-        self._place: set[str] = set()
+        self._backend_lines: set[str] = set()
         self._status_s = time.monotonic()
         self._answer: Callable[[str], None] = print
 
@@ -88,7 +88,7 @@ class Progress:
         self._until_end.callback(builds.removeHandler, handler)
         self._until_end.callback(builds.setLevel, builds.level)
         builds.setLevel(logging.INFO)  # outside a run, the level is that of Python: only warnings
-        if not self._quiet and in_place():
+        if not self._quiet and can_redraw():
             from rich.console import Console
             from rich.live import Live
 
@@ -116,9 +116,9 @@ class Progress:
         if self._quiet and not text.startswith("warning"):
             return
         if text.startswith(("backend", "left out")):
-            if text in self._place:
+            if text in self._backend_lines:
                 return
-            self._place.add(text)
+            self._backend_lines.add(text)
         if self._live is not None:
             self._live.console.print(text, markup=False, highlight=False, soft_wrap=True)
         else:
@@ -132,12 +132,12 @@ class Progress:
             self._live.update(self._table(progress), refresh=True)
             return
         if progress.phase != self._phase:
-            self._phase, self._said_s = progress.phase, progress.elapsed_s
+            self._phase, self._printed_s = progress.phase, progress.elapsed_s
             if progress.phase == "load":
                 return
-        elif progress.elapsed_s - self._said_s < PLAIN_EVERY_S:
+        elif progress.elapsed_s - self._printed_s < PLAIN_EVERY_S:
             return
-        self._said_s = progress.elapsed_s
+        self._printed_s = progress.elapsed_s
         print(f"          {line(progress)}", file=sys.stderr, flush=True)
 
     def status(self, text: str) -> None:

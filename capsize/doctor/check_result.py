@@ -14,24 +14,24 @@ class CheckResult:
 
     check: str
     verdict: Grade
-    says: str
+    message: str
 
 
-def good(check: str, says: str) -> CheckResult:
+def good(check: str, message: str) -> CheckResult:
     """Return the result of a check that passed."""
-    return CheckResult(check, "good", says)
+    return CheckResult(check, "good", message)
 
 
-def bad(check: str, says: str) -> CheckResult:
-    """Return a mistake of the adapter; `says` tells what to do."""
-    return CheckResult(check, "bad", says)
+def bad(check: str, message: str) -> CheckResult:
+    """Return a mistake of the adapter; `message` tells what to do."""
+    return CheckResult(check, "bad", message)
 
 
-def note(check: str, says: str) -> CheckResult:
+def note(check: str, message: str) -> CheckResult:
     """Return something worth knowing that is not a mistake of the adapter."""
-    return CheckResult(check, "note", says)
+    return CheckResult(check, "note", message)
 
 
-def skipped(check: str, says: str) -> CheckResult:
+def skipped(check: str, message: str) -> CheckResult:
     """Return why a check was skipped."""
-    return CheckResult(check, "skipped", says)
+    return CheckResult(check, "skipped", message)

@@ -79,7 +79,7 @@ class EarlyStop:
         self._began_s = 0.0
         self._broke = ""
         self._ending = threading.Event()
-        self._thread = threading.Thread(target=self._look, name="early-stop", daemon=True)
+        self._thread = threading.Thread(target=self._poll, name="early-stop", daemon=True)
 
     def start(self) -> None:
         """Start watching."""
@@ -100,7 +100,7 @@ class EarlyStop:
             return f"{keys} too expensive to check during the load; the verdict covers all keys"
         return ""
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         try:
             with self.path.open("rb") as file:
                 left = b""

@@ -51,7 +51,7 @@ def run(
     *,
     argv: Sequence[str] = (),
     listener: ProgressListener | None = None,
-    open_place: ClusterFactory | None = None,
+    open_backend: ClusterFactory | None = None,
     campaign: str = "",
     on_finished: OnFinished | None = None,
     library_module: str | None = None,
@@ -69,7 +69,7 @@ def run(
             plan = plan_run(config)
             record = RunRecord(plan, root, argv=argv, campaign=campaign)
             session = ClusterSession(plan, record, listener=listener, interruption=interruption)
-            session.open(open_place or create_cluster)
+            session.open(open_backend or create_cluster)
         except Interrupted as interrupted:
             raise EndedEarly(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"

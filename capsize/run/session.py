@@ -91,12 +91,12 @@ class ClusterSession:
         return self.plan.config
 
     # -- start ------------------------------------------------------------------------------------------------------
-    def open(self, open_place: ClusterFactory = create_cluster) -> None:
+    def open(self, open_backend: ClusterFactory = create_cluster) -> None:
         """Start the cluster and begin to record. If that fails, remove everything and raise CapsizeError."""
         try:
             self._stack.enter_context(store.logged_to(self.record.folder))
             self.record.update()
-            created = open_place(self.plan, self.record.label)
+            created = open_backend(self.plan, self.record.label)
             self.cluster = created.cluster
             self._stack.callback(self._remove_cluster)
             self._plan_for_backend(created.why)

@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 
 POLL_S = 0.2
 RETRY_S = 0.2
-CATCH_UP_LOOK_S = 0.03
+CATCH_UP_POLL_S = 0.03
 PROBE_TIMEOUT_S = 2.0
 RECENT_S = 1.0
 """A node serves if it has acknowledged a write within this time."""
@@ -227,7 +227,7 @@ class ServiceWatch:
             needed = [name for name in names if not served.is_set() or self.writes.owes(name)]
             if not (pending := [writers[name] for name in needed if not writers[name].done()]):
                 break
-            wait(pending, CATCH_UP_LOOK_S)
+            wait(pending, CATCH_UP_POLL_S)
             if time.monotonic() >= measure_at:
                 self._begin("vitals", partial(self._measure, names))
         return served.is_set()
@@ -259,7 +259,7 @@ class ServiceWatch:
             if waited_s >= RECENT_S:
                 self._begin("vitals", partial(self._measure, list(statuses)))
                 self._begin(leader, partial(self._probe, leader))
-            if interrupted.wait(CATCH_UP_LOOK_S if waited_s < RECENT_S else POLL_S):
+            if interrupted.wait(CATCH_UP_POLL_S if waited_s < RECENT_S else POLL_S):
                 return True
             statuses = self._cluster.statuses()
         lagging = {name: {"at": node.at, "still_s": round(node.still_s(), 1)} for name, node in behind.items()}

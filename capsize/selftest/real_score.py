@@ -165,10 +165,10 @@ def score_on_nodes(
     rounds: int = 1,
     seed: int = 1,
     profiles: Sequence[Profile] = PROFILES,
-    stamp: Mapping[str, str] | None = None,
-    open_place: ClusterFactory = create_cluster,
+    provenance: Mapping[str, str] | None = None,
+    open_backend: ClusterFactory = create_cluster,
     workers: Workers | None = None,
-    tell: Callable[[Attempt], None] = lambda attempt: None,
+    on_attempt: Callable[[Attempt], None] = lambda attempt: None,
 ) -> list[RealScore]:
     """Attempt every mutant until it is caught, its `minutes` are used up, or it had every profile `rounds` times.
 
@@ -187,7 +187,7 @@ def score_on_nodes(
     with interruptible() as interruption:
         interruption.gentle = True
         for round_, profile in itertools.product(range(rounds), profiles):
-            task = AttemptTask(store, profile, seed + round_, backend, open_place, stamp or {})
+            task = AttemptTask(store, profile, seed + round_, backend, open_backend, provenance or {})
             for name, future in in_order(workers or InProcess(), task, pending(round_, profile)):
                 attempt = future.result()
                 attempt = replace(attempt, folder=attempt.folder and str(store / attempt.folder))
@@ -195,7 +195,7 @@ def score_on_nodes(
                 if record is not None:
                     with store_errors(record, "add to the record"), record.open("a", encoding="utf-8") as file:
                         file.write(json.dumps(attempt.to_json()) + "\n")
-                tell(attempt)
+                on_attempt(attempt)
         if interruption.is_set():
             raise EndedEarly(f"interrupted by {interruption.by}; the record has all finished attempts")
     return list(scores.values())
@@ -209,8 +209,8 @@ class AttemptTask:
     profile: Profile
     seed: int
     backend: str
-    open_place: ClusterFactory
-    stamp: Mapping[str, str]
+    open_backend: ClusterFactory
+    provenance: Mapping[str, str]
 
     def execute(self, name: str) -> Attempt:
         """Make one attempt. If a mutant only failed to recover in time, repeat it: a busy machine looks the same."""
@@ -227,7 +227,7 @@ class AttemptTask:
         checks: tuple[str, ...] = ()
         error = ""
         try:
-            finished = run(config, self.root, argv=(config.command(),), open_place=self.open_place)
+            finished = run(config, self.root, argv=(config.command(),), open_backend=self.open_backend)
             checks = anomaly_names(finished.verdict)
         except EndedEarly:
             raise
@@ -247,8 +247,8 @@ class AttemptTask:
             checks,
             "error" if finished is None else finished.verdict.valid,
             round(time.monotonic() - began, 1),
-            self.stamp.get("commit", ""),
-            self.stamp.get("date", ""),
+            self.provenance.get("commit", ""),
+            self.provenance.get("date", ""),
             folder,
             error,
         )

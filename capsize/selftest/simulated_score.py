@@ -45,7 +45,7 @@ class SimulatedScore:
         return self.caught > 0 or bool(self.directed)
 
     @property
-    def accused(self) -> bool:
+    def broke_safety(self) -> bool:
         """Whether it broke safety. Controls never do, but they may recover late."""
         checks = set(self.random).union(*self.directed.values())
         return bool(checks - STALLS)
@@ -54,7 +54,7 @@ class SimulatedScore:
     def as_it_should(self) -> bool:
         """Whether a mutant was caught, a control kept safety, or the clean core raised no alarm."""
         if self.control:
-            return not self.accused
+            return not self.broke_safety
         return self.found != (self.name == CLEAN)
 
     def to_json(self) -> dict[str, Any]:
@@ -107,7 +107,7 @@ def score_mutant(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> S
     runs = caught = 0
     first_seed, first_s, computing = None, None, 0.0
     for seed in seeds:
-        outcome = testbed.execute(testbed.draw(seed))
+        outcome = testbed.execute(testbed.generate(seed))
         runs += 1
         computing += outcome.seconds
         if outcome.valid is False:
@@ -136,16 +136,16 @@ def score(
     first_seed: int = 0,
     scenarios: Sequence[str] | None = None,
     workers: Workers | None = None,
-    tell: Callable[[SimulatedScore], None] = lambda row: None,
+    on_score: Callable[[SimulatedScore], None] = lambda row: None,
 ) -> list[SimulatedScore]:
-    """Return one score per mutant, the clean core first; `tell` receives each as soon as it is done."""
+    """Return one score per mutant, the clean core first; `on_score` receives each as soon as it is done."""
     played = list(all_scripts()) if scenarios is None else list(scenarios)
     mutants.find(names)
     rows: list[SimulatedScore] = []
     task = ScoreTask(range(first_seed, first_seed + runs), tuple(played))
     for _, future in in_order(workers or InProcess(), task, [CLEAN, *names]):
         rows.append(future.result())
-        tell(rows[-1])
+        on_score(rows[-1])
     return rows
 
 

@@ -157,8 +157,8 @@ class SimulatedFiles(Files):
             blocks = self._blocks.get(number, {})
             last = max(blocks, default=0)
             contents = bytearray(last * BLOCK)
-            for place, block in blocks.items():
-                contents[place * BLOCK : place * BLOCK + len(block)] = block
+            for block_index, block in blocks.items():
+                contents[block_index * BLOCK : block_index * BLOCK + len(block)] = block
             self._contents[number] = contents
         return self._contents[number]
 

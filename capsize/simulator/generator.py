@@ -61,7 +61,7 @@ def words_for(about: About) -> tuple[str, ...]:
     return tuple(kind for kind in FAULTS if needs.get(kind, True))
 
 
-def draw(
+def generate_run(
     seed: int,
     about: About,
     *,
@@ -103,7 +103,7 @@ def draw(
         },
     }
     options |= _lasting_faults(stream(seed, "lasting"), about, words, options)
-    failpoints = (*FAILPOINTS, *about.places)
+    failpoints = (*FAILPOINTS, *about.failpoints)
     steps = _random_faults(rng, words, failpoints, limit_s) + _crashes(rng, words, failpoints, limit_s)
     steps += _leader_partitions(rng, words, limit_s) + _leader_chains(rng, words, limit_s)
     alone = stream(seed, "leaders only")

@@ -14,7 +14,7 @@ from capsize.errors import CapsizeError, Refused
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
 from capsize.nemesis.rollout import add_rollout, other_kinds
-from capsize.nemesis.schedule import Schedule, Step, draw, step_of
+from capsize.nemesis.schedule import Schedule, Step, generate_schedule, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import Failpoint
 from capsize.run.plan import requirements
@@ -133,7 +133,7 @@ class ManualNemesis:
         __tracebackhide__ = True
         words = faults.split(",") if isinstance(faults, str) else list(faults) or list(self._session.plan.fault_names)
         kinds = choose(words or ["none"])
-        schedule = draw(self._seed, other_kinds(kinds), seconds)
+        schedule = generate_schedule(self._seed, other_kinds(kinds), seconds)
         schedule = add_rollout(schedule, kinds, len(self._session.cluster.nodes), seconds)
         for step in schedule.steps:
             self._refuse(step)

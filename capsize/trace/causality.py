@@ -35,20 +35,20 @@ class Unsent:
         self._hashes = array("q", np.sort(np.frombuffer(hashes, np.int64)).tobytes())
         self._open = bytearray(b"\1") * len(self._hashes)
 
-    def _place(self, message: object) -> int | None:
+    def _index_of(self, message: object) -> int | None:
         wanted = hash(str(message))
-        place = bisect_left(self._hashes, wanted)
-        return place if place < len(self._hashes) and self._hashes[place] == wanted else None
+        index = bisect_left(self._hashes, wanted)
+        return index if index < len(self._hashes) and self._hashes[index] == wanted else None
 
     def __contains__(self, message: object) -> bool:
-        place = self._place(message)
-        return place is not None and self._open[place] == 1
+        index = self._index_of(message)
+        return index is not None and self._open[index] == 1
 
     def discard(self, message: object) -> None:
         """Mark a message as sent."""
-        place = self._place(message)
-        if place is not None:
-            self._open[place] = 0
+        index = self._index_of(message)
+        if index is not None:
+            self._open[index] = 0
 
 
 @dataclass(slots=True)
@@ -68,11 +68,11 @@ class TraceContents:
     def of(cls, traces: Iterable[Iterable[TraceEvent]]) -> TraceContents:
         """Read all traces once."""
         contents = cls()
-        for place, trace in enumerate(traces):
-            contents._read(place, trace)
+        for index, trace in enumerate(traces):
+            contents._read(index, trace)
         return contents
 
-    def _read(self, place: int, trace: Iterable[TraceEvent]) -> None:
+    def _read(self, index: int, trace: Iterable[TraceEvent]) -> None:
         newest: dict[str, deque[tuple[int, int]]] = {}
         """By node, the furthest (inc, lc) up to each of its latest events."""
         sent = self.sent
@@ -81,7 +81,7 @@ class TraceContents:
             furthest = newest.get(node)
             if furthest is None:
                 furthest = newest[node] = deque([(-1, -1)], maxlen=LATE)
-                self.traces.setdefault(node, []).append(place)
+                self.traces.setdefault(node, []).append(index)
                 self.kinds.setdefault(node, set())
             at = event.inc, event.lc
             if at < furthest[-1]:
@@ -150,7 +150,7 @@ def causal_order(traces: Sequence[Iterable[TraceEvent]], contents: TraceContents
 def _in_order(traces: Sequence[Iterable[TraceEvent]], node: str, contents: TraceContents) -> Iterator[TraceEvent]:
     """Yield the events of one node by boot and counter; equal ones keep the order of the traces."""
     late = contents.late.get(node, 0)
-    own = [(event for event in traces[place] if event.node == node) for place in contents.traces[node]]
+    own = [(event for event in traces[index] if event.node == node) for index in contents.traces[node]]
     parts = [_sorted(events, late) if late else events for events in own]
     return parts[0] if len(parts) == 1 else heapq.merge(*parts, key=lambda event: (event.inc, event.lc))
 
@@ -158,10 +158,10 @@ def _in_order(traces: Sequence[Iterable[TraceEvent]], node: str, contents: Trace
 def _sorted(events: Iterator[TraceEvent], late: float) -> Iterator[TraceEvent]:
     """Yield the events in order, given that none is more than `late` places too late."""
     held: list[tuple[int, int, int, TraceEvent]] = []
-    for place, event in enumerate(events):
+    for index, event in enumerate(events):
         if len(held) < late:
-            heapq.heappush(held, (event.inc, event.lc, place, event))
+            heapq.heappush(held, (event.inc, event.lc, index, event))
         else:
-            yield heapq.heappushpop(held, (event.inc, event.lc, place, event))[-1]
+            yield heapq.heappushpop(held, (event.inc, event.lc, index, event))[-1]
     while held:
         yield heapq.heappop(held)[-1]

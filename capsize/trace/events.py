@@ -48,7 +48,7 @@ class NodeState(NamedTuple):
     cfg: tuple[str, ...] | None = None
 
 
-_PLACES = {name: place for place, name in enumerate(NodeState._fields)}
+_FIELD_INDEX = {name: position for position, name in enumerate(NodeState._fields)}
 
 
 class Entry(NamedTuple):
@@ -196,10 +196,10 @@ class StateCarrier:
             return [self.complete(event) for event in events_of(line)]
         node, inc, first = line["node"], line.get("inc", 0), line.get("lc", 0)
         return [
-            self._complete(event, node, inc, first + place, line)
+            self._complete(event, node, inc, first + position, line)
             if COMMON.isdisjoint(event)
-            else self.complete({**line, "lc": first + place, **event})
-            for place, event in enumerate(inside)
+            else self.complete({**line, "lc": first + position, **event})
+            for position, event in enumerate(inside)
         ]
 
     def _complete(self, event: Mapping[str, Any], node: str, inc: int, lc: int, line: Mapping[str, Any]) -> TraceEvent:
@@ -247,10 +247,10 @@ def one_by_one(event: TraceEvent) -> Sequence[TraceEvent]:
             NOTHING,
             event.mono,
             event.wall,
-            part=(place, len(event.e)),
+            part=(position, len(event.e)),
             shown=event.shown,
         )
-        for place, (item, digest) in enumerate(zip(event.e, hashes, strict=True), 1)
+        for position, (item, digest) in enumerate(zip(event.e, hashes, strict=True), 1)
     ]
 
 
@@ -274,7 +274,7 @@ def events_of(line: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
         return (line,)
     common = {name: value for name, value in line.items() if name != "evs"}
     first = common.get("lc", 0)
-    return [{**common, "lc": first + place, **event} for place, event in enumerate(inside)]
+    return [{**common, "lc": first + position, **event} for position, event in enumerate(inside)]
 
 
 def merged(state: NodeState, changed: Mapping[str, Any]) -> NodeState:
@@ -284,9 +284,9 @@ def merged(state: NodeState, changed: Mapping[str, Any]) -> NodeState:
     (7, 3)
     """
     values: list[Any] = list(state)
-    for key in changed.keys() & _PLACES.keys():
+    for key in changed.keys() & _FIELD_INDEX.keys():
         value: Any = changed[key]
-        values[_PLACES[key]] = tuple(value) if isinstance(value, list) else value
+        values[_FIELD_INDEX[key]] = tuple(value) if isinstance(value, list) else value
     return tuple.__new__(NodeState, values)  # three times as fast as `_replace`
 
 

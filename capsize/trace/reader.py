@@ -128,9 +128,9 @@ def origin_ns(
     if recorded is not None:
         return recorded
     applied = (
-        (place, applied_ns + shifts.get(name, 0))
+        (position, applied_ns + shifts.get(name, 0))
         for name, paths in traces.items()
-        for place, applied_ns in _applied(paths).items()
+        for position, applied_ns in _applied(paths).items()
     )
     computed = computed_origin_ns((op for op in history if node in ("", op.meta.get("served_by"))), applied)
     return None if computed is None else computed[0]

@@ -42,20 +42,20 @@ def check_alarms(
     """
     faults = Timeline.of(history).intended()
     has_true_times = not any(fault.name.startswith(CLOCK_FAULTS) or fault.does is None for fault in faults)
-    patterns = {re.compile(pattern): says for pattern, says in alarms.items()}
+    patterns = {re.compile(pattern): message for pattern, message in alarms.items()}
     found: dict[str, dict[str, str]] = {}
     excused: dict[str, ActiveFault] = {}
     for node, lines in logs.items():
         cause = next((fault for fault in faults if _may_harm(fault, node, syncs=syncs)), None)
         for line in lines:
-            for says in (says for pattern, says in patterns.items() if pattern.search(line)):
+            for message in (message for pattern, message in patterns.items() if pattern.search(line)):
                 time_ns = logged_at_ns(line) if has_true_times else None
                 if cause is None or (time_ns is not None and time_ns + ROUNDING_NS < cause.start_ns):
-                    found.setdefault(says, {}).setdefault(node, line.strip()[:MAX_LINE])
+                    found.setdefault(message, {}).setdefault(node, line.strip()[:MAX_LINE])
                 else:
                     excused[node] = cause
     if found:
-        return safety_verdict(NAME, tuple(_anomaly(says, lines) for says, lines in found.items()))
+        return safety_verdict(NAME, tuple(_anomaly(message, lines) for message, lines in found.items()))
     if not excused:
         return Verdict(NAME, {})
     why = f"{joined(sorted({fault.name for fault in excused.values()}))} may explain them"
@@ -69,9 +69,9 @@ def _may_harm(fault: ActiveFault, node: str, *, syncs: bool) -> bool:
     return fault.name.startswith(POWER_LOSS) and (node in fault.targets or not fault.targets or not syncs)
 
 
-def _anomaly(says: str, lines: Mapping[str, str]) -> Anomaly:
+def _anomaly(message: str, lines: Mapping[str, str]) -> Anomaly:
     node, line = next(iter(lines.items()))
-    because = [f"{node} logged that {says}: {line}"]
+    because = [f"{node} logged that {message}: {line}"]
     if len(lines) > 1:
         because.append(f"The same holds for {joined([other for other in lines if other != node])}.")
     events = tuple({"node": name, "ev": f"logged: {text}", "at_s": None} for name, text in lines.items())

@@ -184,7 +184,7 @@ def _wrong_answer(
         log_position(op),
         [log_position(other) for other in witness if other.outcome == "ok" and other is not op],
     )
-    if own is not None and others and all(place is not None and place[0] <= own[0] for place in others):
+    if own is not None and others and all(position is not None and position[0] <= own[0] for position in others):
         facts["up_to_date"] = True  # so the node's role does not explain the answer
     return {"wrong": facts | ({} if roles is None else roles.answered(op, case.everything))}
 

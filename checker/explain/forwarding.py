@@ -58,17 +58,17 @@ class Messages:
             return node
         mine = self.by_node.get(node, [])
         during = mine[bisect_left(mine, start_ns, key=_when) : bisect_left(mine, end_ns, key=_when)]
-        asked = [place for place, message in enumerate(during) if message.sent]
-        passed_on = [place for place in asked if _carries(during[place], op)]
+        asked = [index for index, message in enumerate(during) if message.sent]
+        passed_on = [index for index in asked if _carries(during[index], op)]
         answers = {
             message.other
-            for place in passed_on
-            for message in during[place:]
-            if not message.sent and message.other == during[place].other
+            for index in passed_on
+            for message in during[index:]
+            if not message.sent and message.other == during[index].other
         }
-        if len(answers) == 1 and len(passed_on) > rivals and {during[place].other for place in passed_on} == answers:
+        if len(answers) == 1 and len(passed_on) > rivals and {during[index].other for index in passed_on} == answers:
             return next(iter(answers))
-        others = {during[place].other for place in asked}
+        others = {during[index].other for index in asked}
         consulted = any(not message.sent and message.other in others for message in during)
         return None if passed_on or consulted else node
 

@@ -69,7 +69,7 @@ def _reason(history: History, rows: Sequence[int], edge: Edge, premise: Sequence
         for number in [*(each.first for each in premise), *(each.second for each in premise[-1:])]
     )
     if edge.rule == "program":
-        why = f"{one}, and then {_deed(history, rows[edge.second])}"
+        why = f"{one}, and then {_describe_action(history, rows[edge.second])}"
     elif edge.rule == "reads":
         why = f"{other}, and only {first} wrote that value"
     elif edge.rule == "before-source":
@@ -91,7 +91,9 @@ def search_anomaly(history: History, accesses: Accesses, steps: Steps) -> Anomal
     if len(few.all) <= MAX_LISTED * 2:
         for program in few.programs:
             rows = [few.all[number].row for number in program]
-            because.append(f"p{history[rows[0]].process} {', then '.join(_deed(history, row) for row in rows)}.")
+            because.append(
+                f"p{history[rows[0]].process} {', then '.join(_describe_action(history, row) for row in rows)}."
+            )
         with suppress(OutOfBudget):
             stuck = find_order(few, Steps(SHRINKING_STEPS, steps.bytes), prune=False)
             because += _dead_end(history, few, stuck.order) if stuck else []
@@ -156,10 +158,10 @@ def _row(history: History, index: int) -> int:
 
 
 def _describe(history: History, index: int) -> str:
-    return f"p{history.columns.process[index]} {_deed(history, index)}"
+    return f"p{history.columns.process[index]} {_describe_action(history, index)}"
 
 
-def _deed(history: History, index: int) -> str:
+def _describe_action(history: History, index: int) -> str:
     """Return what an operation did: `read 5 from key x (#7)`."""
     op = history[index]
     key = "" if op.key is None else f"key {plain(op.key)}"

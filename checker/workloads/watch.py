@@ -44,7 +44,7 @@ class _Log:
         self.deleters: dict[Value, list[Operation]] = defaultdict(list)
         self.known: dict[int, tuple[Changes, Operation]] = {}
         """By revision, its changes, and the operation that showed them first."""
-        self.places: dict[tuple[int, int], tuple[Operation, int, Operation]] = {}
+        self.write_revisions: dict[tuple[int, int], tuple[Operation, int, Operation]] = {}
         """Each write whose revision is known, that revision, and the operation that showed it first."""
         self.learned: list[tuple[int, int, Operation]] = []
         """The time at which a client learned of a revision, that revision, and the operation."""
@@ -146,13 +146,13 @@ class _Log:
                 self._witness({**other, **changes}, first, source),
             )
         elif writer is not None:
-            _, place, first = self.places.setdefault(writer.identity, (writer, revision, source))
-            if place != revision:
+            _, first_revision, first = self.write_revisions.setdefault(writer.identity, (writer, revision, source))
+            if first_revision != revision:
                 yield Anomaly(
                     "duplicate-event",
                     (
                         f"Client {_client(writer)} wrote once, at {seconds(writer.call_ns)}: {_listed(changes)}.",
-                        f"That is revision {place} for {_client(first)}, but "
+                        f"That is revision {first_revision} for {_client(first)}, but "
                         f"revision {revision} for {_client(source)}.",
                     ),
                     self._witness(changes, first, source),
@@ -199,7 +199,7 @@ class _Log:
                 yield anomaly
                 continue
             writer = None if value is None else self.writers[value]
-            placed = None if writer is None else self.places.get(writer.identity)
+            placed = None if writer is None else self.write_revisions.get(writer.identity)
             if placed is not None and placed[1] > at_revision:
                 because = f"That is revision {placed[1]}, as {_client(placed[2])} learned at {_until(placed[2])}."
                 yield Anomaly("diverged-reads", (shown, because), self._witness({key: value}, placed[2], read))
@@ -228,7 +228,7 @@ class _Log:
         """Yield writes whose revision is not above one that a client already knew when they were called."""
         learned = sorted(self.learned, key=lambda item: item[0])
         newest, highest, at_most = 0, None, 0
-        for writer, revision, source in sorted(self.places.values(), key=lambda item: item[0].call_ns):
+        for writer, revision, source in sorted(self.write_revisions.values(), key=lambda item: item[0].call_ns):
             while at_most < len(learned) and learned[at_most][0] < writer.call_ns:
                 if learned[at_most][1] > newest:
                     _, newest, highest = learned[at_most]

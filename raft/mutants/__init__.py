@@ -53,7 +53,7 @@ class Mutant:
     """Options of `capsize run` without which a run rarely reaches the bug; "": none needed."""
 
     @property
-    def place(self) -> str:
+    def component(self) -> str:
         """Where the bug is: core, state machine, or storage, which includes disaster recovery."""
         if issubclass(self.override, Core):
             return "core"

@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping
 
 log = logging.getLogger(__name__)
 
-PLACES = frozenset(
+FAILPOINT_NAMES = frozenset(
     {
         "before_meta_write",
         "after_meta_write",
@@ -51,8 +51,8 @@ class Failpoints:
 
     def arm(self, name: str, action: str) -> None:
         """Arm a failpoint; an empty action disarms it. Raises ValueError for an unknown name or action."""
-        if name not in PLACES:
-            raise ValueError(f"unknown failpoint {name!r}; known: {', '.join(sorted(PLACES))}")
+        if name not in FAILPOINT_NAMES:
+            raise ValueError(f"unknown failpoint {name!r}; known: {', '.join(sorted(FAILPOINT_NAMES))}")
         what, _, count = action.partition("@")
         valid = what in ("", "kill", "stop", "error") or (what.startswith("sleep:") and what[6:].isdigit())
         if not valid or (count and not count.isdigit()):

@@ -49,7 +49,7 @@ def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -
         return CreatedCluster(cluster, "fake: this is a test")
 
     config = RunConfig(seed=7, system=SYSTEM, time_limit_s=2.0, faults=faults, timeout_s=0.5)
-    return run(config, tmp_path / "store", open_place=place)
+    return run(config, tmp_path / "store", open_backend=place)
 
 
 @pytest.mark.realtime

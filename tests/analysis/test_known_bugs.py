@@ -160,7 +160,7 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
         return CreatedCluster(cluster_of(world, plan.system), "fake: this is a test")
 
     config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)
-    finished = execute(config, tmp_path, open_place=place)
+    finished = execute(config, tmp_path, open_backend=place)
     for text in (as_text(finished), render(finished.folder)):
         passages = re.split("[\n<]", text)
         assert any(mentions(passage, "known bug", "old-reads", BUG.title) for passage in passages)

@@ -66,7 +66,7 @@ class Table(Testbed):
     def keep(self, trial: Trial, folder: Path, repeat: str) -> None:
         folder.mkdir(exist_ok=True)
 
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         rng = stream(seed, "table")
         kinds = rng.sample(WORDS, rng.randint(1, 5))
         steps = [Step(float(n), 1.0, kind, n, FAULTS[kind].draw(rng, n)) for n, kind in enumerate(kinds)]
@@ -139,8 +139,8 @@ def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None
 
 def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path) -> None:
     class Laid(Table):
-        def draw(self, seed: int) -> Trial:
-            return replace(super().draw(seed), options={"options": {"cloth": "red", "legs": "3"}, "nodes": 3})
+        def generate(self, seed: int) -> Trial:
+            return replace(super().generate(seed), options={"options": {"cloth": "red", "legs": "3"}, "nodes": 3})
 
         def execute(self, trial: Trial) -> TrialResult:
             result = super().execute(trial)

@@ -33,7 +33,7 @@ class Stale(Testbed):
     about = "real nodes"
     faults = ("kill",)
 
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         return Trial(seed, {"workload": "kv"}, Schedule((), seed))
 
     def execute(self, trial: Trial) -> TrialResult:
@@ -80,7 +80,7 @@ def test_named_faults_hold_for_the_library_too() -> None:
     assert isinstance(made, WithLibrary)
     assert made.library.words == ("kill",)
     assert made.library.fixed == {"mistake": "no-sync"}
-    drawn = [made.draw(seed) for seed in range(40)]
+    drawn = [made.generate(seed) for seed in range(40)]
     assert 4 < sum(isinstance(trial, LibraryTrial) for trial in drawn) < 20
 
 

@@ -79,8 +79,8 @@ def test_what_was_asked_for_is_kept_and_the_rest_is_drawn(tmp_path: Path) -> Non
         seed=1, faults=("kill", "halves", "time-rate", "clock-jump"), nodes=3, backend="local", name="hunt"
     )
     testbed, _ = real_nodes(base, {"nodes": 3}, tmp_path)
-    trials = [testbed.draw(seed) for seed in range(60)]
-    assert trials == [testbed.draw(seed) for seed in range(60)]
+    trials = [testbed.generate(seed) for seed in range(60)]
+    assert trials == [testbed.generate(seed) for seed in range(60)]
     assert all("nodes" not in trial.options for trial in trials)
     assert len({trial.options["workload"] for trial in trials}) > 5
     assert len({len(trial.schedule.steps) for trial in trials}) > 3
@@ -89,7 +89,7 @@ def test_what_was_asked_for_is_kept_and_the_rest_is_drawn(tmp_path: Path) -> Non
         assert kinds <= set(testbed.base.faults)
         assert not {"time-rate", "clock-jump"} <= kinds
     unhurt, _ = real_nodes(replace(base, faults=()), {}, tmp_path)
-    assert unhurt.draw(1).schedule.steps == ()
+    assert unhurt.generate(1).schedule.steps == ()
 
 
 def test_settings_of_the_system_are_drawn_where_none_are_asked_for(tmp_path: Path) -> None:
@@ -98,7 +98,7 @@ def test_settings_of_the_system_are_drawn_where_none_are_asked_for(tmp_path: Pat
         backend="local",
     )  # fmt: skip
     testbed, _ = real_nodes(base, {"workload": base.workload}, tmp_path)
-    runs = [testbed.config(testbed.draw(seed), tmp_path) for seed in range(40)]
+    runs = [testbed.config(testbed.generate(seed), tmp_path) for seed in range(40)]
     assert all(run.options["trailing_logs"] == "70" for run in runs)
     stores = {(run.workload, run.options.get("store")) for run in runs}  # users know no `put`
     assert stores == {("register", None), ("register", "users"), ("kv", None)}
@@ -122,7 +122,7 @@ def test_a_hunt_draws_nothing_that_a_run_refuses(system: str, tmp_path: Path) ->
     backend = LocalBackend("test-hunt-and-run")
     path = tmp_path / "schedule.json"
     for seed in range(12):
-        trial = testbed.draw(seed)
+        trial = testbed.generate(seed)
         path.write_text(trial.schedule.to_text())
         made = plan_run(testbed.config(trial, path))  # refuses what is impossible
         plan_for_backend(made, backend)
@@ -139,7 +139,7 @@ def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that
 ) -> None:
     base = RunConfig(seed=1, system=system, backend="local", options=IN_MEMORY[system])
     testbed, _ = real_nodes(base, {}, tmp_path)
-    steps = [step for seed in range(40) for step in testbed.draw(seed).schedule.steps]
+    steps = [step for seed in range(40) for step in testbed.generate(seed).schedule.steps]
     assert steps
     assert not [step.kind for step in steps if "restarts" in (step.fault.does or ())]
     (why,) = [line for line in testbed.left_out if line.startswith("kill, ")]
@@ -148,7 +148,7 @@ def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that
     assert not [step.kind for step in run.schedule.steps if "restarts" in (step.fault.does or ())]
     assert "in memory" in run.left_out[0]
     named, _ = real_nodes(replace(base, faults=("kill",)), {"faults": "kill"}, tmp_path)
-    assert {step.kind for seed in range(9) for step in named.draw(seed).schedule.steps} == {"kill"}
+    assert {step.kind for seed in range(9) for step in named.generate(seed).schedule.steps} == {"kill"}
 
 
 def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_suffers_only_what_maelstrom_does(
@@ -159,7 +159,7 @@ def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_su
     assert testbed.choices["workload"] == ("register",)
     named, _ = real_nodes(replace(base, workload="g-set,lin-kv"), {"workload": "g-set,lin-kv"}, tmp_path)
     assert named.choices["workload"] == ("g-set", "lin-kv")
-    steps = [step for seed in range(120) for step in testbed.draw(seed).schedule.steps]
+    steps = [step for seed in range(120) for step in testbed.generate(seed).schedule.steps]
     assert {"partition", "loss", "messages", "pause-process"} <= {step.kind for step in steps}
     assert not [step for step in steps if getattr(step.fault, "duplicate", 0) or "clock" in step.fault.needs]
 
@@ -190,7 +190,7 @@ def test_a_cluster_of_containers_has_as_many_nodes_as_there_are_containers(conta
 def test_a_hunt_on_containers_draws_no_other_number_of_nodes(containers: RunConfig, tmp_path: Path) -> None:
     testbed, _ = real_nodes(containers, {}, tmp_path)
     assert "nodes" not in testbed.choices
-    assert testbed.config(testbed.draw(1), tmp_path / "schedule.json").nodes == 4
+    assert testbed.config(testbed.generate(1), tmp_path / "schedule.json").nodes == 4
 
 
 def test_a_system_with_failpoints_of_its_own_is_not_struck_at_others(tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ class Table(Testbed):
     def command(self, trial: Trial, folder: Path) -> str:
         return ""
 
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         rng = stream(seed, "table")
         steps = tuple(
             Step(n + rng.random(), 1.0, "kill", n, FAULTS["kill"]("leader")) for n in range(rng.randint(1, 4))
@@ -39,7 +39,7 @@ class Table(Testbed):
 
 
 def test_a_trial_and_its_result_survive_json() -> None:
-    trial = Table().draw(5)
+    trial = Table().generate(5)
     result = TrialResult(trial, "unknown", ("I7",), (CoveragePoint("a leader fell"),), 1.25, "hunts/1")
     again = TrialResult.from_json(json.loads(json.dumps(result.to_json())))
     assert again == result
@@ -50,8 +50,8 @@ def test_a_trial_and_its_result_survive_json() -> None:
 
 def test_a_drawn_trial_has_the_name_that_it_has_after_an_interruption() -> None:
     class WaitsForALeader(Table):
-        def draw(self, seed: int) -> Trial:
-            trial = super().draw(seed)
+        def generate(self, seed: int) -> Trial:
+            trial = super().generate(seed)
             until = replace(trigger_from_json({"leader": "any"}), delay_ms=1377)  # written as 1377, read as 1377.0
             return replace(trial, schedule=Schedule((replace(trial.schedule.steps[0], until=until),), seed))
 
@@ -60,7 +60,7 @@ def test_a_drawn_trial_has_the_name_that_it_has_after_an_interruption() -> None:
 
 
 def test_the_generation_of_a_trial_changes_neither_its_name_nor_its_run() -> None:
-    trial = Table().draw(5)
+    trial = Table().generate(5)
     later = Trial(trial.seed, trial.options, trial.schedule, 3)
     assert later == trial
     assert later.name == trial.name

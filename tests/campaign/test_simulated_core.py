@@ -32,22 +32,22 @@ def testbed() -> SimulatedCore:
 
 
 def test_a_seed_draws_the_same_trial_and_gives_the_same_result(testbed: SimulatedCore) -> None:
-    trial = testbed.draw(7)
-    assert trial == testbed.draw(7)
-    assert trial != testbed.draw(8)
+    trial = testbed.generate(7)
+    assert trial == testbed.generate(7)
+    assert trial != testbed.generate(8)
     again = Trial.from_json(json.loads(json.dumps(trial.to_json())))
     first, second = testbed.execute_all([trial, again])
     assert (first.valid, first.alarms) == (second.valid, second.alarms)
 
 
 def test_finished_runs_do_not_stay_in_memory(testbed: SimulatedCore) -> None:
-    testbed.execute_all([testbed.draw(7001), testbed.draw(7002)])
+    testbed.execute_all([testbed.generate(7001), testbed.generate(7002)])
     assert not [run for run in gc.get_objects() if type(run) is Run and run.seed in (7001, 7002)]
 
 
 @pytest.mark.slow
 def test_a_lost_write_is_shrunk_to_one_fault_and_few_requests(testbed: SimulatedCore) -> None:
-    found = next(one for one in testbed.execute_all(list(map(testbed.draw, range(8)))) if one.alarms)
+    found = next(one for one in testbed.execute_all(list(map(testbed.generate, range(8)))) if one.alarms)
     small = testbed.shrink(found.trial, found.alarms[0])
     assert small is not None
     assert len(small.trial.schedule.steps) == 1
@@ -58,8 +58,8 @@ def test_a_lost_write_is_shrunk_to_one_fault_and_few_requests(testbed: Simulated
 @pytest.mark.slow
 def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
     named = simulated_testbed(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
-    named = replace(named, says=replace(named.says, settings={**named.says.settings, "idle": ["first", "second"]}))
-    found = next(one for one in named.execute_all(list(map(named.draw, range(8)))) if one.alarms)
+    named = replace(named, hello=replace(named.hello, settings={**named.hello.settings, "idle": ["first", "second"]}))
+    found = next(one for one in named.execute_all(list(map(named.generate, range(8)))) if one.alarms)
     small = named.shrink(found.trial, found.alarms[0])
     assert small is not None
     assert small.trial.options["options"] == {"mistake": "no-sync", "idle": "first"}

@@ -105,7 +105,7 @@ def test_a_run_that_breaks_ends_neither_the_campaign_nor_its_record(tmp_path: Pa
         raise KeyError("engine") if made.config.seed == 2 else CapsizeError("no place")
 
     configs = [RunConfig(seed=seed, faults=()) for seed in (1, 2, 3)]
-    outcomes = list(execute(configs, tmp_path, argv=[], listener=listener, open_place=no_place))
+    outcomes = list(execute(configs, tmp_path, argv=[], listener=listener, open_backend=no_place))
     assert asked == [1, 2, 3]
     errors = [str(outcome.error) for outcome in outcomes]
     assert errors == ["no place", "unexpected error: KeyError: 'engine'", "no place"]

@@ -35,7 +35,7 @@ def bad(examination: Examination) -> dict[str, str]:
     told: dict[str, str] = {}
     for result in examination.results:
         if result.verdict == "bad":
-            told[result.check] = f"{told.get(result.check, '')} {result.says}"
+            told[result.check] = f"{told.get(result.check, '')} {result.message}"
     return told
 
 
@@ -85,7 +85,7 @@ def test_a_system_that_has_only_a_queue_is_healthy() -> None:
     examination = examined(wrong.HasOnlyAQueue, *(CHECKS.keys() - {"lost-answers", "members"}))  # it asks twice
     assert bad(examination) == {}
     (answers,) = [result for result in examination.results if result.check == "answers"]
-    assert (answers.verdict, answers.says.partition("examined ")[2]) == ("good", "as a queue: enqueue, dequeue")
+    assert (answers.verdict, answers.message.partition("examined ")[2]) == ("good", "as a queue: enqueue, dequeue")
 
 
 @pytest.mark.slow
@@ -106,7 +106,7 @@ def test_what_may_be_the_servers_bug_is_a_note_and_no_fault_of_the_adapter(
 ) -> None:
     examination = examined(adapter, check)
     assert bad(examination) == {}
-    assert [result.says for result in examination.results if result.verdict == "note" and words in result.says]
+    assert [result.message for result in examination.results if result.verdict == "note" and words in result.message]
 
 
 @pytest.mark.slow
@@ -180,7 +180,7 @@ def test_the_doctor_names_every_hook_of_an_operator_that_does_nothing(monkeypatc
 def test_a_clients_mistake_is_one_problem_and_never_blamed_on_the_server() -> None:
     results = examined(wrong.WrapsValues, "left-over", "answers", "restart", "refused").results
     (problem,) = [result for result in results if result.verdict == "bad"]
-    assert re.fullmatch(r'.*client.*{"value": (\d+)}.*\bread\b.*only \1', problem.says)
+    assert re.fullmatch(r'.*client.*{"value": (\d+)}.*\bread\b.*only \1', problem.message)
     assert [result.check for result in results if result.verdict == "skipped"] == ["left-over", "restart"]
     assert ("refused", "good") in [(result.check, result.verdict) for result in results]
 
@@ -190,16 +190,16 @@ def test_a_status_with_fields_that_cannot_be_used_is_a_problem() -> None:
     assert list(leadership.wrong_fields({"n1": right, "n2": None, "n3": NodeStatus("n3", "follower", 3)})) == []
     wrongs: Any = {"n1": right, "n2": NodeStatus("n2", "follower", "3", leader=1)}  # type: ignore[arg-type]
     leader, term = leadership.wrong_fields(wrongs)
-    assert all(fact in leader.says for fact in ("status of n2", "leader = 1", "(n1, n2)"))
-    assert all(fact in term.says for fact in ("status of n2", "term = '3'", "whole number"))
+    assert all(fact in leader.message for fact in ("status of n2", "leader = 1", "(n1, n2)"))
+    assert all(fact in term.message for fact in ("status of n2", "term = '3'", "whole number"))
 
 
 def test_a_failover_longer_than_the_faults_of_a_campaign_is_a_note_that_says_what_to_ask_for() -> None:
     assert list(leadership.slow_failover(3.9)) == []
     (told,) = leadership.slow_failover(12.3)
     assert told.verdict == "note"
-    assert all(fact in told.says for fact in ("after 12.3 s", "2 to 4 s"))
-    assert "--fault-duration 13-25 " in told.says
+    assert all(fact in told.message for fact in ("after 12.3 s", "2 to 4 s"))
+    assert "--fault-duration 13-25 " in told.message
 
 
 def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypatch: pytest.MonkeyPatch) -> None:

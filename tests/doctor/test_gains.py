@@ -64,7 +64,7 @@ def plain(label: str) -> LocalBackend:
 def test_after_a_check_that_loses_the_cluster_the_others_are_skipped() -> None:
     results = examine(lambda: guard(StartsOnce()), plain, nodes=1, only=("wipe", "logs")).results
     assert [(result.check, result.verdict) for result in results[1:]] == [("wipe", "bad"), ("logs", "skipped")]
-    assert "`setup`" in results[1].says
+    assert "`setup`" in results[1].message
 
 
 @pytest.mark.realtime
@@ -102,4 +102,4 @@ def test_an_election_log_without_elections_is_a_note() -> None:
         election_log = "node.log"
 
     results = examine(lambda: guard(NotEtcd()), plain, nodes=1, only=("logs",)).results
-    assert any(result.verdict == "note" and "`election_log` names node.log" in result.says for result in results)
+    assert any(result.verdict == "note" and "`election_log` names node.log" in result.message for result in results)

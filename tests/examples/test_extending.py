@@ -57,7 +57,7 @@ def test_the_workload_of_the_page_is_green_on_a_sound_map_and_finds_transfers_th
         seed=7, system="fake_cluster:FakeSystem", workload="bank:Bank", faults=(), time_limit_s=2.0, timeout_s=0.5
     )
     finished = run(
-        config, Path("store"), open_place=lambda made, _: CreatedCluster(cluster_of(world, made.system), "a fake")
+        config, Path("store"), open_backend=lambda made, _: CreatedCluster(cluster_of(world, made.system), "a fake")
     )
     expect_verdict(finished.verdict.valid, not bugs, finished.verdict)
     assert {anomaly.name for anomaly in finished.verdict.anomalies} == ({"wrong-books"} if bugs else set())

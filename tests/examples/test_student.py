@@ -81,7 +81,7 @@ def stand_in(check: ModuleType) -> Iterator[SimulatedCore]:
 def results(core: SimulatedCore, schedule: str, runs: int, **settings: str) -> Iterator[TrialResult]:
     core = replace(core, fixed=settings, nodes=3 if schedule else None)
     for seed in range(1, runs + 1):
-        trial = core.draw(seed)
+        trial = core.generate(seed)
         if schedule:
             trial = replace(trial, schedule=load(EXAMPLE / "schedules" / f"{schedule}.json", ["n1", "n2", "n3"], ()))
         yield core.execute(trial)

@@ -51,7 +51,7 @@ def healed_at_once(trial: Trial) -> Trial:
 def simulated(bugs: Sequence[str], seed: int, *, lasting: bool = True, **chosen: int) -> Simulated:
     """Return a generated run of the mutants, perhaps with a chosen number of `nodes` or `operations`."""
     testbed = simulated_testbed("raft", fixed={"mutant": ",".join(bugs)}, **chosen)
-    trial = testbed.draw(seed)
+    trial = testbed.generate(seed)
     return executed(testbed.start(trial if lasting else healed_at_once(trial)))
 
 

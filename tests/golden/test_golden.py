@@ -39,7 +39,7 @@ MUTANTS = [mutant.name for mutant in catalogue() if not mutant.control and not m
 def find_trial(testbed, name) -> Trial:
     """Return the first generated run that shows the mutant, or else the first script."""
     for seed in range(MAX_SEEDS):
-        trial = testbed.draw(seed)
+        trial = testbed.generate(seed)
         if name == CLEAN or testbed.execute(trial).valid is False:
             return trial
     for script in all_scripts():

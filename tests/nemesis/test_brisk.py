@@ -15,7 +15,7 @@ from capsize.nemesis.brisk import QUEUE, paced
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.process import Kill
-from capsize.nemesis.schedule import Schedule, Step, draw, parse
+from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse
 from capsize.nemesis.trigger import Serving
 
 pytestmark = pytest.mark.realtime
@@ -24,7 +24,7 @@ WORDS = ("kill-leader", "pause-process", "pause-disk", "ring", "kill-again", "tr
 
 
 def steps_of(system, seed=1, time_limit_s=30):
-    drawn = draw(seed, choose(WORDS), time_limit_s, pattern=SchedulePattern(mix="brisk"))
+    drawn = generate_schedule(seed, choose(WORDS), time_limit_s, pattern=SchedulePattern(mix="brisk"))
     return [paced(step, system, 1.0) for step in drawn.steps]
 
 

@@ -15,7 +15,7 @@ from capsize.nemesis import Node, NodeFault
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults import choose, fault_from_json
-from capsize.nemesis.schedule import draw, parse
+from capsize.nemesis.schedule import generate_schedule, parse
 from capsize.run.plan.planner import plan_run
 
 SOURCE = """
@@ -49,14 +49,14 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_it_is_drawn_beside_the_others_and_moves_none_of_them() -> None:
-    alone = draw(7, choose(["kill"]), 30).steps
-    among = draw(7, choose(["kill", "noises:Noise"]), 30).steps
+    alone = generate_schedule(7, choose(["kill"]), 30).steps
+    among = generate_schedule(7, choose(["kill", "noises:Noise"]), 30).steps
     assert [step for step in among if step.kind == "kill"] == list(alone)
     assert len([step for step in among if step.kind == "noises:Noise"]) >= 3
 
 
 def test_a_schedule_names_it_by_where_it_is_so_that_a_replay_finds_it() -> None:
-    schedule = draw(7, choose(["noises:Noise"]), 30)
+    schedule = generate_schedule(7, choose(["noises:Noise"]), 30)
     del sys.modules["noises"]
     assert parse(schedule.to_text(), where="schedule.json").to_text() == schedule.to_text()
     assert fault_from_json({"fault": "noises:Noise", "target": "n2"}).target == "n2"

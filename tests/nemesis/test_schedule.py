@@ -20,7 +20,7 @@ from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.faults import FAULTS, choose, fault_from_json
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.shaping import Shaping
-from capsize.nemesis.schedule import draw, parse
+from capsize.nemesis.schedule import generate_schedule, parse
 from capsize.run.plan.planner import plan_run
 from capsize.simulator.nemesis import conditions_of
 
@@ -28,21 +28,21 @@ USUAL = choose(["kill-leader", "partition", "pause-disk"])
 
 
 def test_the_same_seed_gives_the_same_schedule_byte_for_byte() -> None:
-    assert draw(7, USUAL, 30).to_text() == draw(7, USUAL, 30).to_text()
-    assert draw(7, USUAL, 30).to_text() != draw(8, USUAL, 30).to_text()
+    assert generate_schedule(7, USUAL, 30).to_text() == generate_schedule(7, USUAL, 30).to_text()
+    assert generate_schedule(7, USUAL, 30).to_text() != generate_schedule(8, USUAL, 30).to_text()
     # Fixed once, so that another machine or Python version that draws otherwise is noticed.
-    assert hashlib.sha256(draw(7, USUAL, 30).to_text().encode()).hexdigest()[:16] == "561905e264ea1af8"
+    assert hashlib.sha256(generate_schedule(7, USUAL, 30).to_text().encode()).hexdigest()[:16] == "561905e264ea1af8"
 
 
 def test_one_more_kind_moves_no_other() -> None:
-    alone = list(draw(7, choose(["partition"]), 30).steps)
-    among = [step for step in draw(7, choose(list(FAULTS)), 30).steps if step.kind == "partition"]
+    alone = list(generate_schedule(7, choose(["partition"]), 30).steps)
+    among = [step for step in generate_schedule(7, choose(list(FAULTS)), 30).steps if step.kind == "partition"]
     assert alone == among
 
 
 @pytest.mark.parametrize("seed", range(40))
 def test_every_kind_strikes_within_twenty_seconds_and_ends_before_the_load(seed: int) -> None:
-    schedule = draw(seed, USUAL, 20)
+    schedule = generate_schedule(seed, USUAL, 20)
     assert {step.kind for step in schedule.steps} == {kind.word for kind in USUAL}
     assert len(schedule.steps) >= 3
     assert all(step.at_s >= 0 and step.at_s + step.duration_s <= 20 for step in schedule.steps)
@@ -50,18 +50,18 @@ def test_every_kind_strikes_within_twenty_seconds_and_ends_before_the_load(seed:
 
 @pytest.mark.parametrize("seconds", [1, 2, 5, 10, 30, 300])
 def test_every_length_of_run_gets_every_kind(seconds: int) -> None:
-    schedule = draw(3, USUAL, seconds)
+    schedule = generate_schedule(3, USUAL, seconds)
     assert {step.kind for step in schedule.steps} == {kind.word for kind in USUAL}
     assert all(step.at_s + step.duration_s <= seconds + 1e-3 for step in schedule.steps)
 
 
 def test_thirty_seconds_get_about_nine_faults() -> None:
-    counts = [len(draw(seed, USUAL, 30).steps) for seed in range(50)]
+    counts = [len(generate_schedule(seed, USUAL, 30).steps) for seed in range(50)]
     assert 8 <= sum(counts) / len(counts) <= 10.5
 
 
 def test_partitions_cut_off_the_leader_with_a_minority_then_alone_then_a_random_half() -> None:
-    steps = draw(7, choose(["partition"]), 60).steps
+    steps = generate_schedule(7, choose(["partition"]), 60).steps
     drawn = [(step.fault.to_json()["shape"], step.fault.target) for step in steps]
     assert drawn[:4] == [("isolate", "leader-minority"), ("isolate", "leader"), ("halves", "all"), drawn[0]]
 
@@ -73,7 +73,7 @@ def test_partitions_strike_systems_that_do_not_report_their_leader() -> None:
 
 
 def test_a_schedule_goes_through_json_unchanged() -> None:
-    schedule = draw(7, choose(list(FAULTS)), 30)
+    schedule = generate_schedule(7, choose(list(FAULTS)), 30)
     assert parse(schedule.to_text(), where="schedule.json") == schedule
 
 
@@ -152,7 +152,9 @@ ALL_SINCE_VERSION_1 = [
     ],
 )
 def test_every_mix_is_the_same_byte_for_byte_on_every_machine(mix: str, digest: str) -> None:
-    text = draw(11, choose(ALL_SINCE_VERSION_1), 60, pattern=SchedulePattern(mix=mix, quiet_period=3)).to_text()
+    text = generate_schedule(
+        11, choose(ALL_SINCE_VERSION_1), 60, pattern=SchedulePattern(mix=mix, quiet_period=3)
+    ).to_text()
     assert hashlib.sha256(text.encode()).hexdigest()[:16] == digest
     assert parse(text, where="schedule.json").to_text() == text
 
@@ -161,10 +163,10 @@ EVERYTHING = """
 from itertools import islice
 from capsize.config import RunConfig
 from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.schedule import SchedulePattern, draw
+from capsize.nemesis.schedule import SchedulePattern, generate_schedule
 from capsize.run.plan.planner import plan_run
 for mix in ("overlap", "turns", "storm", "bursts", "swarm"):
-    print(draw(11, tuple(FAULTS.values()), 60, pattern=SchedulePattern(mix=mix, quorum="keep")).to_text())
+    print(generate_schedule(11, tuple(FAULTS.values()), 60, pattern=SchedulePattern(mix=mix, quorum="keep")).to_text())
 for thread in range(3):
     print(*islice(plan_run(RunConfig(seed=5, faults=("kill",), nodes=5)).workload.requests(thread), 200))
 """
@@ -186,10 +188,10 @@ def test_the_hashes_of_a_process_move_neither_schedules_nor_requests() -> None:
 
 @pytest.mark.parametrize("mix", ["overlap", "storm", "bursts"])
 def test_one_more_kind_moves_no_other_in_any_mix_but_turns(mix: str) -> None:
-    alone = list(draw(7, choose(["partition"]), 30, pattern=SchedulePattern(mix=mix)).steps)
+    alone = list(generate_schedule(7, choose(["partition"]), 30, pattern=SchedulePattern(mix=mix)).steps)
     among = [
         step
-        for step in draw(7, choose(list(FAULTS)), 30, pattern=SchedulePattern(mix=mix)).steps
+        for step in generate_schedule(7, choose(list(FAULTS)), 30, pattern=SchedulePattern(mix=mix)).steps
         if step.kind == "partition"
     ]
     assert alone == among
@@ -198,7 +200,7 @@ def test_one_more_kind_moves_no_other_in_any_mix_but_turns(mix: str) -> None:
 def test_in_turns_the_kinds_that_need_others_before_them_come_last() -> None:
     kinds = choose(["late-return", "kill-after-snapshot", "kill", "partition"])
     for seed in range(8):
-        steps = draw(seed, kinds, 30, pattern=SchedulePattern(mix="turns", fault_interval=7)).steps
+        steps = generate_schedule(seed, kinds, 30, pattern=SchedulePattern(mix="turns", fault_interval=7)).steps
         assert {step.kind for step in steps[2:4]} == {"kill-after-snapshot", "late-return"}
 
 
@@ -220,30 +222,32 @@ def test_faults_shift_no_request(words: list[str]) -> None:
 @pytest.mark.parametrize("mix", ["overlap", "turns", "storm", "bursts"])
 @pytest.mark.parametrize("seconds", [2, 10, 30, 120])
 def test_every_mix_lets_every_kind_strike_and_ends_all_before_the_load_does(mix: str, seconds: float) -> None:
-    schedule = draw(3, USUAL, seconds, pattern=SchedulePattern(mix=mix))
+    schedule = generate_schedule(3, USUAL, seconds, pattern=SchedulePattern(mix=mix))
     assert {step.kind for step in schedule.steps} == {kind.word for kind in USUAL}
     assert all(step.at_s >= 0 and step.at_s + step.duration_s <= seconds + 1e-3 for step in schedule.steps)
 
 
 @pytest.mark.parametrize("seed", range(10))
 def test_in_turns_there_is_never_more_than_one_fault(seed: int) -> None:
-    steps = draw(seed, USUAL, 60, pattern=SchedulePattern(mix="turns")).steps
+    steps = generate_schedule(seed, USUAL, 60, pattern=SchedulePattern(mix="turns")).steps
     assert len(steps) >= 9
     for before, after in pairwise(steps):
         assert before.at_s + before.duration_s <= after.at_s + 1e-9
 
 
 def test_a_storm_overlaps_and_a_burst_strikes_within_a_second_and_is_quiet_then() -> None:
-    storm = draw(1, choose(["kill", "partition", "pause-disk", "stop"]), 60, pattern=SchedulePattern(mix="storm")).steps
+    storm = generate_schedule(
+        1, choose(["kill", "partition", "pause-disk", "stop"]), 60, pattern=SchedulePattern(mix="storm")
+    ).steps
     assert any(one.at_s < other.at_s < one.at_s + one.duration_s for one in storm for other in storm)
-    bursts = draw(1, USUAL, 60, pattern=SchedulePattern(mix="bursts", fault_interval=15)).steps
+    bursts = generate_schedule(1, USUAL, 60, pattern=SchedulePattern(mix="bursts", fault_interval=15)).steps
     rounds = {int((step.at_s - 1.5) // 15) for step in bursts}
     assert rounds == {0, 1, 2, 3}
     assert all((step.at_s - 1.5) % 15 <= 1.0 for step in bursts)
 
 
 def test_a_swarm_leaves_some_kinds_out_and_ends_before_the_load_does() -> None:
-    runs = [draw(seed, USUAL, 30, pattern=SchedulePattern(mix="swarm")).steps for seed in range(40)]
+    runs = [generate_schedule(seed, USUAL, 30, pattern=SchedulePattern(mix="swarm")).steps for seed in range(40)]
     assert {kind for steps in runs for kind in {step.kind for step in steps}} == {kind.word for kind in USUAL}
     assert sum(len({step.kind for step in steps}) == len(USUAL) for steps in runs) < 10
     assert min(map(len, runs)) < 4
@@ -252,7 +256,9 @@ def test_a_swarm_leaves_some_kinds_out_and_ends_before_the_load_does() -> None:
 
 
 def test_quiet_periods_come_after_each_interval_and_nothing_lasts_into_them() -> None:
-    steps = draw(2, USUAL, 60, pattern=SchedulePattern(mix="storm", fault_interval=6, quiet_period=4)).steps
+    steps = generate_schedule(
+        2, USUAL, 60, pattern=SchedulePattern(mix="storm", fault_interval=6, quiet_period=4)
+    ).steps
     assert len(steps) > 8
     for step in steps:
         assert step.at_s % 10 < 6
@@ -261,14 +267,14 @@ def test_quiet_periods_come_after_each_interval_and_nothing_lasts_into_them() ->
 
 def test_lengths_intervals_and_the_quiet_start_are_as_asked_for() -> None:
     pattern = SchedulePattern(fault_interval=3, fault_duration="0.5-1", quiet_start=10)
-    steps = draw(2, choose(["kill"]), 60, pattern=pattern).steps
+    steps = generate_schedule(2, choose(["kill"]), 60, pattern=pattern).steps
     assert min(step.at_s for step in steps) >= 10
     assert all(0.5 <= step.duration_s <= 1 for step in steps)
     assert 14 <= len(steps) <= 18
 
 
 def test_quorum_aware_schedules_say_so_in_every_step_and_are_read_again() -> None:
-    schedule = draw(2, USUAL, 30, pattern=SchedulePattern(quorum="keep"))
+    schedule = generate_schedule(2, USUAL, 30, pattern=SchedulePattern(quorum="keep"))
     assert all(step.to_json()["quorum"] == "keep" for step in schedule.steps)
     assert parse(schedule.to_text(), where="schedule.json") == schedule
 
@@ -330,8 +336,10 @@ def test_a_schedule_of_a_newer_capsize_is_refused_with_its_version() -> None:
 
 def test_every_second_drawn_partition_ends_connections_unless_it_cuts_one_direction_only() -> None:
     for seed in range(6):
-        steps = [step.fault for step in draw(seed, [Partition], 30.0).steps]
+        steps = [step.fault for step in generate_schedule(seed, [Partition], 30.0).steps]
         severed = [isinstance(fault, Partition) and fault.sever for fault in steps]
         assert severed in ([True, False, True], [False, True, False])
         assert [fault_from_json(fault.to_json()) for fault in steps] == steps
-        assert all("sever" not in step.fault.to_json() for step in draw(seed, choose(["one-way"]), 30.0).steps)
+        assert all(
+            "sever" not in step.fault.to_json() for step in generate_schedule(seed, choose(["one-way"]), 30.0).steps
+        )

@@ -46,7 +46,7 @@ def test_what_a_bug_bites_with_are_options_that_a_run_takes() -> None:
 def test_a_mutant_is_one_class_with_few_lines(mutant):
     assert mutant.deviation
     assert mutant.control or mutant.breaks
-    assert mutant.place in ("core", "state machine", "storage")
+    assert mutant.component in ("core", "state machine", "storage")
     assert len(inspect.getsource(mutant.override).splitlines()) <= 30
 
 

@@ -57,8 +57,8 @@ def orders(operations: Sequence[Operation], model: str = "cas-register") -> Draw
 def test_a_stale_read_cannot_follow() -> None:
     made = orders(STALE)
     assert made.start == "nil"
-    assert [(point.place, point.text) for point in made.lines[made.longest].points] == [(0, "1"), (1, "2")]
-    assert [(point.place, point.text) for point in made.lines[made.longest].refused] == [
+    assert [(point.position, point.text) for point in made.lines[made.longest].points] == [(0, "1"), (1, "2")]
+    assert [(point.position, point.text) for point in made.lines[made.longest].refused] == [
         (2, "read 1 but the value was 2")
     ]
     assert made.line_of == (0, 0, -1)
@@ -71,7 +71,7 @@ def test_each_operation_has_the_longest_order_that_holds_it() -> None:
         op(3, "read", None, 1, 5, 7), op(4, "read", None, 2, 6, 8),
     ]  # fmt: skip
     made = orders(both)
-    assert {made.lines[made.line_of[place]].points[-1].place for place in (2, 3)} == {2, 3}
+    assert {made.lines[made.line_of[place]].points[-1].position for place in (2, 3)} == {2, 3}
     assert made.line_of[2] != made.line_of[3]
 
 
@@ -82,7 +82,7 @@ def test_operations_that_can_be_ordered_have_no_picture() -> None:
 def test_a_compare_and_set_whose_old_value_is_not_shown_counts_as_a_write() -> None:
     made = orders([op(1, "cas", (7, 1), True, 0, 1), *STALE[1:]])
     assert made.as_writes == (0,)
-    assert [point.place for point in made.lines[made.longest].points] == [0, 1]
+    assert [point.position for point in made.lines[made.longest].points] == [0, 1]
 
 
 def test_what_accumulates_is_not_drawn() -> None:

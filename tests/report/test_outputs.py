@@ -57,7 +57,7 @@ def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 
     monkeypatch.setattr(runner, "create_cluster", place)
     monkeypatch.setattr(campaign, "where", lambda configs: "fake")
-    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_place", place)
+    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_backend", place)
     monkeypatch.delenv("GITHUB_STEP_SUMMARY", raising=False)
     return tmp_path / "store"
 
@@ -158,7 +158,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:  # fmt: skip
     testbed = simulated_testbed("raft", nodes=3, operations=40)
-    drawn = testbed.draw(3)
+    drawn = testbed.generate(3)
     trial = replace(drawn, schedule=Schedule(drawn.schedule.steps[:2], 3))
     finding = hunted.HuntFinding(tmp_path / "findings" / "stale-read", TrialResult(trial, False, ("stale-read",)))
     finding.folder.mkdir(parents=True)
@@ -180,7 +180,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
 def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not_run(
     fake: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    works = campaign.execute.__kwdefaults__["open_place"]
+    works = campaign.execute.__kwdefaults__["open_backend"]
 
     def place(made: RunPlan, label: str) -> CreatedCluster:
         if made.config.seed == 6:
@@ -188,7 +188,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
         found: CreatedCluster = works(made, label)
         return found
 
-    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_place", place)
+    monkeypatch.setitem(campaign.execute.__kwdefaults__, "open_backend", place)
     junit, summary = tmp_path / "j.xml", tmp_path / "s.md"
     words = ["campaign", *RUN, "--runs", "2", "--faults", "none", "--store", str(fake), "--json", "--quiet"]
     monkeypatch.setattr(sys, "argv", ["capsize", *words])

@@ -144,7 +144,7 @@ def watched(bugs: list[str], source: int | Trial, *, traces: bool = True) -> Wat
     testbed, runs = simulated_testbed("raft", fixed={"mutant": ",".join(bugs)}), []
 
     def start(handle: int) -> Run:
-        trial = source if isinstance(source, Trial) else testbed.draw(source)
+        trial = source if isinstance(source, Trial) else testbed.generate(source)
         plain = testbed.start(trial)(handle)
         runs.append(WatchedRun(plain.settings, replace(plain.about, traces=traces), handle=handle, record=not traces))
         return runs[-1]

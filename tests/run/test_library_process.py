@@ -87,7 +87,7 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
     begun: list[Path] = []
     monkeypatch.setattr("capsize.run.session.LibrarySimulation", Counted)
     config = RunConfig(system=SYSTEM, nodes=3, seed=5, backend="local", time_limit_s=1.0, faults=faults)
-    finished = run(config, tmp_path, open_place=place, library_module=library_runs.__name__)
+    finished = run(config, tmp_path, open_backend=place, library_module=library_runs.__name__)
     assert bool(begun) is (faults == ("default",))
     assert ("runs" in finished.verdict.figures["library"]) is bool(begun)
 

@@ -27,7 +27,7 @@ def test_a_hunt_leaves_rollbacks_out_of_the_trials_of_such_a_workload(tmp_path: 
     testbed = RealNodes(
         RunConfig(seed=1, system="raft", faults=("restore", "kill")), {"workload": ("lock", "kv")}, tmp_path
     )
-    trials = [testbed.draw(seed) for seed in range(20)]
+    trials = [testbed.generate(seed) for seed in range(20)]
     restored = {
         trial.options["workload"] for trial in trials for step in trial.schedule.steps if step.kind == "restore"
     }

@@ -51,7 +51,7 @@ def execute(
 
     given: dict[str, Any] = {"seed": 7, "system": ADAPTER, "time_limit_s": 2.0, "faults": FAULTS, "timeout_s": 0.5}
     config = RunConfig(**given | settings)
-    return run(config, tmp_path / "store", open_place=place, listener=listener, on_finished=on_finished)
+    return run(config, tmp_path / "store", open_backend=place, listener=listener, on_finished=on_finished)
 
 
 def test_a_run_under_faults_is_valid_and_leaves_everything_in_the_store(tmp_path: Path) -> None:
@@ -313,8 +313,8 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
 
 
 def test_a_run_generates_and_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    generate, write = Mock(wraps=planner.draw), Mock(wraps=store.write_text)
-    monkeypatch.setattr(planner, "draw", generate)
+    generate, write = Mock(wraps=planner.generate_schedule), Mock(wraps=store.write_text)
+    monkeypatch.setattr(planner, "generate_schedule", generate)
     monkeypatch.setattr(store, "write_text", write)
     execute(tmp_path, World(), faults=("default",), time_limit_s=1.0)
     assert generate.call_count == 1

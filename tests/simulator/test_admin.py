@@ -15,7 +15,7 @@ from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import check_simulation
 from capsize.simulator.drivers.core import about_from
-from capsize.simulator.generator import draw
+from capsize.simulator.generator import generate_run
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -79,8 +79,8 @@ def test_a_node_whose_removal_is_not_confirmed_is_never_shut_down() -> None:
 
 def test_only_a_core_that_asks_for_it_gets_fresh_numbers() -> None:
     fresh = about_from({**WITH_MEMBERS, "fresh_numbers": True})
-    assert draw(1, fresh, words=["remove-member"])[0]["fresh_numbers"] is True
-    assert "fresh_numbers" not in draw(1, about_from(WITH_MEMBERS), words=["remove-member"])[0]
+    assert generate_run(1, fresh, words=["remove-member"])[0]["fresh_numbers"] is True
+    assert "fresh_numbers" not in generate_run(1, about_from(WITH_MEMBERS), words=["remove-member"])[0]
     with pytest.raises(AdapterError, match="fresh_numbers must be true or false; got yes"):
         about_from({**WITH_MEMBERS, "fresh_numbers": "yes"})
 

@@ -73,7 +73,7 @@ def runs(mistake: str, seeds: Iterable[int]) -> Iterator[Run]:
 
     def start(seed: int, handle: int) -> Run:
         if "sync" not in mistake:
-            return testbed.start(testbed.draw(seed))(handle)
+            return testbed.start(testbed.generate(seed))(handle)
         return Run(Settings(seed, 3, 6.0, core, Load(200, 100.0), schedule=power), about, handle=handle)
 
     try:

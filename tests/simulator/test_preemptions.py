@@ -19,7 +19,7 @@ from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.schedule import parse
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.drivers.core import About
-from capsize.simulator.generator import draw, words_for
+from capsize.simulator.generator import generate_run, words_for
 
 OPTIONS = {"nodes": 1, "time_limit_s": 1.0, "options": {}, "load": {"clients": 4, "rate": 100.0}}
 
@@ -44,8 +44,8 @@ def test_preemptions_are_generated_only_for_a_core_that_accepts_them_and_change_
     plain, accepting = About("plain"), About("accepting", accepts=("preempted",))
     counts: set[int] = set()
     for seed in range(20):
-        options, schedule = draw(seed, plain, words=words_for(plain))
-        same, longer = draw(seed, accepting, words=words_for(accepting))
+        options, schedule = generate_run(seed, plain, words=words_for(plain))
+        same, longer = generate_run(seed, accepting, words=words_for(accepting))
         assert same == options
         assert tuple(step for step in longer.steps if step.kind != "preempt") == schedule.steps
         counts.add(len(longer.steps) - len(schedule.steps))
@@ -75,5 +75,5 @@ def test_shrinking_keeps_the_preemption_that_is_needed_and_the_diagnosis_names_i
 
 
 def test_a_core_that_does_not_accept_preemptions_gets_none(testbed: SimulatedCore) -> None:
-    refusing = replace(testbed, says=replace(testbed.says, accepts=()))
+    refusing = replace(testbed, hello=replace(testbed.hello, accepts=()))
     assert refusing.execute(trial_with(preempt(0.2, RACE))).valid is True

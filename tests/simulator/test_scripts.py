@@ -125,7 +125,7 @@ def test_requests_find_the_leader_of_a_cluster_that_has_shrunk() -> None:
 def test_a_removed_node_returns_under_a_new_number_if_the_core_asks_for_that(
     fresh: bool, leader: int, members: set[int]
 ) -> None:
-    testbed = replace(core(), says=replace(core().says, fresh_numbers=fresh))
+    testbed = replace(core(), hello=replace(core().hello, fresh_numbers=fresh))
     run = run_of(own_scripts()["members"].text, testbed)
     assert run.nemesis.operator.confirmed == members
     assert run.world.leader_name() == f"n{leader}"

@@ -46,10 +46,10 @@ class CheckedLog:
 
     def read_again(self, fields: Sequence[tuple[str, str]], words: Mapping[str, str]) -> History | None:
         """Return the history with further `fields`, as (part, name), and `words`; None if the log does not fit them."""
-        places = dict(self.chosen.places)
-        for part, more in parse_chosen([f"{part}={name}" for part, name in fields]).places.items():
-            places[part] = [*more, *places.get(part, ())]
-        other = replace(self.chosen, places=places, answers={**words, **self.chosen.answers}, unmatched={})
+        field_paths = dict(self.chosen.fields)
+        for part, more in parse_chosen([f"{part}={name}" for part, name in fields]).fields.items():
+            field_paths[part] = [*more, *field_paths.get(part, ())]
+        other = replace(self.chosen, fields=field_paths, answers={**words, **self.chosen.answers}, unmatched={})
         try:
             return read_history(self.path, self.format if self.format_is_named else None, chosen=other)
         except CapsizeError:

@@ -63,7 +63,7 @@ def _readings(log: CheckedLog, fields: Samples) -> Iterator[list[tuple[str, str]
     yield from ([(first, name)] for name in keys)
     yield from ([("found", name)] for name, values in unknown.items() if len({*values} - {None}) <= 2)
     if unknown and written_values(history).isdisjoint(seen_values(history)):
-        parts = [part for part in ("result", "value") if part not in log.chosen.places]
+        parts = [part for part in ("result", "value") if part not in log.chosen.fields]
         yield from ([(part, name)] for name in unknown if not unit_of(name) for part in parts)
     yield from ([(first, one), ("scope", other)] for one, other in combinations(keys, 2))
 

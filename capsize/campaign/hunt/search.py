@@ -1,6 +1,6 @@
 """Generates the trials of a hunt, in generations of 32.
 
-    testbed.draw(seed) -> Trial          faults, their weights, sizes, settings and load, all at random
+    testbed.generate(seed) -> Trial      faults, their weights, sizes, settings and load, all at random
     search.generation(n) -> 32 trials    may run in any order, on any number of workers
     testbed.execute(trial) -> TrialResult
     search.learn(results)                a whole generation at once
@@ -51,7 +51,7 @@ class Search:
         seeds = (
             stream(self.seed, "trial", number, index).getrandbits(48) for index in range(GENERATION_SIZE - len(first))
         )
-        trials = (replace(trial, generation=number) for trial in (*first, *map(self.testbed.draw, seeds)))
+        trials = (replace(trial, generation=number) for trial in (*first, *map(self.testbed.generate, seeds)))
         return [Trial.from_json(json.loads(json.dumps(trial.to_json()))) for trial in trials]
 
     @cached_property

@@ -64,11 +64,11 @@ class WithLibrary(Testbed):
         """The faults on real nodes."""
         return self.nodes.faults
 
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         """Return a trial on real nodes, or a batch of simulated runs."""
         if stream(seed, "library").random() < LIBRARY_SHARE:
             return LibraryTrial.batch(seed, BATCH_SIZE)
-        return self.nodes.draw(seed)
+        return self.nodes.generate(seed)
 
     def testbed_for(self, trial: Trial) -> Testbed:
         """Return the testbed that runs the trial."""

@@ -23,7 +23,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import add_rollout, other_kinds
-from capsize.nemesis.schedule import draw
+from capsize.nemesis.schedule import generate_schedule
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import (
     aim_schedule,
@@ -80,7 +80,7 @@ class RealNodes(Testbed):
         words = [self.base.system, *(f"{key}={value}" for key, value in chosen.items() if value)]
         return " ".join([*words, *(f"then {key}={value}" for key, value in self.base.then.items())])
 
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         """Generate a trial: it samples all free fields, and leaves some faults out."""
         options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.choices.items()}
         system = make(self.base.system, self.base.options)
@@ -95,7 +95,7 @@ class RealNodes(Testbed):
         else:  # a process decides at its start whether its timers follow the wall clock
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
         limit_s = options.get("time_limit_s", self.base.time_limit_s)
-        schedule = draw(seed, other_kinds(kinds), limit_s, pattern=SchedulePattern(mix="swarm"))
+        schedule = generate_schedule(seed, other_kinds(kinds), limit_s, pattern=SchedulePattern(mix="swarm"))
         schedule = add_triggered_faults(aim_schedule(schedule, kinds, system), system)
         if self.left_out:  # some faults are unfair in one variant only
             fair = tuple(step for step in schedule.steps if not explain_unfair(step.fault, system))

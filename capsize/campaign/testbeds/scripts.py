@@ -27,7 +27,7 @@ class Simulation(Protocol):
     """What this module needs of a simulated testbed."""
 
     @property
-    def says(self) -> About: ...
+    def hello(self) -> About: ...
 
     @property
     def fixed(self) -> Mapping[str, Any]: ...
@@ -56,12 +56,12 @@ def names_file(names: str) -> bool:
 
 def playable_scripts(testbed: Simulation, scripts: Iterable[Script]) -> list[Script]:
     """Return the scripts without changes of members if the core knows none."""
-    return [script for script in scripts if not script.changes_members or "members" in testbed.says.requests]
+    return [script for script in scripts if not script.changes_members or "members" in testbed.hello.requests]
 
 
 def plain_trials(testbed: Simulation, script: Script) -> list[ScriptTrial]:
     """Return the runs of a script without a fault: with the last values of the core's settings, and with the first."""
-    values = testbed.says.settings.items()
+    values = testbed.hello.settings.items()
     settings = [{name: some[index] for name, some in values} | dict(testbed.fixed) for index in (-1, 0)]
     different = settings[: 1 if settings[0] == settings[1] else 2]
     return [_trial(testbed, script, core, {}, seed) for seed, core in enumerate(different)]
@@ -99,7 +99,7 @@ def played(testbed: Simulation, trial: Trial) -> Scripted:
 
 
 def _trial(testbed: Simulation, script: Script, core: dict[str, Any], faults: dict[int, int], seed: int) -> ScriptTrial:
-    fresh = testbed.says.fresh_numbers and script.changes_members
+    fresh = testbed.hello.fresh_numbers and script.changes_members
     sized = script.with_fresh_numbers() if fresh else script
     options: dict[str, Any] = {
         "nodes": sized.nodes,
@@ -108,7 +108,7 @@ def _trial(testbed: Simulation, script: Script, core: dict[str, Any], faults: di
         "network_ms": [1.0, 1.0],
         "disk_ms": [0.2, 0.2],
         "together_ms": 0.001,
-        "load": {"clients": 0, "patience_ms": 5_000.0, "tries": 2 if "repeated" in testbed.says.accepts else 1},
+        "load": {"clients": 0, "patience_ms": 5_000.0, "tries": 2 if "repeated" in testbed.hello.accepts else 1},
         "script": script.name,
         "text": script.text,
         "wrong": {str(index): choice for index, choice in faults.items()},

@@ -1,7 +1,7 @@
 """Any Raft library on the simulator as the testbed of a hunt (docs/how-to/simulate-a-library.md).
 
 testbed = simulated_testbed("./driver")
-testbed.execute(testbed.draw(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
+testbed.execute(testbed.generate(7))  ->  TrialResult(valid=False, alarms=("stale-read",), …)
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from capsize.simulator.checks.checkers import VIOLATION, check_simulation
 from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import About, Core, Driver
 from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings
-from capsize.simulator.generator import draw, settings_from, words_for
+from capsize.simulator.generator import generate_run, settings_from, words_for
 from capsize.simulator.run import Run
 from capsize.simulator.scripts.parser import parse
 from capsize.simulator.scripts.player import Scripted
@@ -107,7 +107,7 @@ class SimulatedCore(Testbed):
     """A `Testbed` for the core that `core` starts."""
 
     core: str
-    says: About
+    hello: About
     words: tuple[str, ...]
     """The names of the faults that its trials may contain."""
     kinds: tuple[str, ...] = ()
@@ -124,8 +124,8 @@ class SimulatedCore(Testbed):
     def about(self) -> str:
         """The core with its fixed settings; those of a system's library are always the same."""
         if self.named:
-            return self.says.name
-        return " ".join([self.says.name, *(f"{name}={json.dumps(value)}" for name, value in self.fixed.items())])
+            return self.hello.name
+        return " ".join([self.hello.name, *(f"{name}={json.dumps(value)}" for name, value in self.fixed.items())])
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -136,11 +136,11 @@ class SimulatedCore(Testbed):
         """Return digests of this driver and this capsize."""
         return fingerprint_of("" if self.core == WORD else self.core)
 
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         """Generate a trial from the seed, except for what the user fixed."""
-        options, schedule = draw(
+        options, schedule = generate_run(
             seed,
-            self.says,
+            self.hello,
             words=self.words,
             kinds=self.kinds,
             fixed=self.fixed,
@@ -151,7 +151,7 @@ class SimulatedCore(Testbed):
 
     def first_trials(self) -> Iterator[Trial]:
         """Yield the most promising runs of all scripts, unless the user chose faults or sizes."""
-        chosen = self.words != words_for(self.says) or self.nodes is not None or self.operations is not None
+        chosen = self.words != words_for(self.hello) or self.nodes is not None or self.operations is not None
         return iter(()) if chosen else promising(self)
 
     def fixing(self, trial: Trial) -> Trial:
@@ -162,10 +162,10 @@ class SimulatedCore(Testbed):
         """Return a function that creates the run of a trial."""
         if not isinstance(trial, ScriptTrial):
             settings = settings_from(trial.seed, trial.options, trial.schedule)
-            return lambda handle: Run(settings, self.says, handle=handle, record=record)
+            return lambda handle: Run(settings, self.hello, handle=handle, record=record)
         settings = settings_from(0, trial.options, trial.schedule)
         script, faults = parse(trial.script_text, trial.script_name), trial.injected
-        return lambda handle: Scripted(settings, self.says, script, faults, handle=handle, record=record)
+        return lambda handle: Scripted(settings, self.hello, script, faults, handle=handle, record=record)
 
     def run_unchecked(self, trial: Trial, *, record: bool = False) -> Run:
         """Simulate a trial, and return the finished run."""
@@ -180,7 +180,7 @@ class SimulatedCore(Testbed):
 
     def _execute_batch(self, batch: LibraryTrial) -> TrialResult:
         seeds = [stream(batch.seed, "run", number).getrandbits(48) for number in range(batch.runs)]
-        results = self.execute_all([batch.member(self.draw(seed)) for seed in seeds])
+        results = self.execute_all([batch.member(self.generate(seed)) for seed in seeds])
         proved = [result for result in results if result.valid != "unknown"]
         shown = next((result for result in results if result.alarms), (proved or results)[0])
         seconds = sum(result.seconds for result in results)
@@ -217,7 +217,7 @@ class SimulatedCore(Testbed):
         if isinstance(trial, LegacyTrial):
             trial = self.fixing(translate_legacy(trial)[0])
         alike = {name, NOT_LINEARIZABLE}  # with fewer requests, the explanation may give it another name
-        first = {} if self.core == WORD else {setting: values[0] for setting, values in self.says.settings.items()}
+        first = {} if self.core == WORD else {setting: values[0] for setting, values in self.hello.settings.items()}
 
         def with_all_settings(candidate: Candidate) -> Trial:
             """A driver need not cope without a setting, so one that is dropped gets its first value."""
@@ -335,19 +335,19 @@ def simulated_testbed(
 
     Raises UsageError for unknown faults or settings, AdapterError with the first difference between two equal runs.
     """
-    says = driver(core).core.about
-    known = words_for(says)
+    hello = driver(core).core.about
+    known = words_for(hello)
     words = known if faults is None else tuple(faults)
     for word in words:
         if word not in known:
             raise no_such("fault of the simulator", word, known, flag="--faults")
-    settings = {name: _setting(name, text, says) for name, text in (fixed or {}).items()}
-    testbed = SimulatedCore(core, says, words, says.kinds, settings, nodes, operations)
+    settings = {name: _setting(name, text, hello) for name, text in (fixed or {}).items()}
+    testbed = SimulatedCore(core, hello, words, hello.kinds, settings, nodes, operations)
     if core == WORD:
         check_settings(settings)
         return testbed
-    seen = testbed.check_determinism([_shorten(testbed.draw(seed)) for seed in CHECKED_SEEDS])
-    return replace(testbed, kinds=says.kinds or seen)
+    seen = testbed.check_determinism([_shorten(testbed.generate(seed)) for seed in CHECKED_SEEDS])
+    return replace(testbed, kinds=hello.kinds or seen)
 
 
 def _shorten(trial: Trial) -> Trial:
@@ -357,10 +357,10 @@ def _shorten(trial: Trial) -> Trial:
     return replace(trial, options=options, schedule=replace(trial.schedule, steps=steps))
 
 
-def _setting(name: str, text: str, says: About) -> Any:
+def _setting(name: str, text: str, hello: About) -> Any:
     """Return the value of `--opt name=text`: JSON if it is, else a text."""
-    if name not in says.settings:
-        raise no_such("setting of the core", name, says.settings, flag="--opt")
+    if name not in hello.settings:
+        raise no_such("setting of the core", name, hello.settings, flag="--opt")
     try:
         return json.loads(text)
     except ValueError:

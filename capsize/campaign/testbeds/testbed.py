@@ -30,7 +30,7 @@ class Testbed(ABC):
         """The names of the faults that its trials may contain."""
 
     @abstractmethod
-    def draw(self, seed: int) -> Trial:
+    def generate(self, seed: int) -> Trial:
         """Generate a trial; the same seed gives the same trial."""
 
     @abstractmethod

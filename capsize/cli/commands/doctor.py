@@ -87,7 +87,7 @@ def doctor(
             nodes=count,
             timeout_s=timeout_s,
             only=only,
-            log=lambda result: progress.log(f"{MARKS[result.verdict]} {result.check:<12} {result.says}"),
+            log=lambda result: progress.log(f"{MARKS[result.verdict]} {result.check:<12} {result.message}"),
             logs=store / "doctor" / datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"),
         )
     bad = [result for result in examination.results if result.verdict == "bad"]
@@ -98,7 +98,9 @@ def doctor(
     argv += ["--only", ",".join(only)] if only else []
     gains = examination.gains if is_users_own(system) else []
     if as_json:
-        findings = [{"check": each.check, "verdict": each.verdict, "says": each.says} for each in examination.results]
+        findings = [
+            {"check": each.check, "verdict": each.verdict, "says": each.message} for each in examination.results
+        ]
         answer = {"healthy": examination.healthy, "findings": findings, "coverage": examination.coverage}
         print(json.dumps({"version": 1, "command": "doctor", **answer, "gains": gains}))
         return 0 if examination.healthy else NEEDS_WORK
@@ -106,7 +108,7 @@ def doctor(
     counted = f"{counted_as(len(bad), 'problem')} in {counted_as(done, 'check')}" if bad else counted_as(done, "check")
     print(f"{'HEALTHY' if examination.healthy else 'NEEDS WORK'}  {system} · {counted} · {backend_reasons[0]}")
     for result in bad:
-        print(f"  {result.check}  {result.says}")
+        print(f"  {result.check}  {result.message}")
     for line in examination.coverage:
         print(f"  {line}")
     for line in gains:

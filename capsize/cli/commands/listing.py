@@ -94,9 +94,9 @@ def _systems() -> list[dict[str, Any]]:
         except CapsizeError as error:
             rows.append({"name": word, "says": str(error), "more": ""})
             continue
-        says = ((cls.__doc__ or location).strip().splitlines() or [location])[0]
+        summary = ((cls.__doc__ or location).strip().splitlines() or [location])[0]
         known = dict(getattr(cls, "options", {}))
-        rows.append({"name": word, "says": says, "more": "", "options": known})
+        rows.append({"name": word, "says": summary, "more": "", "options": known})
     return rows
 
 

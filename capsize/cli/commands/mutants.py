@@ -117,7 +117,7 @@ def _simulated(
         sys.stdout.flush()
 
     with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as pool:
-        scores = score(names, runs=runs, first_seed=seed, scenarios=scenarios or None, workers=pool, tell=report)
+        scores = score(names, runs=runs, first_seed=seed, scenarios=scenarios or None, workers=pool, on_score=report)
     if as_json:
         rows = [mutant.to_json() for mutant in scores]
         played = len(scenarios or all_scripts())
@@ -165,9 +165,9 @@ def _real(
             rounds=rounds,
             seed=seed,
             profiles=[by_name[name] for name in profiles] or PROFILES,
-            stamp=_provenance(),
+            provenance=_provenance(),
             workers=pool,
-            tell=report,
+            on_attempt=report,
         )
     bugs = [score for score in scores if score.name not in correct]
     caught = [score for score in bugs if score.caught is not None]

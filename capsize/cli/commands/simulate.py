@@ -147,7 +147,7 @@ def simulate(
             trials = [_read(trial, testbed)]
         else:
             first = options.seed_or_random(seed)
-            trials = [testbed.draw(number) for number in range(first, first + (runs or 1))]
+            trials = [testbed.generate(number) for number in range(first, first + (runs or 1))]
         if schedule is not None:
             trials = [_following(schedule, testbed, one) for one in trials]
         if twice:
@@ -265,4 +265,4 @@ def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int 
 
 def _following(path: Path, testbed: SimulatedCore, trial: Trial) -> Trial:
     names = [f"n{number}" for number in range(1, trial.options["nodes"] + 1)]
-    return replace(trial, schedule=load_schedule(path, names, testbed.says.places))
+    return replace(trial, schedule=load_schedule(path, names, testbed.hello.failpoints))

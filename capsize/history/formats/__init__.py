@@ -100,7 +100,7 @@ def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
 def _read_recognised(path: Path, chosen: Chosen | None) -> History:
     """Return the history in `path`. Jepsen's events with another name for the process also look like a table."""
     format = recognise(path, chosen)
-    if format == "operations" and (chosen is None or chosen.places.keys().isdisjoint({"previous", "duration"})):
+    if format == "operations" and (chosen is None or chosen.fields.keys().isdisjoint({"previous", "duration"})):
         from capsize.history.formats.json_events import are_jepsen_events
         from capsize.history.formats.mapping.options import NOTHING_CHOSEN
         from capsize.history.formats.mapping.records import kind_of
@@ -169,7 +169,7 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     if looks_like_dbcop_text(head):
         return "dbcop"
     if first.startswith((b"{:", b"[", b"(", b"#jepsen")) or first == b"{":
-        named = _EDN_STARTS.search(head) or (chosen is not None and "end" in chosen.places)
+        named = _EDN_STARTS.search(head) or (chosen is not None and "end" in chosen.fields)
         return "operations" if named and not _EDN_EVENT.search(head) else "edn"
     from capsize.history.formats.table.delimited import looks_like_table
 

@@ -80,7 +80,7 @@ class _Draft:
     committed: set[str] = field(default_factory=set[str])
     applied: set[str] = field(default_factory=set[str])
     acknowledged: set[str] = field(default_factory=set[str])
-    told_commit: set[str] = field(default_factory=set[str])
+    notified_of_commit: set[str] = field(default_factory=set[str])
     shown: set[str] = field(default_factory=set[str])
     refused: set[str] = field(default_factory=set[str])
     """Servers that refused AppendEntries because their logs did not fit."""
@@ -176,15 +176,15 @@ def _join_repeated(steps: Sequence[TraceStep]) -> list[TraceStep]:
 def _find_request(draft: _Draft, before: Sequence[TraceEvent]) -> None:
     """Add the client's request for the entry, and its way to the leader."""
     entry = draft.entry
-    for place in range(len(before) - 1, -1, -1):
-        event = before[place]
+    for position in range(len(before) - 1, -1, -1):
+        event = before[position]
         if event.ev == "client_submit" and (event.x.get("cid"), event.x.get("seq")) == (entry.cid, entry.seq):
             draft.origin = (event.node, event.x.get("rid", ""))
             value = f" = {event.x['value']!r}" if "value" in event.x else ""
             draft.command = f"{event.x.get('f')} {event.x.get('key')!r}{value}"
             text = f"receives {draft.command} from a client (client {entry.cid}, request {entry.seq})"
             draft.add(event, "client", text, "ask")
-            for later in before[place + 1 :]:
+            for later in before[position + 1 :]:
                 if later.msg.get("type") == "FW":
                     _forward(draft, later)
             return
@@ -294,7 +294,7 @@ def _message(draft: _Draft, event: TraceEvent) -> None:
         prev, count, commit = message.get("prev", (0, 0)), message.get("n", 0), message.get("commit", 0)
         follower = message["to"]
         carries = prev[0] < entry.index <= prev[0] + count
-        news = commit >= entry.index and follower not in draft.told_commit
+        news = commit >= entry.index and follower not in draft.notified_of_commit
         probes = follower not in draft.holds and follower not in draft.acknowledged
         draft.asked.setdefault((follower, prev[0]), []).append((name, message["term"]))
         if not (carries or news or probes):
@@ -305,7 +305,7 @@ def _message(draft: _Draft, event: TraceEvent) -> None:
         elif not (carries or news or follower in draft.refused):
             draft.fitting.add(name)
         if commit >= entry.index:
-            draft.told_commit.add(follower)
+            draft.notified_of_commit.add(follower)
         draft.shown.add(name)
         what = f"{count} {'entry' if count == 1 else 'entries'}" if count else "no entries"
         draft.add(

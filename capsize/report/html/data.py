@@ -188,7 +188,7 @@ def _columns(history: History, rows: npt.NDArray[np.int64], words: Codebook, val
     if history.files:
         columns["file"] = [words.code(visible(history.files[int(row)], 60)) for row in rows]
     evidence = [_evidence(history.evidence(row), own_fields(history, row), words) for row in rows.tolist()]
-    return columns | {name: [line[place] for line in evidence] for place, name in enumerate(EVIDENCE)}
+    return columns | {name: [line[index] for line in evidence] for index, name in enumerate(EVIDENCE)}
 
 
 def _evidence(extra: dict[str, Any], own: str, words: Codebook) -> tuple[int, ...]:

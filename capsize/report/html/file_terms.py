@@ -14,7 +14,7 @@ from capsize.history.columns import History
 from capsize.history.imported import is_imported, own_times
 from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
-from capsize.report.html.imported import has_lines, own_fields, place_text, time_text
+from capsize.report.html.imported import has_lines, location_text, own_fields, time_text
 from capsize.text.formatting import DECIMALS, seconds
 
 LETTER_WIDTH = 2.9
@@ -28,7 +28,7 @@ def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings
     for anomaly, drawn in zip(anomalies, drawings, strict=True):
         drawn.reasons = [(kind, in_file_times(why, history, [anomaly])) for kind, why in drawn.reasons]
         for bar in anomaly.bars:
-            bar.line = "" if bar.row is None else place_text(history, bar.row)
+            bar.line = "" if bar.row is None else location_text(history, bar.row)
             bar.own_fields = "" if bar.row is None else own_fields(history, bar.row)
         named: set[str] = set()
         timed = (_with_times(sentence, anomaly.bars, history) for sentence in anomaly.sentences)
@@ -52,7 +52,7 @@ def _event_text(history: History, bar: Bar, time_ns: int) -> str:
         return time_text(history, time_ns)
     if bar.row is None or not has_lines(history):
         return ""
-    return place_text(history, bar.row, answer=time_ns != bar.op.call_ns)
+    return location_text(history, bar.row, answer=time_ns != bar.op.call_ns)
 
 
 def _with_times(sentence: Sequence[Part], bars: Sequence[Bar], history: History) -> list[Part]:
@@ -96,7 +96,7 @@ def _with_lines(sentence: Sequence[Part], history: History, named: set[str]) -> 
         yield part
         if part.text == f"#{part.target}" and part.target not in named and int(part.target) < len(history):
             named.add(part.target)
-            if place := place_text(history, int(part.target)):
+            if place := location_text(history, int(part.target)):
                 yield Part(f", {place}" if before.endswith("(") else f" ({place})")
         before = part.text
 

@@ -23,7 +23,7 @@ def has_lines(history: History) -> bool:
     return is_imported(history) and len(lines) > 0 and bool(history.last_lines.max() > lines.min())
 
 
-def place_text(history: History, row: int, *, answer: bool = False) -> str:
+def location_text(history: History, row: int, *, answer: bool = False) -> str:
     """Return where an operation's call or answer stands: "line 5", with the file if there are several; else ""."""
     line = f"line {(history.last_lines if answer else history.first_lines)[row]}" if has_lines(history) else ""
     return " of ".join(filter(None, (line, visible(history.files[row], 60) if history.files else "")))

@@ -48,7 +48,9 @@ def key_orders(history: History, run: StoredRun) -> dict[str, Any] | None:
 
 def _keeps_own_order(part: History, order: tuple[int, ...]) -> bool:
     """Return whether each client's operations stay in their order; equal times let the search swap them."""
-    places = {row: place for place, row in enumerate(order)}
+    positions = {row: position for position, row in enumerate(order)}
     rows: list[int] = part.columns.row.tolist()
     pairs = ((rows[before], rows[after]) for after, before in own_order(part.columns).items())
-    return all(places[before] < places[after] for before, after in pairs if before in places and after in places)
+    return all(
+        positions[before] < positions[after] for before, after in pairs if before in positions and after in positions
+    )

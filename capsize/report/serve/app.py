@@ -337,9 +337,9 @@ def _files(request: Request, served: Served) -> Response:
         }
         return StreamingResponse(_chunks(file), media_type=kind, headers=headers)
     at = request.query_params.get("at", "0")
-    place = -1 if at == "end" else int(at) if at.isdecimal() and len(at) < 16 else 0
+    offset = -1 if at == "end" else int(at) if at.isdecimal() and len(at) < 16 else 0
     with served.store.open(*row.path, *path) as file:
-        shown = logs.page(file, at=place, find=request.query_params.get("find", "")[:200])
+        shown = logs.page(file, at=offset, find=request.query_params.get("find", "")[:200])
     return _page("file", title=path[-1], row=row, path=path, page=shown, url=url_of(row, "files", *path))
 
 

@@ -33,7 +33,7 @@ from capsize.nemesis.faults import FAULTS, choose
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.rollout import add_rollout, other_kinds
-from capsize.nemesis.schedule import Schedule, Step, draw, parse, step_of
+from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
@@ -283,7 +283,7 @@ def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
     """Return the plan with a schedule of these faults, generated from its seed."""
     config, faults = plan.config, choose(names or ("none",))
     requirements.check_pattern(config, faults)
-    generated = draw(config.seed, other_kinds(faults), config.time_limit_s, pattern=config.pattern)
+    generated = generate_schedule(config.seed, other_kinds(faults), config.time_limit_s, pattern=config.pattern)
     return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
 
 

@@ -61,7 +61,7 @@ class About:
     """The kinds of messages that it sends, if it says so."""
     drift: float | None = None
     """The greatest difference in speed between two clocks that it tolerates; None: any."""
-    places: tuple[str, ...] = ()
+    failpoints: tuple[str, ...] = ()
     """The failpoints in its code that it reports."""
     traces: bool = False
     """Whether its answers have `facts`, the complete trace of the node. Only a core in this process can do that."""
@@ -248,13 +248,13 @@ def about_from(data: Any) -> About:
     if drift is not None and (not isinstance(drift, int | float) or not 0 <= drift < 1):
         raise AdapterError(f"drift must be a share from 0 to 1; got {_short(drift)}")
     kinds = tuple(str(kind) for kind in data.get("kinds", ()))
-    places = tuple(str(place) for place in data.get("places", ()))
+    failpoints = tuple(str(failpoint) for failpoint in data.get("places", ()))
     fresh = data.get("fresh_numbers", False)
     if not isinstance(fresh, bool):
         raise AdapterError(f"fresh_numbers must be true or false; got {_short(fresh)}")
     name, claims = str(data.get("name") or "core"), _claims(data)
     return About(
-        name, tuple(requests), settings, tuple(accepts), kinds, drift, places, fresh_numbers=fresh, claims=claims
+        name, tuple(requests), settings, tuple(accepts), kinds, drift, failpoints, fresh_numbers=fresh, claims=claims
     )
 
 

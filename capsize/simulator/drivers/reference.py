@@ -31,7 +31,7 @@ from capsize.raft.events import (
     WriteFailed,
 )
 from capsize.raft.messages import NAMES, TYPES
-from capsize.raft.persistence.failpoints import PLACES, Failpoints
+from capsize.raft.persistence.failpoints import FAILPOINT_NAMES, Failpoints
 from capsize.raft.persistence.segments import SEGMENT_BYTES
 from capsize.raft.persistence.storage import DiskStorage
 from capsize.raft.server import ROLE_NAMES
@@ -66,7 +66,7 @@ SETTINGS: Mapping[str, Sequence[Any]] = {
 CHANGE_INTERVALS_US = (5_000, 50_000, 150_000)
 """How long operators wait between two steps of a change of members. The core must refuse those that come too early."""
 DISK_FAILED = "the disk failed"
-OWN_FAILPOINTS = tuple(sorted(PLACES.difference(FAILPOINTS)))
+OWN_FAILPOINTS = tuple(sorted(FAILPOINT_NAMES.difference(FAILPOINTS)))
 """The failpoints that other cores do not have."""
 DATA = Path("/raft")
 NO_KEYS = "-"
@@ -87,7 +87,7 @@ class ReferenceRaft:
             tuple(TYPES),
             drift=Settings().clock_drift,
             traces=True,
-            places=OWN_FAILPOINTS,
+            failpoints=OWN_FAILPOINTS,
             claims={PARTIAL_PARTITION: {"pre_vote": True, "check_quorum": True}, STALLED_DISK: {}},
         )
 

@@ -40,7 +40,7 @@ class Preemptions:
         """Let a running node stop the next goroutine that reaches one of the fault's sites."""
         if node.up and "preempted" in self._world.about.accepts:
             self._open[node, number] = node.incarnation, step
-            self._tell(node, node.incarnation, ("preempt", number, fault.site, fault.sites))
+            self._send_event(node, node.incarnation, ("preempt", number, fault.site, fault.sites))
 
     def on_preempted(self, node: SimulatedNode, effect: Sequence[Any]) -> None:
         """Take a core's ["preempted", number, site, stack]."""
@@ -63,9 +63,9 @@ class Preemptions:
     def _resume(self, node: SimulatedNode, number: int) -> None:
         if (node, number) in self._open:
             incarnation, _ = self._open.pop((node, number))
-            self._tell(node, incarnation, ("resume", number))
+            self._send_event(node, incarnation, ("resume", number))
 
-    def _tell(self, node: SimulatedNode, incarnation: int, event: tuple[Any, ...]) -> None:
+    def _send_event(self, node: SimulatedNode, incarnation: int, event: tuple[Any, ...]) -> None:
         def offer(_: object) -> Event | None:
             return self._world.offer(node, event) if node.up and node.incarnation == incarnation else None
 

@@ -37,8 +37,8 @@ def computed_origin_ns(
     `applied` has the (index, term) of log entries, each with a time at which some node applied it.
     """
     first: dict[tuple[int, int], int] = {}
-    for place, applied_ns in applied:
-        first[place] = min(applied_ns, first.get(place, applied_ns))
+    for position, applied_ns in applied:
+        first[position] = min(applied_ns, first.get(position, applied_ns))
     if not first:
         return None
     each = (

@@ -101,12 +101,12 @@ def _gone(items: Container, resets: Sequence[Operation]) -> Match | None:
 def _disagreeing(items: Container) -> Match | None:
     """Match two reads, neither of which is the beginning of the other."""
     for shorter, longer in pairwise(sorted(items.ledger.reads, key=lambda read: len(read.entries))):
-        for place, (one, other) in enumerate(zip(shorter.entries, longer.entries, strict=False), 1):
+        for position, (one, other) in enumerate(zip(shorter.entries, longer.entries, strict=False), 1):
             if one is not other:
                 reads = [shorter.op, longer.op]
                 return items.diverged(
                     reads,
-                    f"lists: at place {place} one has {quoted(one.value)}, the other {quoted(other.value)}",
+                    f"lists: at place {position} one has {quoted(one.value)}, the other {quoted(other.value)}",
                     items.proof(reads, one, other, model=OnlyGrows()),
                     "Nothing is ever removed from the list, so one of two reads must be the beginning of the other.",
                     beside=_only_appends(one, other),

@@ -170,8 +170,8 @@ def _saw(case: Case, write: Operation) -> list[Operation]:
 
 def _lags(read: Operation, write: Operation) -> bool:
     """Return whether `read` was answered from a log that did not yet reach `write`."""
-    index, place = read.meta.get("log_index"), log_position(write)
-    return read.f in READS and isinstance(index, int) and place is not None and index < place[0]
+    index, position = read.meta.get("log_index"), log_position(write)
+    return read.f in READS and isinstance(index, int) and position is not None and index < position[0]
 
 
 def _is_outvoted(case: Case, op: Operation) -> bool:
@@ -208,10 +208,10 @@ def _is_lost(case: Case, after: Operation, saw_old: Sequence[Operation], since: 
     One answer from a log index at or beyond that of the write proves it. Without indices, answers prove it if they come
     from most nodes, or from the only node that served clients.
     """
-    place = log_position(after)
+    position = log_position(after)
     indices = [op.meta.get("log_index") for op in saw_old]
-    if place is not None and any(isinstance(index, int) for index in indices):
-        return any(isinstance(index, int) and index >= place[0] for index in indices)
+    if position is not None and any(isinstance(index, int) for index in indices):
+        return any(isinstance(index, int) and index >= position[0] for index in indices)
     nodes = {op.node for op in case.everything if op.node}
     old = {op.node for op in saw_old if op.node}
     return len(nodes) > 1 and (len(old) * 2 > len(nodes) or _only_one_led(case, nodes, since) in old)

@@ -167,9 +167,9 @@ def _overtaken(queue: Container) -> Match | None:
 def _disagreeing(queue: Container) -> Match | None:
     """Match two reads that show the same two elements in different orders."""
     for read, next_read in pairwise(queue.ledger.reads):
-        places = {entry: place for place, entry in enumerate(next_read.entries)}
-        for first, second in pairwise(entry for entry in read.entries if entry in places and entry.is_unique):
-            if places[first] > places[second]:
+        positions = {entry: position for position, entry in enumerate(next_read.entries)}
+        for first, second in pairwise(entry for entry in read.entries if entry in positions and entry.is_unique):
+            if positions[first] > positions[second]:
                 one, other, reads = quoted(first.value), quoted(second.value), [read.op, next_read.op]
                 return queue.diverged(
                     reads,

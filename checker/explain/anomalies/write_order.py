@@ -60,8 +60,8 @@ def order_of(evidence: Evidence, one: Operation, other: Operation) -> WriteOrder
     pairs = ((one, other), (other, one))
     for first, second in pairs:
         if in_log_order(first, second):
-            places = first.meta["log_index"], second.meta["log_index"]
-            why = f"In the log, {_value(first)} is at index {places[0]} and {_value(second)} at index {places[1]}."
+            indices = first.meta["log_index"], second.meta["log_index"]
+            why = f"In the log, {_value(first)} is at index {indices[0]} and {_value(second)} at index {indices[1]}."
             return WriteOrder(first, second, why, evident=True)
     for first, second in pairs:
         if ends_before(first, second):

@@ -27,7 +27,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.schedule import Schedule, draw
+from capsize.nemesis.schedule import Schedule, generate_schedule
 
 pytestmark = pytest.mark.realtime
 
@@ -107,7 +107,7 @@ class Bench:
 
     def play(self, name: str) -> list[Mapping[str, Any]]:
         """Inject one fault of a kind now, and return what was recorded."""
-        step = draw(7, [FAULTS[name]], 20.0).steps[0]
+        step = generate_schedule(7, [FAULTS[name]], 20.0).steps[0]
         lines: list[Mapping[str, Any]] = []
         nemesis = Nemesis(
             Schedule((replace(step, at_s=0.0, duration_s=IN_A_ROW.get(name, HOLD_S)),), 7),

@@ -89,7 +89,7 @@ def test_a_run_shows_each_nodes_release_and_checks_liveness_while_it_is_mixed(tm
 
     then = {"version": "2.0.0"}
     config = RunConfig(seed=3, system=ADAPTER, nodes=3, then=then, faults=("upgrade",), time_limit_s=1.2)
-    finished = run(config, tmp_path, open_place=place)
+    finished = run(config, tmp_path, open_backend=place)
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert upgrade_text(finished.verdict).startswith("1.0.0 → 2.0.0: n")
     history = load_history(finished.folder / "history.jsonl")

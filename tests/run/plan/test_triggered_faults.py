@@ -9,7 +9,7 @@ from fake_cluster import FakeSystem
 from capsize.cluster.system import RareState
 from capsize.config import RunConfig, SchedulePattern
 from capsize.nemesis.faults import choose
-from capsize.nemesis.schedule import Schedule, draw, parse
+from capsize.nemesis.schedule import Schedule, generate_schedule, parse
 from capsize.nemesis.trigger import LogMatches
 from capsize.run.plan.planner import plan_run
 from capsize.run.plan.triggered_faults import add_triggered_faults
@@ -28,7 +28,7 @@ class Traced(Talkative):
 
 
 def drawn(*words: str, seed: int = 1) -> Schedule:
-    return draw(seed, choose(words), 30.0)
+    return generate_schedule(seed, choose(words), 30.0)
 
 
 def test_drawn_faults_stay_and_further_ones_wait_for_rare_states() -> None:

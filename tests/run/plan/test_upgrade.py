@@ -97,7 +97,7 @@ def test_hunts_put_other_faults_before_and_after_the_upgrade(tmp_path: Path) -> 
     assert "upgrade" not in "".join(map(str, list_default_faults(plan_run(config(then={})), BACKEND)))
     testbed = RealNodes(config(faults=("kill", "upgrade", "downgrade")), {"nodes": CHOICES["nodes"]}, tmp_path)
     seen: set[str] = set()
-    for trial in map(testbed.draw, range(30)):
+    for trial in map(testbed.generate, range(30)):
         order = rollout(trial.schedule)
         assert "downgrade" in order or len(order) == trial.options["nodes"]
         times = [step.at_s for step in trial.schedule.steps if step.queue]

@@ -76,8 +76,8 @@ def _expanded(history: History, words: tuple[str, ...], f: Codes, shape: Ints, r
     begins = np.stack([call, np.where(alone, 2 * parts, parts)])
     ends = np.stack([np.where(between, call, ret), np.where(alone, 2 * parts + 1, parts)])
     returned = ret >= 0
-    places = np.concatenate([begins, ends[:, returned]], axis=1)
-    order = np.lexsort((places[1], places[0]))
+    positions = np.concatenate([begins, ends[:, returned]], axis=1)
+    order = np.lexsort((positions[1], positions[0]))
     position = np.empty(len(order), dtype=np.int64)
     position[order] = np.arange(len(order))
     new_ret = np.full(len(rows), -1, dtype=np.int64)

@@ -34,12 +34,12 @@ def read_columns(block: bytes, unread: dict[str, None] | None = None) -> MapColu
     for at, line in enumerate(lines):
         shapes.setdefault(-1 if strange and _ODD.search(line, 1) else line.count(_BETWEEN), []).append(at)
     columns: MapColumns = {name: [None] * len(lines) for name in KEYS}
-    for shape, places in shapes.items():
-        part = (_any_shapes if shape < 0 else _one_shape)([lines[at] for at in places], unread)
+    for shape, indices in shapes.items():
+        part = (_any_shapes if shape < 0 else _one_shape)([lines[at] for at in indices], unread)
         if part is None:
             return None
         for name, items in part.items():
-            for at, item in zip(places, items, strict=True):
+            for at, item in zip(indices, items, strict=True):
                 columns[name][at] = item
     return columns
 

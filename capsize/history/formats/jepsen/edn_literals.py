@@ -148,14 +148,14 @@ def form_end(tokens: list[str], at: int) -> int:
     while at < len(tokens) and (tokens[at] in UNREAD or is_tag(tokens[at])):
         at = form_end(tokens, at + 1) if tokens[at] in UNREAD else at + 1
     depth = 0
-    for place in range(at, len(tokens)):
-        token = tokens[place]
+    for index in range(at, len(tokens)):
+        token = tokens[index]
         if token in CLOSING:
             depth += 1
         elif token in CLOSERS:
             depth -= 1
         if depth <= 0:
-            return place + 1
+            return index + 1
     return len(tokens) + 1
 
 

@@ -11,14 +11,14 @@ from capsize.history.formats.mapping.vocabulary import is_nothing
 
 
 @lru_cache(1024)
-def _says_nothing_there(text: str) -> bool:
+def _means_not_found(text: str) -> bool:
     parts = segments(text) if text[:1] in "[(" else []  # Jepsen's `[:kind "details"]`
     return is_nothing(text) or (bool(parts) and is_nothing(parts[0]))
 
 
 def means_empty(error: Any) -> bool:
     """Return whether the table of words says that an error means "nothing there"."""
-    return _says_nothing_there(str(error))
+    return _means_not_found(str(error))
 
 
 def is_empty_read(kind: str, f: Any, error: Any, chosen: Chosen, omitted: Omissions) -> bool:

@@ -64,14 +64,14 @@ class EventNames:
 
     def __init__(self, path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> None:
         for part, reason in NOT_FOR_EVENTS.items():
-            for place in chosen.places.get(part, ()):
-                raise UsageError(f"{place.option}: {path} has an event for each call and each answer; {reason}")
+            for field_path in chosen.fields.get(part, ()):
+                raise UsageError(f"{field_path.option}: {path} has an event for each call and each answer; {reason}")
         self.path, self.chosen, self.omitted, self.own = path, chosen, omitted, own
         omitted.of_events = True
         self._paths = chosen.paths
         self._nameless = False
         """Whether calls have no process, so that their answers have none either."""
-        self._says_applied = False
+        self._has_applied_field = False
         """Whether `found` is the field `applied`, which also speaks of writes."""
         self._ended = Counter[Any]()
         self._cas_lines: dict[bool, int] = {}
@@ -117,44 +117,44 @@ class EventNames:
         if self.chosen.ignores(name) or any(f"{path}.".startswith(f"{name}.") for path in self._paths):
             return True
         part = other_name(name)
-        if not part or part in self.chosen.places or (part == "client" and "process" in named):
+        if not part or part in self.chosen.fields or (part == "client" and "process" in named):
             return False
         if part in named and (part not in event or name.lower() == part):
             problem = f"one event has several fields for the {part}, such as {name!r}"
             raise UsageError(f"{problem}; choose with --field {part}={blank('NAME')}")
-        self._says_applied = self._says_applied or (part == "found" and plain(name) == "applied")
+        self._has_applied_field = self._has_applied_field or (part == "found" and plain(name) == "applied")
         named.setdefault(_NAMES.get(part, part), event[name])
         return True
 
     def _take_chosen(self, named: dict[str, Any], event: Mapping[str, Any], part: Part) -> None:
         """Read the field that `--field` names for a part."""
-        for place in self.chosen.places.get(part, ()):
-            if (found := place.within(event)) is None:
+        for field_path in self.chosen.fields.get(part, ()):
+            if (found := field_path.within(event)) is None:
                 continue
             item, steps = event[found[0]], found[1]
             if (
                 part == "result"
                 and named.get("f") in READS
-                and place.lacks(item, steps, self._paths | self.chosen.ignored)
+                and field_path.lacks(item, steps, self._paths | self.chosen.ignored)
             ):
-                problem = f"the answer {str(item)[:80]} has no {place.path!r}; expected null for nothing"
+                problem = f"the answer {str(item)[:80]} has no {field_path.path!r}; expected null for nothing"
                 raise UsageError(f"--field: {problem}")
-            if place.option in self.chosen.unmatched and place.has(item, steps):
-                self.chosen.match(place.option)
+            if field_path.option in self.chosen.unmatched and field_path.has(item, steps):
+                self.chosen.match(field_path.option)
             if steps and isinstance(inside := opened(item), dict):
                 beside = (path for path, _ in fields_beside(inside, found[0], self._paths))
                 self.omitted.fields.update(dict.fromkeys(path for path in beside if not self.chosen.ignores(path)))
-            named[_NAMES.get(part, part)] = value = place.of(item, steps)
+            named[_NAMES.get(part, part)] = value = field_path.of(item, steps)
             if value is not None:
                 return
 
     def _interpret(self, named: dict[str, Any], event: Mapping[str, Any], meaning: str | None, line: int) -> None:
         """Complete an event of a client. `meaning` is what `--word` gives its type."""
         chosen, called = self.chosen, named.get("type") in ("invoke", ":invoke")
-        for part in chosen.places:
+        for part in chosen.fields:
             if part not in (*_HEAD, "scope") and part not in (_ON_ANSWERS if called else _ON_CALLS):
                 self._take_chosen(named, event, part)
-        if "scope" in chosen.places:
+        if "scope" in chosen.fields:
             self._add_scopes(named, event, called=called)
         f, old, found = str(named.get("f")).removeprefix(":"), named.pop("old", named), named.pop("found", None)
         process = named.get("process")
@@ -166,9 +166,9 @@ class EventNames:
             if f == "cas" and chosen.answers:
                 named["value"] = self._expecting_nothing(named.get("value"))
             return
-        if ("value" in chosen.places and "result" in chosen.places) or (f == "cas" and old is not named):
+        if ("value" in chosen.fields and "result" in chosen.fields) or (f == "cas" and old is not named):
             named.pop("value", None)
-        elif "value" in chosen.places and "result" not in named:
+        elif "value" in chosen.fields and "result" not in named:
             named.pop("value", None)
             if f in READS:
                 self._take_chosen(named, event, "value")
@@ -181,7 +181,7 @@ class EventNames:
         if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
             self._read_answer(named, f, found, line)
         self._settle(named, f, chosen.error(named.get("error")), None)
-        if "error" in chosen.places and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
+        if "error" in chosen.fields and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
             self._refuse_open_error(named.get("error"), f, line)
         if named.get("type") == "info" and not was_info:
             self._ended[str(process)] += 1
@@ -200,11 +200,11 @@ class EventNames:
         """Put the scopes before the key of a call. An answer belongs to the key of its call."""
         key = [named.pop("key")] if "key" in named else []
         scopes: list[Any] = []
-        for place in reversed(self.chosen.places["scope"]) if called else ():
-            name, steps = place.within(event) or ("", [])
-            if name and place.has(event[name], steps):
-                self.chosen.match(place.option)
-            scopes.append(place.of(event.get(name), steps))
+        for field_path in reversed(self.chosen.fields["scope"]) if called else ():
+            name, steps = field_path.within(event) or ("", [])
+            if name and field_path.has(event[name], steps):
+                self.chosen.match(field_path.option)
+            scopes.append(field_path.of(event.get(name), steps))
         if called:
             named["key"] = scoped(*scopes, *key)
 
@@ -255,7 +255,7 @@ class EventNames:
             elif f in READS and not TRUTHS.get(word):
                 self._answer_is(named, None)
             elif not TRUTHS.get(word):
-                if self._says_applied and f in ("write", "put") and self.chosen.answer(found) is None:
+                if self._has_applied_field and f in ("write", "put") and self.chosen.answer(found) is None:
                     self._refuse_denial(named, f, found, line)
                 self.omitted.add_answer(f, found)
         if f == "cas" and named["type"] in ("ok", ":ok") and self.chosen.error(named.get("error")) is None:

@@ -40,14 +40,14 @@ def part_of(name: str) -> Part | None:
     return next((part for part, pattern in _TIMES.items() if pattern.match(word)), None)
 
 
-def unit_of(name: str, place: FieldPath | None = None) -> int:
+def unit_of(name: str, field_path: FieldPath | None = None) -> int:
     """Return the nanoseconds of the unit that a column of times names, or that `--field` adds; 0 if unknown.
 
     >>> unit_of("start_ms"), unit_of("Begin (s)"), unit_of("endus"), unit_of("asks")
     (1000000, 1000000000, 1000, 0)
     """
-    if place is not None and place.pattern in UNITS:
-        return UNITS[place.pattern]
+    if field_path is not None and field_path.pattern in UNITS:
+        return UNITS[field_path.pattern]
     word = _LAST_WORD.search(name)
     whole = next((match for pattern in (*_TIMES.values(), RESPONSE) if (match := pattern.match(plain(name)))), None)
     return UNITS.get((whole and whole[1]) or (word[1].lower() if word else ""), 0)
@@ -57,5 +57,9 @@ def is_header(names: Iterable[str], chosen: Chosen) -> bool:
     """Return whether these are names of columns, with an operation and its start."""
     names = list(names)
     parts = {part_of(name) for name in names}
-    parts |= {part for part, places in chosen.places.items() if any(place.within(names) for place in places)}
+    parts |= {
+        part
+        for part, field_paths in chosen.fields.items()
+        if any(field_path.within(names) for field_path in field_paths)
+    }
     return {"op", "start"} <= parts

@@ -150,7 +150,7 @@ def part_at(item: Any, step: str) -> Any:
 class Chosen:
     """The user's options for reading a log.
 
-    places      where each part stands; of several places, the first one with a value counts
+    fields      where each part stands; of several paths, the first one with a value counts
     ignored     the fields that do not matter
     lists       the lists that have the records, if a JSON object has several
     operations  the user's word -> the name of an operation, "ignore", or "value" for an answer that is one
@@ -160,7 +160,7 @@ class Chosen:
     unmatched   the options that have not matched anything yet; readers remove them
     """
 
-    places: Mapping[Part, Sequence[FieldPath]] = field(default_factory=dict[Part, Sequence[FieldPath]])
+    fields: Mapping[Part, Sequence[FieldPath]] = field(default_factory=dict[Part, Sequence[FieldPath]])
     ignored: frozenset[str] = frozenset()
     lists: tuple[str, ...] = ()
     operations: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -172,7 +172,7 @@ class Chosen:
     @property
     def paths(self) -> set[str]:
         """The fields that some `--field` reads."""
-        return {place.path for places in self.places.values() for place in places}
+        return {field_path.path for field_paths in self.fields.values() for field_path in field_paths}
 
     def match(self, option: str) -> None:
         """Note that an option has matched something."""
@@ -257,10 +257,10 @@ def segments(error: Any) -> list[str]:
 def parse_chosen(fields: Sequence[str], words: Sequence[str] = ()) -> Chosen:
     """Return what `--field` and `--word` say. Raises UsageError.
 
-    >>> parse_chosen(["result=out.value:Some(*)"]).places
+    >>> parse_chosen(["result=out.value:Some(*)"]).fields
     {'result': [FieldPath(path='out.value', pattern='Some(*)')]}
     """
-    places: dict[Part, list[FieldPath]] = {}
+    field_paths: dict[Part, list[FieldPath]] = {}
     listed: dict[str, list[str]] = {"ignore": [], "records": []}
     unmatched: list[str] = []
     parts = {name: name for name in (*FIELDS, "records")} | ALIASES
@@ -275,11 +275,11 @@ def parse_chosen(fields: Sequence[str], words: Sequence[str] = ()) -> Chosen:
             listed[part] += path.split(",")
             unmatched += [option(part, each) for each in path.split(",")]
             continue
-        place, _, pattern = path.partition(":")
+        field_path, _, pattern = path.partition(":")
         if pattern and pattern != "base64" and pattern not in UNITS and pattern.count("*") != 1:
-            place, pattern = path, ""
+            field_path, pattern = path, ""
         unmatched.append(option(name, path))
-        places.setdefault(part, []).insert(0, FieldPath(place, pattern, unmatched[-1]))  # type: ignore[arg-type]
+        field_paths.setdefault(part, []).insert(0, FieldPath(field_path, pattern, unmatched[-1]))  # type: ignore[arg-type]
     operations: dict[str, str] = {}
     answers: dict[str, str] = {}
     for text in words:
@@ -291,7 +291,7 @@ def parse_chosen(fields: Sequence[str], words: Sequence[str] = ()) -> Chosen:
     unmatched += [word_option(*pair) for pair in (*operations.items(), *answers.items())]
     given = [*(("--field", text) for text in fields), *(("--word", text) for text in words)]
     return Chosen(
-        places=places,
+        fields=field_paths,
         ignored=frozenset(listed["ignore"]),
         lists=tuple(listed["records"]),
         operations=operations,

@@ -101,11 +101,11 @@ def _of_events(table: LogTable, chosen: Chosen) -> Layout:
         if (
             (part := _OF_EVENTS.get(name) or other_name(name))
             and name not in chosen.paths
-            and part not in chosen.places
+            and part not in chosen.fields
         ):
             layout.names.setdefault(part, name)  # type: ignore[arg-type]
-    for chosen_part, places in chosen.places.items():
-        if found := places[0].within(table.columns):
+    for chosen_part, field_paths in chosen.fields.items():
+        if found := field_paths[0].within(table.columns):
             layout.names[chosen_part] = found[0]
     return layout
 
@@ -115,16 +115,18 @@ def _cells_of(part: Any, table: LogTable, layout: Layout, chosen: Chosen) -> Cel
     if part not in layout.names:
         return None
     cells = table.columns[layout.names[part]].copy()
-    for place in chosen.places.get(part, ())[:1]:
-        _, steps = place.within(table.columns) or ("", [])
+    for field_path in chosen.fields.get(part, ())[:1]:
+        _, steps = field_path.within(table.columns) or ("", [])
         for row, item in enumerate(cells):
-            cells[row] = place.of(item, steps)
+            cells[row] = field_path.of(item, steps)
     return cells
 
 
 def _fields(table: LogTable, layout: Layout, chosen: Chosen) -> Iterator[SeenField]:
-    named: dict[str, Part] = {place.path: part for part, places in chosen.places.items() for place in places}
-    parts: dict[str, Part] = {name: part for part, name in layout.names.items() if part not in chosen.places}
+    named: dict[str, Part] = {
+        field_path.path: part for part, field_paths in chosen.fields.items() for field_path in field_paths
+    }
+    parts: dict[str, Part] = {name: part for part, name in layout.names.items() if part not in chosen.fields}
     parts |= named
     for name, cells in table.columns.items():
         for path, items in _flat(name, cells[filled(cells)].tolist(), named):

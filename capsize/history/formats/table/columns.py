@@ -82,7 +82,7 @@ class TableBuilder:
 
     def _cells(self, name: str, items: Sequence[Any]) -> Cells:
         parts: set[Part | None] = {
-            part for part, places in self._chosen.places.items() if any(name == each.path for each in places)
+            part for part, field_paths in self._chosen.fields.items() if any(name == each.path for each in field_paths)
         }
         parts = parts or {part_of(name)}
         if self._textual and parts <= {"start", "end"} and (dates := _packed_dates(items)) is not None:

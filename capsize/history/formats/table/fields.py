@@ -66,8 +66,8 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
     """Return what the columns are, as far as their names and the options say."""
     layout = Layout(calls=_calls_in(table, chosen))
     names, taken = layout.names, {layout.calls}
-    for chosen_part, places in chosen.places.items():
-        for name, _ in filter(None, (place.within(table.columns) for place in places)):
+    for chosen_part, field_paths in chosen.fields.items():
+        for name, _ in filter(None, (field_path.within(table.columns) for field_path in field_paths)):
             names.setdefault(chosen_part, name)
             if chosen_part != "previous" or part_of(name) != "result":  # else reads have their answers there
                 taken.add(name)
@@ -82,7 +82,7 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
             responses.append(name)
         elif part is None and not (layout.calls and plain(name).endswith("id")) and not _numbers_rows(column):
             (layout.unread if _is_constant(column) else layout.unknown).append(name)
-        elif part in chosen.places or plain(name.rpartition(".")[2]) in VERSIONS:
+        elif part in chosen.fields or plain(name.rpartition(".")[2]) in VERSIONS:
             layout.unread.append(name)
         elif part is not None and part != "ignore":
             _assign(layout, part, name)
@@ -112,7 +112,7 @@ def _assign(layout: Layout, part: Part, name: str) -> None:
 def _calls_in(table: LogTable, chosen: Chosen) -> str:
     """Return the column that says `invoke`, by the table of words or by `--word`; "" without one."""
     calling = _CALLS | {word for word, meaning in chosen.answers.items() if plain(meaning) == "invoke"}
-    named = [place.path for place in chosen.places.get("outcome", ()) if place.path in table.columns]
+    named = [field_path.path for field_path in chosen.fields.get("outcome", ()) if field_path.path in table.columns]
     free = [name for name in table.columns if name not in chosen.paths and part_of(name) in (None, "op", "outcome")]
     for name in (*named, *free):
         if any(not calling.isdisjoint(spellings(item)) for item in table.columns[name][:PEEKED].tolist()):
@@ -122,8 +122,8 @@ def _calls_in(table: LogTable, chosen: Chosen) -> str:
 
 def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
     """Return the column of each part. Raises HistoryError for unknown, missing and ambiguous columns."""
-    for places in chosen.places.values():
-        if absent := next((place for place in places if place.within(table.columns) is None), None):
+    for field_paths in chosen.fields.values():
+        if absent := next((field_path for field_path in field_paths if field_path.within(table.columns) is None), None):
             raise table.error(0, f"--field: no {absent.path!r} among {_listed(table.columns)}")
     for part, name in layout.twice:
         problem = f"{layout.names[part]!r} and {name!r} both mean the {part}"
@@ -137,8 +137,8 @@ def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
         raise table.error(0, f"{problem}; say what each is, as in {open_part(layout.unknown[0])}")
     parts: Parts = {part: table.columns[name] for part, name in layout.names.items()}
     scopes: list[Cells] = []
-    for part, places in chosen.places.items():
-        columns = [_cells_at(table, place, chosen) for place in places]
+    for part, field_paths in chosen.fields.items():
+        columns = [_cells_at(table, field_path, chosen) for field_path in field_paths]
         if part == "scope":
             scopes = columns[::-1]
         elif part in parts and not (part == "outcome" and layout.calls):
@@ -150,15 +150,15 @@ def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
     return parts
 
 
-def _cells_at(table: LogTable, place: FieldPath, chosen: Chosen) -> Cells:
+def _cells_at(table: LogTable, field_path: FieldPath, chosen: Chosen) -> Cells:
     """Return the cells that a `--field` names."""
-    name, steps = place.within(table.columns) or ("", [])
+    name, steps = field_path.within(table.columns) or ("", [])
     column = table.columns[name]
-    if any(place.has(item, steps) for item in column):
-        chosen.match(place.option)
-    if not steps and place.pattern in ("", *UNITS):
+    if any(field_path.has(item, steps) for item in column):
+        chosen.match(field_path.option)
+    if not steps and field_path.pattern in ("", *UNITS):
         return column
-    items = (place.of(item, steps) for item in column.tolist())
+    items = (field_path.of(item, steps) for item in column.tolist())
     return cells_of(map(_as_cell, items) if table.textual else items)
 
 
@@ -179,7 +179,7 @@ def markers(table: LogTable, layout: Layout) -> Mask:
 def unread_parts(table: LogTable, chosen: Chosen) -> dict[str, dict[int, Any]]:
     """Return the fields of objects that `--field` reads only in part: path -> row -> value."""
     paths, unread = chosen.paths, dict[str, dict[int, Any]]()
-    found = (place.within(table.columns) for places in chosen.places.values() for place in places)
+    found = (field_path.within(table.columns) for field_paths in chosen.fields.values() for field_path in field_paths)
     for name in dict.fromkeys(name for name, steps in filter(None, found) if steps and name not in paths):
         for row, item in enumerate(table.columns[name]):
             for path, value in fields_beside(opened(item), name, paths):
@@ -189,12 +189,12 @@ def unread_parts(table: LogTable, chosen: Chosen) -> dict[str, dict[int, Any]]:
 
 def refuse_lacking(table: LogTable, chosen: Chosen, reads: Mask) -> None:
     """Raise HistoryError if the answer to a read is an object without the part that `--field` names."""
-    places, read = chosen.places.get("result", ()), chosen.paths | chosen.ignored
-    found = [(place, *within) for place in places if (within := place.within(table.columns))]
+    field_paths, read = chosen.fields.get("result", ()), chosen.paths | chosen.ignored
+    found = [(field_path, *within) for field_path in field_paths if (within := field_path.within(table.columns))]
     for row in np.flatnonzero(reads).tolist() if any(steps for _, _, steps in found) else ():
-        if all(place.lacks(table.columns[name][row], steps, read) for place, name, steps in found):
-            place, name, _ = found[0]
-            problem = f"the answer {str(table.columns[name][row])[:80]} has no {place.path!r}"
+        if all(field_path.lacks(table.columns[name][row], steps, read) for field_path, name, steps in found):
+            field_path, name, _ = found[0]
+            problem = f"the answer {str(table.columns[name][row])[:80]} has no {field_path.path!r}"
             raise table.error(row, f"{problem}; expected null if there was nothing")
 
 

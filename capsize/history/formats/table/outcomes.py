@@ -102,9 +102,9 @@ def operation_name(item: Any, chosen: Chosen) -> str | None:
 
 def groups(cells: Cells, rows: Mask) -> Iterator[tuple[Any, Any]]:
     """Yield each different cell of these rows, with the numbers of its rows."""
-    places = np.flatnonzero(rows)
-    codes, items = numbered(cells[places])
-    by_code = np.split(places[grouped(codes)], np.cumsum(np.bincount(codes))[:-1])
+    indices = np.flatnonzero(rows)
+    codes, items = numbered(cells[indices])
+    by_code = np.split(indices[grouped(codes)], np.cumsum(np.bincount(codes))[:-1])
     return zip(items, by_code, strict=False)
 
 
@@ -216,7 +216,7 @@ class Outcomes:
     def _read_outcomes(self, column: Cells, ended: Mask) -> None:
         """Read the column of outcomes. Its digits 1 and 0 are true and false only if it is called so."""
         name = self.names.get("outcome", "")
-        boolean = plain(name.rpartition(".")[2]) in ("", "ok", "success") or "outcome" in self.chosen.places
+        boolean = plain(name.rpartition(".")[2]) in ("", "ok", "success") or "outcome" in self.chosen.fields
         for item, rows in groups(column, ended | filled(column)):
             text = "" if item is None else str(item).removesuffix(".0")  # as tables of floats write 200
             word = plain(text) or text.strip("-")  # `-` is empty, but `<-` is a word

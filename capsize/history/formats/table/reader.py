@@ -73,7 +73,7 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
         }
         last_lines = table.lines[np.maximum(calls, answers)]
         table = replace(table, columns={}, lines=table.lines[calls])
-    elif "result" in chosen.places:
+    elif "result" in chosen.fields:
         refuse_lacking(table, chosen, Operations(table, parts["op"], chosen).are(READS))
     table = replace(table, columns={})
     return history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own=own, beside=beside)
@@ -82,8 +82,8 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
 def _with_only_times_packed(table: LogTable, layout: Layout, chosen: Chosen) -> LogTable:
     """Return the table in which only those dates are still packed that go to `read_times` as they are."""
     times: tuple[Part, ...] = ("start", "end")
-    places = [chosen.places.get(part, ()) for part in times]
-    are_plain = not layout.calls and all(len(each) < 2 and not any(one.pattern for one in each) for each in places)
+    field_paths = [chosen.fields.get(part, ()) for part in times]
+    are_plain = not layout.calls and all(len(each) < 2 and not any(one.pattern for one in each) for each in field_paths)
     kept = {layout.names.get(part) for part in times} if are_plain else set()
     columns = {name: cells if name in kept else unpacked(cells) for name, cells in table.columns.items()}
     return replace(table, columns=columns)

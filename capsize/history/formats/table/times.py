@@ -99,7 +99,7 @@ def read_times(table: LogTable, parts: Parts, names: dict[Part, str], chosen: Ch
     Raises HistoryError.
     """
     units = {
-        part: unit_of(name, (*chosen.places.get(part, ()), None)[0]) for part, name in names.items() if part in TIMES
+        part: unit_of(name, (*chosen.fields.get(part, ()), None)[0]) for part, name in names.items() if part in TIMES
     }
     one: Part = "start" if "start" in parts else "end"
     starts, count = parts[one], len(table)

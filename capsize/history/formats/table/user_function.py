@@ -52,9 +52,9 @@ def read_converted(path: Path, kind: Kind, chosen: Chosen) -> History:
             f"the function returned nothing for {dropped:,} of {records:,} records, first at line {first_dropped}"
         )
     table, parts, last_lines = _operations(table)
-    for part, places in chosen.places.items():
-        if part in parts and places[0].path == part and places[0].pattern in UNITS:
-            chosen.match(places[0].option)
+    for part, field_paths in chosen.fields.items():
+        if part in parts and field_paths[0].path == part and field_paths[0].pattern in UNITS:
+            chosen.match(field_paths[0].option)
     layout = Layout({part: part for part in parts})
     history = history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own={}, beside={})
     history.own_fields = fields_by_line(history, path, kind, chosen, lambda _: True)

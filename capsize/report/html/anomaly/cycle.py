@@ -60,7 +60,7 @@ def shortest_cycle(
             cycles.append([before, *nx.shortest_path(graph.graph, after, before)[:-1]])
     if not cycles:
         return []
-    cycle = min(cycles, key=lambda places: (len(places), START in places, places))
+    cycle = min(cycles, key=lambda positions: (len(positions), START in positions, positions))
     first = cycle.index(min(cycle))
     return [graph.graph.edges[pair]["arrow"] for pair in pairwise([*cycle[first:], *cycle[: first + 1]])]
 
@@ -104,20 +104,20 @@ class _Arrows:
             for after, second in enumerate(operations):
                 if first.ret is not None and first.ret < second.call:
                     self.add(before, after, TIME, f"{names[before]} was answered before {names[after]} was called")
-        for place, op in enumerate(operations):
+        for position, op in enumerate(operations):
             for cell, value in observed(op) if op.outcome == "ok" else ():
-                source = self._writer(cell, value, place)
+                source = self._writer(cell, value, position)
                 if source is not None:
-                    self.source[place, cell] = source
+                    self.source[position, cell] = source
                     if source != START:
-                        self.add(source, place, READ, f"{names[place]} read the value that {names[source]} wrote")
+                        self.add(source, position, READ, f"{names[position]} read the value that {names[source]} wrote")
 
     def _writer(self, cell: Value, value: Value, reader: int) -> int | None:
         """Return the only operation that can have written `value`; None if there are several or none."""
         writers = [
-            place
-            for place, wrote in enumerate(self.writes)
-            if place != reader and any(same(where, cell) and same(new, value) for where, new in wrote)
+            position
+            for position, wrote in enumerate(self.writes)
+            if position != reader and any(same(where, cell) and same(new, value) for where, new in wrote)
         ]
         rivals = (op for op, where, new in self.others if same(where, cell) and same(new, value))
         if any(self._may_be_read(op, cell, self.operations[reader]) for op in rivals):
@@ -184,10 +184,10 @@ def cycle_svg(cycle: Sequence[Arrow], bars: Sequence[Bar]) -> str:
     count = len(cycle)
     width, height = 480, 170 if count == 2 else 230 + 16 * max(0, count - 4)
     radius_x, radius_y = width / 2 - 95, height / 2 - 40
-    places: list[tuple[float, float]] = []
+    positions: list[tuple[float, float]] = []
     for number in range(count):
         turn = math.pi + 2 * math.pi * number / count
-        places.append((width / 2 + radius_x * math.cos(turn), height / 2 + radius_y * math.sin(turn)))
+        positions.append((width / 2 + radius_x * math.cos(turn), height / 2 + radius_y * math.sin(turn)))
     parts = [
         f'<svg class="cycle" viewBox="0 0 {width} {height}" width="{width}" height="{height}" role="img">'
         f"<title>a cycle of {count} operations: each must come before the next</title>",
@@ -195,7 +195,7 @@ def cycle_svg(cycle: Sequence[Arrow], bars: Sequence[Bar]) -> str:
         'orient="auto"><path d="M0 0 8 4 0 8z" class="tip"/></marker></defs>',
     ]
     for number, arrow in enumerate(cycle):
-        (x0, y0), (x1, y1) = places[number], places[(number + 1) % count]
+        (x0, y0), (x1, y1) = positions[number], positions[(number + 1) % count]
         bend = 0.5 if count == 2 else 0.16
         mid_x, mid_y = (x0 + x1) / 2 + (y1 - y0) * bend, (y0 + y1) / 2 - (x1 - x0) * bend
         if count == 2:
@@ -211,7 +211,7 @@ def cycle_svg(cycle: Sequence[Arrow], bars: Sequence[Bar]) -> str:
             f"{chr(97 + number % 26)}</text>"
         )
     for number, arrow in enumerate(cycle):
-        x, y = places[number]
+        x, y = positions[number]
         first, second = ("initial value", "") if arrow.before == START else _labels(bars[arrow.before])
         parts.append(
             f'<rect x="{x - 80:.0f}" y="{y - 20:.0f}" width="160" height="40" rx="7" class="box"/>'

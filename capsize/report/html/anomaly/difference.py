@@ -133,13 +133,13 @@ def _sorted(values: Collection[Value]) -> list[Value]:
 def _around(elements: Sequence[Value], value: Value, *, by_value: bool) -> list[Cell]:
     """Return the neighbours of each occurrence of `value`; if it is missing, those of the place that it should have."""
     cells = [Cell(_text(item)) for item in elements]
-    places = [at for at, item in enumerate(elements) if item == value][:2]
-    for at in places:
-        cells[at] = Cell(cells[at].text, "right" if len(places) == 1 else "wrong")
-    if not places:
-        places = [_sorted([*elements, value]).index(value) if by_value else len(elements)]
-        cells.insert(places[0], Cell(f"no {_text(value)}", "wrong"))
-    near = [any(abs(at - place) <= AROUND // len(places) for place in places) for at in range(len(cells))]
+    indices = [at for at, item in enumerate(elements) if item == value][:2]
+    for at in indices:
+        cells[at] = Cell(cells[at].text, "right" if len(indices) == 1 else "wrong")
+    if not indices:
+        indices = [_sorted([*elements, value]).index(value) if by_value else len(elements)]
+        cells.insert(indices[0], Cell(f"no {_text(value)}", "wrong"))
+    near = [any(abs(at - index) <= AROUND // len(indices) for index in indices) for at in range(len(cells))]
     return [cell if near[at] else Cell("…") for at, cell in enumerate(cells) if near[at] or not at or near[at - 1]]
 
 

@@ -44,7 +44,7 @@ T = TypeVar("T")
 class Point(NamedTuple):
     """One operation of an order: its bar, x in percent, and the state after it (or why it is impossible)."""
 
-    place: int
+    position: int
     x: float
     text: str
 
@@ -90,16 +90,16 @@ def draw(
     """Return one `Drawings` for each anomaly. `opened` are the places of those that are shown in full."""
     drawn = [Drawings() for _ in anomalies]
     pictures: list[str] = []
-    for place in sorted(range(len(anomalies)), key=lambda place: place not in opened):
-        anomaly, made, bars, name = anomalies[place], drawn[place], shown[place].bars, shown[place].name
+    for index in sorted(range(len(anomalies)), key=lambda index: index not in opened):
+        anomaly, made, bars, name = anomalies[index], drawn[index], shown[index].bars, shown[index].name
         # Only a checked proof has operations that are impossible by themselves.
         proven = anomaly.details.get("proven_by") and anomaly.operations
         if proven:
             tried(partial(_draw_orders, made, anomaly, bars, model), notes, f"{name}: no order drawn")
         if proven or anomaly.details.get("cycle"):
             tried(partial(_draw_cycle, made, anomaly, bars, traces.history), notes, f"{name}: no cycle drawn")
-        if traces.files and len(pictures) < MAX_PICTURES and (place in opened or name not in pictures):
-            messages = partial(_draw_messages, made, anomaly, bars, traces, f"tip{place}")
+        if traces.files and len(pictures) < MAX_PICTURES and (index in opened or name not in pictures):
+            messages = partial(_draw_messages, made, anomaly, bars, traces, f"tip{index}")
             tried(messages, notes, f"{name}: no messages drawn")
             pictures += [name] if made.messages else []
     return drawn
@@ -134,27 +134,27 @@ def _order_that_refuses(orders: PartialLinearizations, operations: Sequence[Oper
     """Return the longest order that ends at the answer which the sentences call wrong; else the longest of all."""
     details = JsonObject.of(anomaly.details.get("wrong"))
     wrong = details.get("process"), details.get("call_ns")
-    offending = [place for place, op in enumerate(operations) if (op.process, op.call_ns) == wrong]
-    ends = [number for number, order in enumerate(orders.each) if [place for place, _ in order.refused] == offending]
+    offending = [index for index, op in enumerate(operations) if (op.process, op.call_ns) == wrong]
+    ends = [number for number, order in enumerate(orders.each) if [index for index, _ in order.refused] == offending]
     return max(ends, key=lambda number: len(orders.each[number].places), default=orders.longest)
 
 
 def _line(order: PartialLinearization, bars: Sequence[Bar]) -> OrderLine:
     """Place the points of an order inside the bars of their operations, from left to right."""
-    latest = [bars[place].x + bars[place].width for place in order.places]
+    latest = [bars[index].x + bars[index].width for index in order.places]
     for number in range(len(latest) - 2, -1, -1):
         latest[number] = min(latest[number], latest[number + 1])
     points: list[Point] = []
     x = 0.0
-    for place, limit, state in zip(order.places, latest, order.states, strict=True):
-        soonest = max(x + 0.6 if points else 0.0, bars[place].x)
-        x = min(max(soonest, min((bars[place].x + limit) / 2, soonest + 6)), max(limit, x))
-        points.append(Point(place, round(x, 2), visible(state, 60)))
+    for index, limit, state in zip(order.places, latest, order.states, strict=True):
+        soonest = max(x + 0.6 if points else 0.0, bars[index].x)
+        x = min(max(soonest, min((bars[index].x + limit) / 2, soonest + 6)), max(limit, x))
+        points.append(Point(index, round(x, 2), visible(state, 60)))
     refused: list[Point] = []
-    for place, why in order.refused:
-        bar = bars[place]
+    for index, why in order.refused:
+        bar = bars[index]
         at = min(max(x, bar.x) + bar.width * 0.2, bar.x + bar.width)
-        refused.append(Point(place, round(at, 2), visible(why, 160)))
+        refused.append(Point(index, round(at, 2), visible(why, 160)))
     return OrderLine(points, refused)
 
 

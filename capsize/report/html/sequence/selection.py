@@ -212,7 +212,7 @@ def _without_echoes(events: Sequence[TraceEvent], kept: Container[Hashable] = ()
 def _turn_before(offending: TraceEvent, events: Iterable[TraceEvent]) -> list[TraceEvent]:
     """Return the message or request that the offending event answers, and what the node did in between."""
     turn = [e for e in events if (e.node, e.at_ns) == (offending.node, offending.at_ns) and e.order < offending.order]
-    starts = [place for place, event in enumerate(turn) if event.ev in ("recv", "client_submit", "persist")]
+    starts = [index for index, event in enumerate(turn) if event.ev in ("recv", "client_submit", "persist")]
     if offending.ev in ("recv", "client_submit"):
         return []
     return [event for event in turn[max(starts, default=0) :] if event.ev != "send"]

@@ -31,8 +31,8 @@ def step_data(diagram: Diagram) -> dict[str, Any]:
     steps: list[list[Any]] = []
     for number, step in enumerate(diagram.steps):
         own = [cut_text(step.outage.cut), step.columns, *(_state(step, node, hashes) for node in diagram.nodes)]
-        places = [parts.setdefault(part, len(parts)) for part in own]
-        steps.append([step.at_ns // 1000, sentence(diagram.steps, number), *places])
+        indices = [parts.setdefault(part, len(parts)) for part in own]
+        steps.append([step.at_ns // 1000, sentence(diagram.steps, number), *indices])
     nodes = [visible(node, 16) for node in diagram.nodes]
     return {"nodes": nodes, "focus": diagram.focus, "indices": diagram.indices, "parts": list(parts), "steps": steps}
 
@@ -40,7 +40,7 @@ def step_data(diagram: Diagram) -> dict[str, Any]:
 def logs_key(diagram: Diagram, data: Mapping[str, Any]) -> str:
     """Return how to read the logs in `data`, or what the traces lack."""
     states = [known for step in diagram.steps for known in step.known.values()]
-    cells = "".join(data["parts"][place][-1] for step in data["steps"] for place in step[4:])
+    cells = "".join(data["parts"][index][-1] for step in data["steps"] for index in step[4:])
     logs = any(known.last is not None for known in states)
     keys = (
         ("The nodes do not report their logs.", not logs),

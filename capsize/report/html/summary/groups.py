@@ -35,15 +35,15 @@ def groups_to_show(root_cause: RootCause, anomalies: Sequence[ShownAnomaly], mos
     is about a consequence, that comes before both.
     """
     shown: list[ShownGroup] = []
-    places = iter(range(most))
+    indices = iter(range(most))
     for number, problem in enumerate(root_cause.problems):
-        again, follow = (list(islice(places, len(group))) for group in (problem.shown_by, problem.follow))
+        again, follow = (list(islice(indices, len(group))) for group in (problem.shown_by, problem.follow))
         if not again:
             break
-        seen = [place for place in follow if anomalies[place].bars][:1]
+        seen = [index for index in follow if anomalies[index].bars][:1]
         effect = follow[:1] if root_cause.effect is not None and not number else []
         opened = list(dict.fromkeys([*effect, again.pop(0), *seen]))
-        folded = [place for place in follow if place not in opened]
+        folded = [index for index in follow if index not in opened]
         shown.append(ShownGroup(problem.sentence, opened, _by_name(anomalies, again), _by_name(anomalies, folded)))
     return shown
 
@@ -61,8 +61,8 @@ def counted(anomalies: Sequence[ShownAnomaly], root_cause: RootCause) -> str:
     return f"{text}; {following:,} {'follow' if following > 1 else 'follows'} from {cause}"
 
 
-def _by_name(anomalies: Sequence[ShownAnomaly], places: Sequence[int]) -> Fold:
+def _by_name(anomalies: Sequence[ShownAnomaly], indices: Sequence[int]) -> Fold:
     fold: dict[str, list[int]] = {}
-    for place in places:
-        fold.setdefault(anomalies[place].name, []).append(place)
+    for index in indices:
+        fold.setdefault(anomalies[index].name, []).append(index)
     return list(fold.items())

@@ -48,11 +48,11 @@ def lay_out(history: History, nodes: Iterable[str], proof: Collection[int] = ())
         for row in set(np.flatnonzero(columns.ret < 0).tolist()).difference(history.gave_up):
             ends[row] += stub_ns
     numbered = _shared_lanes(node_of_row, calls, ends, proof) if own is None else own
-    places: list[tuple[str, int]] = list(zip(node_of_row, numbered, strict=True))
+    lane_of_row: list[tuple[str, int]] = list(zip(node_of_row, numbered, strict=True))
     order = {node: position for position, node in enumerate(nodes)}
-    lanes = sorted(set(places), key=lambda lane: (order.get(lane[0], len(order)), natural(lane[0]), lane))
+    lanes = sorted(set(lane_of_row), key=lambda lane: (order.get(lane[0], len(order)), natural(lane[0]), lane))
     numbers = {lane: number for number, lane in enumerate(lanes)}
-    return Lanes([node for node, _ in lanes], [numbers[place] for place in places], shared=own is None)
+    return Lanes([node for node, _ in lanes], [numbers[row_lane] for row_lane in lane_of_row], shared=own is None)
 
 
 def _own_lanes(history: History, nodes: Sequence[str], calls: Sequence[int], ends: Sequence[int]) -> list[int] | None:
