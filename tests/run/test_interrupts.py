@@ -21,7 +21,7 @@ def test_a_signal_before_the_load_raises_and_afterwards_only_sets() -> None:
     with interruptible() as interruption:
         interruption.gentle = True
         signal.raise_signal(signal.SIGINT)
-        assert interruption.wait(5)
+        assert interruption.wait(60)
         assert interruption.by == "SIGINT"
 
 

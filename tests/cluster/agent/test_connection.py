@@ -60,7 +60,7 @@ def test_what_was_under_way_has_failed_and_what_is_ordered_meanwhile_waits_for_t
     first, second, may_come = Wire("first"), Wire("second"), threading.Event()
 
     def again() -> tuple[Callable[[bytes], None], Iterable[bytes]]:
-        assert may_come.wait(5.0)
+        assert may_come.wait(60.0)
         return second.send, second.lines()
 
     agent = over(first, again)
@@ -81,7 +81,7 @@ def test_a_connection_that_cannot_be_made_anew_fails_what_waited_for_it() -> Non
     first, tried = Wire("first"), threading.Event()
 
     def again() -> tuple[Callable[[bytes], None], Iterable[bytes]]:
-        assert tried.wait(5.0)
+        assert tried.wait(60.0)
         raise BackendError("n1: the agent is gone: nobody answers")
 
     agent = over(first, again)

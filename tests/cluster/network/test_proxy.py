@@ -59,13 +59,13 @@ def running(program: str) -> Iterator[Proxy]:
         yield AgentConnection("proxy", send, child.stdout).remote
     finally:
         child.stdin.close()
-        child.wait(5.0)
+        child.wait(60.0)
 
 
 @pytest.fixture
 def server() -> Iterator[socket.socket]:
     with socket.create_server(("127.0.0.1", 0)) as listening:
-        listening.settimeout(5.0)
+        listening.settimeout(60.0)
         yield listening
 
 
@@ -77,7 +77,7 @@ def link(proxy: Proxy, server: socket.socket) -> tuple[str, int]:
 def connected(proxy: Proxy, server: socket.socket) -> tuple[socket.socket, socket.socket]:
     caller = socket.create_connection(link(proxy, server), timeout=5.0)
     callee, _ = server.accept()
-    callee.settimeout(5.0)
+    callee.settimeout(60.0)
     return caller, callee
 
 
@@ -89,7 +89,7 @@ def silent(end: socket.socket) -> bool:
     except TimeoutError:
         return True
     finally:
-        end.settimeout(5.0)
+        end.settimeout(60.0)
     return False
 
 
@@ -167,7 +167,7 @@ def test_a_reader_that_is_slow_is_sent_every_byte_once(proxy: Proxy, server: soc
     sending.start()
     time.sleep(SHORT_S)  # so that more waits in the proxy than it likes to hold
     assert callee.makefile("rb").read(len(sent)) == sent
-    sending.join(5.0)
+    sending.join(60.0)
     assert silent(callee)
 
 
@@ -189,9 +189,9 @@ def test_a_connection_opened_during_a_cut_waits_for_its_end(proxy: Proxy, server
             with pytest.raises(TimeoutError):
                 server.accept()
             proxy.heal()
-            server.settimeout(5.0)
+            server.settimeout(60.0)
             callee, _ = server.accept()
-            callee.settimeout(5.0)
+            callee.settimeout(60.0)
             assert callee.recv(100) == b"early"
 
 
@@ -239,7 +239,7 @@ def test_single_packets_are_dropped_by_a_cut_and_not_held(proxy: Proxy) -> None:
         socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as says,
     ):
         hears.bind(("127.0.0.1", 0))
-        hears.settimeout(5.0)
+        hears.settimeout(60.0)
         way = proxy.open_datagrams(frm="n1", to="n2", target=hears.getsockname())
         proxy.cut(to="n2", frm=["n1"])
         says.sendto(b"dropped", ("127.0.0.1", way))

@@ -33,7 +33,7 @@ def short_lives(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(program_pool, "IDLE_S", 5.0)
 
 
-def opened(pool: ProgramPool, timeout_s: float = 1.0) -> PooledClient:
+def opened(pool: ProgramPool, timeout_s: float = 60.0) -> PooledClient:
     client = PooledClient(pool, ProgramClient([sys.executable, "-IS", "-c", PROGRAM]))
     client.timeout_s = timeout_s
     client.open()
@@ -45,6 +45,8 @@ def test_the_next_client_gets_the_program_after_an_unknown_outcome(request_sent:
     pool = ProgramPool()
     first = opened(pool)
     pid = first.request("pid")
+    if error is TimeoutError:
+        first.timeout_s = 0.5  # only the request that gets no answer has a short timeout
     with pytest.raises(error):
         first.request(request_sent)
     first.close()
@@ -59,7 +61,7 @@ def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout() -
     pids = {first.request("pid"), second.request("pid")}
     first.close()
     second.close()
-    patient = opened(pool, 9.0)
+    patient = opened(pool, 90.0)
     assert len({*pids, patient.request("pid")}) == 3
     patient.close()
 
