@@ -85,7 +85,7 @@ def test_every_command_of_a_page_is_run_with_a_shorter_load(
     for line in lines:
         words = shlex.split(line, comments=True)
         if words[0] == "init" or any(word.startswith(("capsize-tests", "--shrink")) for word in words):
-            continue  # tests/cli/test_init.py fills in what is marked; what is shrunk must have failed
+            continue  # tests/cli/commands/test_init.py fills in what is marked; what is shrunk must have failed
         if words[0] in ("run", "campaign"):
             long = any(word.startswith("--quiet-") for word in words)
             words += ["--backend", "local", "--nodes", "3", "--time-limit", "14" if long else "2"]

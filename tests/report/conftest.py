@@ -13,7 +13,8 @@ from typing import Any
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent))  # the tests find `truth` beside them
+HERE = Path(__file__).resolve().parent
+sys.path[:0] = [str(HERE), str(HERE / "html")]  # modules that tests of several folders use, such as `truth`
 CHROMIUM = os.environ.get("CAPSIZE_CHROMIUM") or shutil.which("chromium") or shutil.which("google-chrome") or ""
 
 

@@ -19,7 +19,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 
 ROOT = Path(__file__).resolve().parents[3]
-SERVER = (ROOT / "tests" / "cli" / "http_pebble.py", ROOT / "examples" / "pebble" / "pebble.py")
+SERVER = (ROOT / "tests" / "cli" / "commands" / "http_pebble.py", ROOT / "examples" / "pebble" / "pebble.py")
 IMAGE = """
 FROM debian:bookworm-slim
 COPY *.py /srv/

@@ -23,8 +23,8 @@ from capsize.cli.simulate_results import Results
 from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
 
-STORED = Path(__file__).parents[1] / "golden" / "trials"
-OWN = STORED.parents[1] / "cli" / "trials"
+STORED = Path(__file__).parents[2] / "golden" / "trials"
+OWN = Path(__file__).with_name("trials")
 SEEDS = range(1, 21)
 """Searched for a run that shows a bug, so that no test depends on what one seed generates."""
 SMALL = ["simulate", "--seed", "3", "--nodes", "3", "--operations", "60"]
@@ -201,7 +201,7 @@ def test_a_finding_is_a_failed_test_case_unless_it_is_ignored(tmp_path: Path, ca
 
 @pytest.mark.slow
 def test_a_rule_that_the_core_reports_is_a_finding_that_can_be_ignored(capsys: pytest.CaptureFixture[str]) -> None:
-    core = shlex.join([sys.executable, str(Path(__file__).parents[1] / "fakes" / "primary_core.py")])
+    core = shlex.join([sys.executable, str(Path(__file__).parents[2] / "fakes" / "primary_core.py")])
     command = [*SMALL, "--core", core, "--opt", "mistake=rule", "--faults", "none", "--json"]
     assert invoke(command) == 1
     (anomaly,) = json.loads(capsys.readouterr().out)["found"][0]["anomalies"]

@@ -13,7 +13,7 @@ import pytest
 
 from capsize.cli import invoke
 
-SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[3] / "shared"))
+SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))
 FIELD = SHARED / "data" / "field"
 
 

@@ -28,7 +28,7 @@ from capsize.history.operation import Invocation
 from capsize.history.store import new_folder
 
 HERE = Path(__file__).parent
-EXAMPLES = HERE.parents[1] / "examples"
+EXAMPLES = HERE.parents[2] / "examples"
 PEBBLE = EXAMPLES / "pebble" / "pebble.py"
 CAPSIZE = (sys.executable, "-c", "from capsize.cli import main; main()")
 

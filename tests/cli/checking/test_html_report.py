@@ -11,8 +11,7 @@ import pytest
 from capsize.cli import invoke
 from capsize.history.formats import read_history
 from capsize.history.formats.jsonl import load_history, write_jsonl
-
-from .test_check import BAD, GOOD, run_folder
+from tests.cli.commands.test_check import BAD, GOOD, run_folder
 
 ETCD = """\
 INFO  jepsen.util - 0\t:invoke\t:write\t4

@@ -11,7 +11,7 @@ from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Trial
 
 OWN = Path(__file__).with_name("trials")
-GOLDEN = Path(__file__).parents[1] / "golden" / "trials"
+GOLDEN = Path(__file__).parents[2] / "golden" / "trials"
 
 
 def trial_path(mutant: str, case: str | None = None) -> Path:

@@ -150,7 +150,7 @@ def test_init_writes_a_function_with_the_fields_of_the_log_and_keeps_it(capsys: 
 
 
 def test_the_functions_of_the_manual_read_its_logs() -> None:
-    page = (Path(__file__).parents[2] / "docs" / "reference" / "log-format.md").read_text()
+    page = (Path(__file__).parents[3] / "docs" / "reference" / "log-format.md").read_text()
     enums, versions = re.findall(r"```json\n(.*?)```\n```python\n(.*?)```", page, re.DOTALL)
     assert [read(*enums), read(*versions)] == [0, 0]
     assert read(enums[0].replace('{"ReadOk": "red"}', '{"ReadOk": null}'), enums[1]) == 1

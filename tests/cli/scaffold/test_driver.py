@@ -10,7 +10,7 @@ import pytest
 from capsize.cli import invoke
 from capsize.cli.scaffold.driver import CORES, TEMPLATES
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "cores"
+EXAMPLES = Path(__file__).resolve().parents[3] / "examples" / "cores"
 SHARED = {
     "go/protocol.go": "../../cluster/systems/drivers/etcd-raft/protocol.go",
     "c/protocol.h": "../../cluster/systems/drivers/canonical-raft/protocol.h",
