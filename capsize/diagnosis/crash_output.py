@@ -81,11 +81,11 @@ def _cause(text: str, end: ProcessEnd | None) -> str:
 
 
 def _of_go(message: str, stack: str) -> str:
-    """Return the message of a panic. Those of the runtime are the same everywhere, so the place comes before them."""
-    place = GO_FUNCTION.search(stack.rpartition("\npanic(")[2]) or GO_FILE.search(stack)
-    if not message.startswith("runtime error: ") or place is None:
+    """Return the message of a panic. Those of the runtime are the same everywhere, so the location comes before them."""
+    location = GO_FUNCTION.search(stack.rpartition("\npanic(")[2]) or GO_FILE.search(stack)
+    if not message.startswith("runtime error: ") or location is None:
         return message
-    return f"{place[1]} {message.removeprefix('runtime error: ')}"
+    return f"{location[1]} {message.removeprefix('runtime error: ')}"
 
 
 def shortened(output: str, end: ProcessEnd | None = None) -> str:

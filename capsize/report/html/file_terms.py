@@ -90,14 +90,14 @@ def _time_part(part: Part, events: Sequence[tuple[int, Bar]], history: History) 
 
 
 def _with_lines(sentence: Sequence[Part], history: History, named: set[str]) -> Iterator[Part]:
-    """Yield the parts, with the place behind each operation that is not yet in `named`."""
+    """Yield the parts, with the location behind each operation that is not yet in `named`."""
     before = ""
     for part in sentence:
         yield part
         if part.text == f"#{part.target}" and part.target not in named and int(part.target) < len(history):
             named.add(part.target)
-            if place := location_text(history, int(part.target)):
-                yield Part(f", {place}" if before.endswith("(") else f" ({place})")
+            if location := location_text(history, int(part.target)):
+                yield Part(f", {location}" if before.endswith("(") else f" ({location})")
         before = part.text
 
 

@@ -120,10 +120,10 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         diagnosis = diagnose(verdict, run.root_cause, traces, nodes, notes)
     anomalies = shown_anomalies(run.root_cause.order, history, traces)
     shown_groups = groups_to_show(run.root_cause, anomalies, MAX_EXPLAINED)
-    opened = {place for group in shown_groups for place in group.open}
+    opened = {index for group in shown_groups for index in group.open}
     differences = {
-        place: tried(partial(difference_of, anomaly, diagnosis, history), notes, f"{anomaly.name}: no table made")
-        for place, anomaly in enumerate(anomalies[:MAX_EXPLAINED])
+        index: tried(partial(difference_of, anomaly, diagnosis, history), notes, f"{anomaly.name}: no table made")
+        for index, anomaly in enumerate(anomalies[:MAX_EXPLAINED])
     }
     rows = chosen(history, anomalies, notes)
     drawings = draw(run.root_cause.order, anomalies, opened, run.facts.text("model"), traces, notes)
@@ -132,7 +132,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     unavailable = tried(
         partial(shown_unavailability, verdict, diagnosis, history), notes, "The unavailability is not explained"
     )
-    same = next((place for place, anomaly in enumerate(anomalies) if anomaly.name == DID_NOT_RECOVER), None)
+    same = next((index for index, anomaly in enumerate(anomalies) if anomaly.name == DID_NOT_RECOVER), None)
     if unavailable is not None and same is not None:
         anomalies[same] = replace(unavailable, name=DID_NOT_RECOVER)
     elif unavailable is not None:
@@ -140,7 +140,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         anomalies.append(unavailable)
         drawings.append(Drawings())
     by_cause = [*run.root_cause.order, Anomaly(DID_NOT_RECOVER, ())]
-    first = [(by_cause[place], anomalies[place]) for group in shown_groups[:1] for place in group.open]
+    first = [(by_cause[index], anomalies[index]) for group in shown_groups[:1] for index in group.open]
     lanes = partial(small_timeline, first, nodes, faults, traces, history.last_ns // 1000)
     scene, network = tried(lanes, notes, "The small timeline is not drawn") or ([], "")
     issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
@@ -177,8 +177,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         outcomes={word: int((history.columns.outcome == code).sum()) for word, code in OUTCOME_CODES.items()},
         functions=sorted(map(visible, history.words)),
     )
-    in_full = [place for group in shown_groups[:1] for place in group.open]
-    fewer = [drawn if place in in_full else replace(drawn, messages="") for place, drawn in enumerate(drawings)]
+    in_full = [index for group in shown_groups[:1] for index in group.open]
+    fewer = [drawn if index in in_full else replace(drawn, messages="") for index, drawn in enumerate(drawings)]
     text = ""
     smallest: dict[str, Any] = {"figures": {}, "schedule": []}  # verdict.json and schedule.json have them
     for max_alike, drawn, without in (
