@@ -8,7 +8,7 @@ ARGS   ?=
 JOBS   ?= auto
 
 CORES   := $(shell getconf _NPROCESSORS_ONLN)
-PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 25
+PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 0 --durations-min 3
 PYRIGHT := PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
 COMPILE := $(BIN)/python -m compileall -q -x /templates/ capsize checker cluster nemesis raft workloads
 REAL    := realtime or docker

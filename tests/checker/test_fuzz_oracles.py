@@ -1,4 +1,4 @@
-"""Twenty thousand random histories: every judge against an oracle that shares no code with it, and against itself.
+"""Random histories: every checker against an oracle that shares no code with it, and against itself.
 
 A failure prints the seed and the history. `bench/fuzz.py` runs a million.
 """
@@ -14,8 +14,9 @@ from .fuzz import COSTLY, JUDGES, UNANSWERED, compare
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", JUDGES)
-def test_a_judge_says_what_its_oracle_says(name: str) -> None:
-    times = 100 if name in COSTLY else 1_220  # 20,080 in all
+@pytest.mark.parametrize("times", [400, pytest.param(1_220, marks=pytest.mark.long)])
+def test_a_checker_agrees_with_its_oracle(name: str, times: int) -> None:
+    times = times // 10 if name in COSTLY else times
     seen = Counter(word for number in range(times) for word in compare(name, f"{name}/{number}"))
     assert seen["invalid"] > times // 50 - 3, seen
     assert seen["valid"] > times // 10, seen

@@ -133,6 +133,7 @@ def test_pysyncobj_0_3_14_forgets_its_term_and_0_3_17_does_not(tmp_path: Path) -
 @pytest.mark.root
 @pytest.mark.slow
 @pytest.mark.realtime
+@pytest.mark.long
 def test_jetstream_loses_acknowledged_writes_with_the_default_sync_interval_and_none_with_always(
     tmp_path: Path,
 ) -> None:

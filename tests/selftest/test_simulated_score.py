@@ -172,7 +172,9 @@ def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pyt
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [CLEAN, *(name for name in all_names() if MUTANTS[name].control)])
+@pytest.mark.parametrize(
+    "name", [CLEAN, *(pytest.param(name, marks=pytest.mark.long) for name in all_names() if MUTANTS[name].control)]
+)
 def test_the_clean_core_and_the_negative_controls_raise_no_alarm(name: str) -> None:
     row = score_mutant(name, range(3), list(all_scripts()))
     assert row.directed == {}
