@@ -81,7 +81,7 @@ def _cause(text: str, end: ProcessEnd | None) -> str:
 
 
 def _of_go(message: str, stack: str) -> str:
-    """Return the message of a panic. Those of the runtime are the same everywhere, so the location comes before them."""
+    """Return the message of a panic. Those of the runtime are all alike, so the location comes before them."""
     location = GO_FUNCTION.search(stack.rpartition("\npanic(")[2]) or GO_FILE.search(stack)
     if not message.startswith("runtime error: ") or location is None:
         return message
