@@ -32,8 +32,9 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 
@@ -313,7 +314,12 @@ def core(command: str, *, runs: int = 12) -> int:
 
 
 def versions(folder: Path, other_python: str, *, rounds: int = 3) -> int:
-    """Run the same checks and simulations with this capsize and another one, in turns; return 1 if verdicts differ."""
+    """Run the same checks and simulations with this capsize and another one; return 1 if verdicts differ.
+
+    Both run at the same time on one core: cores of a shared machine differ in speed, and change it within seconds.
+    """
+    if sys.platform == "linux":
+        os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
     histories = ("kv_c10_small_p0_10k_bad", "kv_c10_small_p5_100k_ok", "kv_c10_uniq_p0_1m_ok")
     for history in histories:
         subprocess.run([sys.executable, HERE / "histories.py", folder, history], check=True)
@@ -321,7 +327,7 @@ def versions(folder: Path, other_python: str, *, rounds: int = 3) -> int:
     jobs: dict[str, list[str | Path]] = {
         **{f"check {name}": ["check", folder / f"{name}.txt", "--quiet"] for name in histories},
         "check 10,000 transactions": ["check", folder / "append.edn", "--level", "strict-serializable", "--quiet"],
-        "simulate 40 runs": ["simulate", "--runs", "40", "--seed", "1", "--nodes", "5", "--operations", "300"],
+        "simulate 20 runs": ["simulate", "--runs", "20", "--seed", "1", "--nodes", "5", "--operations", "300"],
     }
     # -P: the current folder may be a checkout, which is not the other capsize
     sides = (CAPSIZE, (str(Path(other_python).absolute()), "-P", "-m", "capsize"))
@@ -330,7 +336,9 @@ def versions(folder: Path, other_python: str, *, rounds: int = 3) -> int:
     for name, arguments in jobs.items():
         costs: list[list[Cost]] = []
         while len(costs) < (rounds if costs and costs[0][0].cpu_s > 1 else 4 * rounds):  # short ones vary more
-            costs.append([cost_of([*side, *arguments], rounds=1) for side in sides])
+            with ThreadPoolExecutor(len(sides)) as pool:
+                commands = [[*side, *arguments] for side in sides]
+                costs.append(list(pool.map(partial(cost_of, rounds=1), commands)))
         ours, theirs = (min(side, key=lambda cost: cost.cpu_s) for side in zip(*costs, strict=True))
         same = ours.exit_code == theirs.exit_code and ours.exit_code in (0, 1)
         differ = differ or not same

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -15,11 +15,13 @@ from capsize.history.json_object import JsonObject
 from capsize.text.formatting import visible
 from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
 from capsize.trace.events import TraceEvent
-from capsize.trace.marks import Mark, mark_of
 from capsize.trace.outages import Outage, natural, outages_of
 from capsize.trace.reader import MAX_LINES, events_between, host_shifts, message_event, origin_ns, trace_files
-from capsize.trace.replay import Replay
 from capsize.trace.single_event import read_event
+
+if TYPE_CHECKING:  # the diagnosis of a bare history opens no trace, and need not wait for these
+    from capsize.trace.marks import Mark
+    from capsize.trace.replay import Replay
 
 
 class NodeClock(NamedTuple):
@@ -79,11 +81,15 @@ class Traces:
         event = message_event(self.files[mark.peer], word, mark.message, mark.at_ns - offset_ns)
         if event is None:
             return None
+        from capsize.trace.marks import mark_of
+
         return mark_of(read_event({**event, "node": mark.peer}, event["mono"] + offset_ns), mark.rank)
 
     @cached_property
     def replays(self) -> dict[str, Replay]:
         """The states of each node."""
+        from capsize.trace.replay import Replay
+
         return {node: Replay(node, paths, self.offset_ns(node)) for node, paths in self.files.items()}
 
     @cached_property
