@@ -10,15 +10,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words, line_of
-from capsize.history.cluster.rollbacks import rollbacks_of
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+
+if TYPE_CHECKING:
+    from capsize.history.cluster.rollbacks import Rollback
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -106,6 +107,16 @@ def as_checker(given: Any) -> Checker:
     raise UsageError(f"{given!r} is not a checker; expected a function or a class with check(history, budget)")
 
 
+def rollbacks_in(history: History) -> list[Rollback]:
+    """Return the restores and forced recoveries of a history."""
+    if not history.faults:  # most imported files, which then need not wait for these imports
+        return []
+    from capsize.history.cluster.rollbacks import rollbacks_of
+    from capsize.history.cluster.timeline import Timeline
+
+    return rollbacks_of(Timeline.of(history))
+
+
 def takes_rollbacks(checker: object) -> bool:
     """Return whether a checker knows what a restore or a forced recovery may lose."""
     return getattr(checker, "takes_rollbacks", False) is True
@@ -128,7 +139,7 @@ def checked(checker: Checker, history: History, budget: Budget, *, refuses: bool
 
     With `refuses`, a CapsizeError is raised again: the checker cannot check such a history.
     """
-    if not takes_rollbacks(checker) and rollbacks_of(Timeline.of(history)):
+    if not takes_rollbacks(checker) and rollbacks_in(history):
         return not_across_rollbacks(checker.name)
     try:
         return checker.check(history, budget)

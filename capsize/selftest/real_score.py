@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.hunt.finding import TIMING_ANOMALIES
-from capsize.campaign.testbeds.real_nodes import anomaly_names
+from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, StoreError

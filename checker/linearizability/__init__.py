@@ -15,18 +15,20 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capsize.checker.budget import Budget
+from capsize.checker.checker import rollbacks_in
 from capsize.checker.linearizability.engines import check_keys
 from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
-from capsize.history.cluster.rollbacks import Rollback, rollbacks_of
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Value
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe
+
+if TYPE_CHECKING:
+    from capsize.history.cluster.rollbacks import Rollback
 
 NAME = "linearizability"
 Progress = Callable[[int, int], None]
@@ -55,7 +57,7 @@ def check_linearizable(
     Raises UsageError if the history has operation types that the model does not know.
     """
     model.refuse_unknown(history)
-    if rollbacks := rollbacks_of(Timeline.of(history)):
+    if rollbacks := rollbacks_in(history):
         return _across_rollbacks(history, model, rollbacks, budget or Budget())
     return _verdict(history, check_keys(history, model, budget or Budget(), progress=progress))
 

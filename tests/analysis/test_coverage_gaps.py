@@ -16,7 +16,7 @@ from capsize.analysis.coverage_gaps import (
     has_unverified_snapshots,
     power_loss_hit_majority,
 )
-from capsize.campaign import matrix
+from capsize.campaign.matrix import matrix
 from capsize.cli.commands.run import as_data, as_text
 from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig

@@ -13,7 +13,7 @@ import pytest
 from mentions import mentions_only
 
 from capsize.analysis.ignoring import Ignored, names_of
-from capsize.campaign import RunOutcome
+from capsize.campaign.matrix import RunOutcome
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig

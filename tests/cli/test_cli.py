@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from capsize.campaign import RunOutcome, matrix
+from capsize.campaign.matrix import RunOutcome, matrix
 from capsize.cli import invoke
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.commands.campaign import not_tested, table

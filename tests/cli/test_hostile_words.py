@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.campaign import execute
+from capsize.campaign.matrix import execute
 from capsize.cli import invoke
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.nodes_file import Host

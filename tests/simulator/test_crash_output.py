@@ -6,7 +6,7 @@ import traceback
 
 import pytest
 
-from capsize.campaign.testbeds.real_nodes import anomaly_names
+from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.diagnosis.crash_output import SHOWN, ProcessEnd, shortened, signature
 from capsize.history.verdict import Anomaly, Verdict
 

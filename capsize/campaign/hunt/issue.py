@@ -9,7 +9,7 @@ from typing import Any
 
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.shrink.shrinker import SETTINGS
-from capsize.campaign.testbeds.real_nodes import anomaly_names
+from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL
 from capsize.diagnosis.catalog import anomaly_name, meaning_of, meaning_of_finding
 from capsize.diagnosis.preemptions import PREEMPTED

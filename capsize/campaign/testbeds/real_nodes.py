@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name, names_of
+from capsize.analysis.ignoring import names_of
+from capsize.campaign.testbeds.alarms import anomaly_names, any_succeeded, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
@@ -18,7 +19,6 @@ from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
 from capsize.history import store
 from capsize.history.cluster import rollbacks
-from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
@@ -40,7 +40,6 @@ from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
 from capsize.seed import stream
-from capsize.simulator.checks.checkers import NEVER
 
 CHOICES: Mapping[str, tuple[Any, ...]] = {
     "workload": (),
@@ -178,33 +177,3 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
 
 def _rolls_back(kind: type[Fault]) -> bool:
     return any(fault.word in rollbacks.FAULTS for fault in kind.drawn or (kind,))
-
-
-# -- results ---------------------------------------------------------------------------------------------------
-def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
-    """Return the anomalies of a run, each once: ids of Raft invariants, names of others, and "did-not-recover".
-
-    An unknown verdict has none.
-    """
-    checks = [finding_name(anomaly) for anomaly in verdict.anomalies]
-    liveness = verdict.axes.get(Axis.LIVENESS)
-    is_named = any(anomaly.name == NEVER or "stall" in anomaly.details for anomaly in verdict.anomalies)
-    if liveness is not None and liveness.valid is False and not is_named:
-        checks.append(DID_NOT_RECOVER)
-    return tuple(dict.fromkeys(checks))
-
-
-def any_succeeded(verdict: Verdict) -> bool:
-    """Return whether any operation succeeded.
-
-    >>> any_succeeded(Verdict("run", {}, figures={"health": {"outcomes": {"txn": {"fail": 9}}}}))
-    False
-    """
-    return any(by.get("ok") for by in verdict.figures.get("health", {}).get("outcomes", {}).values())
-
-
-def why_unknown(verdict: Verdict) -> str:
-    """Return why a run proved nothing. The last reason is the most specific: "none of 9 incr operations succeeded"."""
-    axes = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS) if axis in verdict.axes]
-    reasons = [verdict.axes[axis].because for axis in axes if verdict.axes[axis].valid is not True]
-    return next((because[-1] for because in reasons if because), "")

@@ -24,9 +24,9 @@ from typing import Any
 from capsize.analysis.ignoring import finding_name, names_of
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
+from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
-from capsize.campaign.testbeds.real_nodes import anomaly_names
 from capsize.campaign.testbeds.scripts import promising
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult

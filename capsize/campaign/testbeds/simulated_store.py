@@ -11,7 +11,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.testbeds.real_nodes import anomaly_names
+from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.checker.explain import explained
 from capsize.checker.models import MODELS
 from capsize.cluster.backends.run_manifest import ProcessIdentity

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from capsize.analysis.coverage_gaps import Note, find_common_gaps
-from capsize.campaign import RunOutcome, execute, matrix, where
+from capsize.campaign.matrix import RunOutcome, execute, matrix, where
 from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
 from capsize.cli.commands.run import as_data

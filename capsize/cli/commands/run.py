@@ -76,7 +76,7 @@ def run_and_print(
 
     The verdict does not wait for the removal of the cluster. Only the last line does: it stays the command to repeat.
     """
-    from capsize.campaign import LIBRARY_MODULE
+    from capsize.campaign.matrix import LIBRARY_MODULE
     from capsize.run.runner import run as execute
 
     last = ""

@@ -1,0 +1,36 @@
+"""What a verdict means for a hunt, on any testbed: the names of its anomalies, or why it proves nothing."""
+
+from __future__ import annotations
+
+from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
+from capsize.history.verdict import Axis, Verdict
+from capsize.simulator.checks.checkers import NEVER
+
+
+def anomaly_names(verdict: Verdict) -> tuple[str, ...]:
+    """Return the anomalies of a run, each once: ids of Raft invariants, names of others, and "did-not-recover".
+
+    An unknown verdict has none.
+    """
+    checks = [finding_name(anomaly) for anomaly in verdict.anomalies]
+    liveness = verdict.axes.get(Axis.LIVENESS)
+    is_named = any(anomaly.name == NEVER or "stall" in anomaly.details for anomaly in verdict.anomalies)
+    if liveness is not None and liveness.valid is False and not is_named:
+        checks.append(DID_NOT_RECOVER)
+    return tuple(dict.fromkeys(checks))
+
+
+def any_succeeded(verdict: Verdict) -> bool:
+    """Return whether any operation succeeded.
+
+    >>> any_succeeded(Verdict("run", {}, figures={"health": {"outcomes": {"txn": {"fail": 9}}}}))
+    False
+    """
+    return any(by.get("ok") for by in verdict.figures.get("health", {}).get("outcomes", {}).values())
+
+
+def why_unknown(verdict: Verdict) -> str:
+    """Return why a run proved nothing. The last reason is the most specific: "none of 9 incr operations succeeded"."""
+    axes = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS) if axis in verdict.axes]
+    reasons = [verdict.axes[axis].because for axis in axes if verdict.axes[axis].valid is not True]
+    return next((because[-1] for because in reasons if because), "")
