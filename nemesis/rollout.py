@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
@@ -19,6 +21,18 @@ GRACES_S = (0.0, Upgrade.grace_s)
 """How long nodes get to stop in hunts. With 0, the new release recovers from a crash of the old one."""
 END = 0.75
 """The part of the load after which the last node is due. The rest tests the upgraded cluster."""
+CHANGES = (1, 1, 2)
+"""How many changes of the cluster come before a staged upgrade, and how many after it."""
+CHANGE_S = (0.5, 2.0)
+QUIET_S = 2.0
+"""Load before the first step of a staged upgrade, and after its last one."""
+
+
+class Stages(NamedTuple):
+    """The steps of one queue, and how long a load they probably need."""
+
+    steps: tuple[Step, ...]
+    time_limit_s: float
 
 
 def other_kinds(kinds: Sequence[type[Fault]]) -> list[type[Fault]]:
@@ -56,3 +70,35 @@ def add_rollout(
     if order[-1] is Upgrade:  # for a node that another fault held when it was its turn
         steps.append(replace(steps[-1], nth=steps[-1].nth + 1, optional=True))
     return replace(schedule, steps=by_time([*schedule.steps, *steps]))
+
+
+def lasting_changes(kinds: Sequence[type[Fault]]) -> list[type[Fault]]:
+    """Return the kinds that change what nodes store about the cluster: its members, or its snapshots."""
+    return [kind for kind in other_kinds(kinds) if kind.claims == "members" or "snapshot" in kind.hooks]
+
+
+def generate_stages(seed: int, changes: Sequence[type[Fault]], nodes: int, election_s: float) -> Stages:
+    """Return some of `changes`, the upgrade of all nodes, and some of `changes` again, each step after the one before.
+
+    Many bugs of upgrades lie in what the old release stored, and show when the new one reads it or changes it again.
+    Faults at random times rarely come in this order: each of these steps takes seconds, and waits for the others.
+
+    The times are estimates from the system's longest election. A step begins later if the one before takes longer.
+    """
+    rng = stream(seed, "nemesis", QUEUE, "stages")
+    before, after = (rng.choices(changes, k=rng.choice(CHANGES)) for _ in range(2))
+    upgrade = Upgrade(grace_s=rng.choice(GRACES_S))
+    steps: list[Step] = []
+    counts = Counter[str]()
+    at_s = QUIET_S
+    for kind in (*before, *[Upgrade] * nodes, *after):
+        nth = counts[kind.word]
+        counts[kind.word] += 1
+        if kind is Upgrade:
+            fault, duration_s, takes_s = upgrade, STEP_S, election_s / 2
+        else:
+            fault, duration_s = kind.draw(rng, nth), round(rng.uniform(*CHANGE_S), 3)
+            takes_s = duration_s + election_s * (nodes if kind.exclusive else 1)  # then all nodes start anew
+        steps.append(Step(round(at_s, 3), duration_s, kind.word, nth, fault, queue=QUEUE))
+        at_s += takes_s
+    return Stages(tuple(steps), round(at_s + QUIET_S, 1))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
+from capsize.cluster.system import System
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
 from capsize.errors import Refused
 from capsize.history import store
@@ -22,8 +23,8 @@ from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
-from capsize.nemesis.rollout import add_rollout, other_kinds
-from capsize.nemesis.schedule import generate_schedule
+from capsize.nemesis.rollout import Stages, add_rollout, generate_stages, lasting_changes, other_kinds
+from capsize.nemesis.schedule import Schedule, by_time, generate_schedule
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import (
     aim_schedule,
@@ -52,6 +53,8 @@ CHOICES: Mapping[str, tuple[Any, ...]] = {
 """Fields of a run's config that each trial samples unless the user chose them, with their possible values."""
 DOWNGRADED = 1 / 3
 """The share of trials in which upgraded nodes go back, if they may."""
+STAGED = 3 / 4
+"""The share of the other trials with an upgrade in which changes of the cluster come before it and after it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,16 +96,38 @@ class RealNodes(Testbed):
             kinds = [kind for kind in kinds if "clock" not in kind.needs or "monotonic" in kind.needs]
         else:  # a process decides at its start whether its timers follow the wall clock
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
-        limit_s = options.get("time_limit_s", self.base.time_limit_s)
-        schedule = generate_schedule(seed, other_kinds(kinds), limit_s, pattern=SchedulePattern(mix="swarm"))
-        schedule = add_triggered_faults(aim_schedule(schedule, kinds, system), system)
-        if self.left_out:  # some faults are unfair in one variant only
-            fair = tuple(step for step in schedule.steps if not explain_unfair(step.fault, system))
-            schedule = replace(schedule, steps=fair)
         if Upgrade in kinds and stream(seed, "downgrade").random() >= DOWNGRADED:
             kinds = [kind for kind in kinds if kind is not Downgrade]
-        schedule = add_rollout(schedule, kinds, options.get("nodes", self.base.nodes), limit_s, anywhere=True)
-        return Trial(seed, options, schedule)
+        nodes = options.get("nodes", self.base.nodes)
+        limit_s = options.get("time_limit_s", self.base.time_limit_s)
+        stages = self._stages(seed, kinds, nodes, system)
+        if stages is None:
+            schedule = add_rollout(self._swarm(seed, kinds, limit_s, system), kinds, nodes, limit_s, anywhere=True)
+            return Trial(seed, options, schedule)
+        if "time_limit_s" in options:
+            options["time_limit_s"] = limit_s = max(limit_s, stages.time_limit_s)
+        beside = self._swarm(seed, [kind for kind in kinds if kind.claims != "members"], limit_s, system)
+        queue = aim_schedule(Schedule(stages.steps, seed), kinds, system)
+        return Trial(seed, options, Schedule(by_time([*beside.steps, *queue.steps]), seed))
+
+    def _swarm(self, seed: int, kinds: Sequence[type[Fault]], limit_s: float, system: System) -> Schedule:
+        """Return the faults of a trial that come at random times, or at rare states."""
+        schedule = generate_schedule(seed, other_kinds(kinds), limit_s, pattern=SchedulePattern(mix="swarm"))
+        schedule = add_triggered_faults(aim_schedule(schedule, kinds, system), system)
+        if not self.left_out:
+            return schedule
+        # Some faults are unfair in one variant only.
+        return replace(schedule, steps=tuple(step for step in schedule.steps if not explain_unfair(step.fault, system)))
+
+    def _stages(self, seed: int, kinds: Sequence[type[Fault]], nodes: int, system: System) -> Stages | None:
+        """Return the stages of a trial's upgrade; None if it has none, or the user's time limit is too short."""
+        changes = lasting_changes(kinds)
+        if self.left_out:
+            changes = [kind for kind in changes if not any(explain_unfair(each, system) for each in kind.examples())]
+        if Upgrade not in kinds or Downgrade in kinds or not changes or stream(seed, "staged").random() >= STAGED:
+            return None
+        stages = generate_stages(seed, changes, nodes, system.election_s)
+        return stages if "time_limit_s" in self.choices or stages.time_limit_s <= self.base.time_limit_s else None
 
     def config(self, trial: Trial, schedule: Path) -> RunConfig:
         """Return the config that runs a trial, with its schedule in the given file."""

@@ -110,4 +110,22 @@ KNOWN_BUGS = (
         faults=("restarts",),
         logged="defragmenting",
     ),
+    KnownBug(
+        "etcd-voters-become-learners",
+        "members that were promoted under 3.5 are learners again after the upgrade",
+        f"{ISSUES}/19557",
+        ("crashed",),
+        since="3.5.1",
+        fixed_in=("3.5.20",),
+        faults=("upgrade",),
+        output="too many learner member",
+    ),
+    KnownBug(
+        "etcd-lists-lost-members",
+        "a forced recovery can leave lost members in the store that later releases read",
+        f"{ISSUES}/20009",
+        ("members-differ", "wrong-members"),
+        fixed_in=("3.5.22", "3.6.1"),
+        faults=("recover-quorum",),
+    ),
 )

@@ -104,3 +104,35 @@ def test_hunts_put_other_faults_before_and_after_the_upgrade(tmp_path: Path) -> 
         kills = [step.at_s for step in trial.schedule.steps if step.kind == "kill"]
         seen |= {"before" if at < min(times) else "after" if at > max(times) else "mixed" for at in kills} | {*order}
     assert seen == {"before", "mixed", "after", "upgrade", "downgrade"}
+
+
+def staged_hunt(folder: Path, choices: dict[str, Any], **settings: Any) -> list[Any]:
+    """Return those of 40 trials whose upgrade has changes of the cluster in its queue."""
+    faults = ("kill", "upgrade", "recover-quorum", "wipe-rejoin", "snapshot")
+    testbed = RealNodes(config(system="raft", then={"disk_format": "2"}, faults=faults, **settings), choices, folder)
+    return [trial for trial in map(testbed.generate, range(40)) if {*rollout(trial.schedule)} != {"upgrade"}]
+
+
+def test_most_trials_of_a_hunt_change_the_cluster_before_the_upgrade_and_after_it(tmp_path: Path) -> None:
+    trials = staged_hunt(tmp_path, {"nodes": (3, 5), "time_limit_s": (8.0,)})
+    assert 20 < len(trials) < 40
+    before, after, beside = set(), set(), set()
+    for trial in trials:
+        order, nodes = rollout(trial.schedule), trial.options["nodes"]
+        first = order.index("upgrade")
+        assert (order[first : first + nodes], order.count("upgrade")) == (["upgrade"] * nodes, nodes)
+        assert 0 < first < len(order) - nodes
+        assert all(step.at_s < trial.options["time_limit_s"] for step in trial.schedule.steps)
+        assert parse(trial.schedule.to_text(), where="schedule") == trial.schedule
+        before.update(order[:first])
+        after.update(order[first + nodes :])
+        beside.update(step.kind for step in trial.schedule.steps if not step.queue)
+    assert before == after == {"recover-quorum", "wipe-rejoin", "snapshot"}
+    assert beside == {"kill", "snapshot"}  # a change of members beside the queue would hold it up
+
+
+def test_stages_keep_the_users_time_limit(tmp_path: Path) -> None:
+    assert staged_hunt(tmp_path, {}, time_limit_s=8.0) == []
+    trials = staged_hunt(tmp_path, {}, time_limit_s=60.0)
+    assert trials
+    assert not any("time_limit_s" in trial.options for trial in trials)
