@@ -47,6 +47,10 @@ class ProcessEnd:
             return f"The process ended with exit code {self.code}."
         return f"The process was ended by signal {-self.code}."
 
+    def with_output(self, output: str) -> str:
+        """Return how it ended, and then what it wrote last."""
+        return f"{self} {output or 'It wrote nothing to stderr.'}"
+
 
 def signature(output: str, end: ProcessEnd | None = None) -> str:
     """Return the words that crashes with the same cause have in common, the most telling first.
@@ -100,4 +104,4 @@ def shortened(output: str, end: ProcessEnd | None = None) -> str:
             output = f"…{output[-SHOWN:]}"
         else:
             output = output[:SHOWN]
-    return output if end is None else f"{end} {output or 'It wrote nothing to stderr.'}"
+    return output if end is None else end.with_output(output)

@@ -9,6 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.diagnosis.legacy_times import with_spans_in_ms
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import RUN, VERDICT, check_version
@@ -50,9 +51,12 @@ class StoredRun:
         if data is not None and not word:
             problems.append(f"{where}{VERDICT} does not say whether the run is valid")
         try:
-            return cls(facts, Verdict.from_json(data), word, tuple(problems))
+            verdict = Verdict.from_json(data)
         except RecursionError:
             return cls(facts, Verdict("", {}), word, (*problems, f"{where}{VERDICT} has values nested too deeply"))
+        if verdict.diagnosis is None:  # of an earlier release
+            verdict = with_spans_in_ms(verdict)
+        return cls(facts, verdict, word, tuple(problems))
 
     @property
     def state(self) -> str:

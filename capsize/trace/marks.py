@@ -64,11 +64,11 @@ class Mark:
 # -- words -------------------------------------------------------------------------------------------------------------
 
 
-def mark_of(event: TraceEvent, rank: int = 0) -> Mark:
-    """Return an event in words."""
+def mark_of(event: TraceEvent, rank: int = 0, operation: str | None = None) -> Mark:
+    """Return an event in words. An answer or a served read names its `operation`, such as "#93"."""
     message = event.message if event.ev in ("send", "recv") else JsonObject()
     kind = "turn" if event.ev in TURNS else event.ev
-    text = visible(_message_text(message) if message else _event_text(event), 120)
+    text = visible(_message_text(message, operation) if message else _event_text(event, operation), 120)
     peer = message.text("to" if event.ev == "send" else "from")
     # For another library the simulator does not see the term in a message.
     term = None if message.text("type") in ELECTIONS or "matters" in message else message.whole("term")
@@ -87,9 +87,11 @@ def _short(value: object) -> str:
     return visible(str(value), 20)
 
 
-def _event_text(event: TraceEvent) -> str:
+def _event_text(event: TraceEvent, operation: str | None) -> str:
     kind, state, extra, indices = event.ev, event.state, event.extra, event.indices
     text = VERBS.get(kind) or visible(kind, 40).replace("_", " ")
+    if operation is not None and kind in ("client_reply", "read_served"):
+        text = f"{'answers' if kind == 'client_reply' else 'serves'} {operation}"
     if kind in ("append", "apply") and indices:
         text += f" {indices[0]}" + (f" to {indices[-1]}" if indices[-1] != indices[0] else "")
         if 1 < len(set(indices)) < len(indices):
@@ -130,9 +132,9 @@ def _event_text(event: TraceEvent) -> str:
     return text
 
 
-def _message_text(message: JsonObject) -> str:
+def _message_text(message: JsonObject, operation: str | None) -> str:
     kind = message.text("type")
-    text = NAMES.get(kind, _short(kind))
+    text = f"answer to {operation}" if kind == "FWR" and operation is not None else NAMES.get(kind, _short(kind))
     if kind == "AE":
         if sent := sent_entries(message):
             text += f" {sent[0]}" + (f" to {sent[-1]}" if sent[-1] > sent[0] else "")

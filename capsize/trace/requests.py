@@ -13,7 +13,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.text.formatting import answer_text, middle_out, name_text, value_text, visible
 from capsize.trace.events import TraceEvent
-from capsize.trace.marks import Mark
+from capsize.trace.marks import Mark, mark_of
 from capsize.trace.replay import LATEST
 
 MAX_OPEN = 200
@@ -91,22 +91,21 @@ def open_requests(history: History, events: Sequence[TraceEvent], ids: Collectio
     return list(requests.values())
 
 
-def named(mark: Mark, event: TraceEvent, ids: Mapping[str, Request]) -> Mark:
+def named_mark(event: TraceEvent, rank: int, ids: Mapping[str, Request]) -> Mark:
     """Return the mark of an event with the name of the operation that it belongs to."""
     request = ids.get(event.request)
     if request is None:
-        return mark
+        return mark_of(event, rank)
     name, kind = request.name, event.message.text("type")
+    mark = mark_of(event, rank, name)
     if event.ev == "client_submit":
         return replace(mark, kind="client", text=f"receives {name}: {_asked(request)}")
     if event.ev == "client_reply":
-        return replace(mark, kind="client", text=mark.text.replace("its client", name))
-    if event.ev == "read_served":
-        return replace(mark, text=mark.text.replace("a read", name))
+        return replace(mark, kind="client")
+    if event.ev == "read_served" or kind == "FWR":
+        return mark
     if kind == "FW":
         return replace(mark, text=f"forwarded {name}")
-    if kind == "FWR":
-        return replace(mark, text=mark.text.replace("forwarded answer", f"answer to {name}"))
     return replace(mark, text=f"{mark.text} for {name}")
 
 

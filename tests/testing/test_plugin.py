@@ -16,6 +16,7 @@ import psutil
 import pytest
 
 import capsize.testing.fixture  # numpy can be imported once in a process: before the runs inside this one  # noqa: F401
+from capsize.testing.manual_nemesis import UNTIL_HEALED_S
 
 pytest_plugins = ["pytester"]
 
@@ -126,7 +127,7 @@ def test_a_load_under_a_schedule(capsize):
     assert json.loads((kept / "verdict.json").read_text())["valid"] is False
     assert {"run.json", "history.jsonl", "report.html", "nodes"} <= {path.name for path in kept.iterdir()}
     steps = json.loads((kept / "schedule.json").read_text())["steps"]
-    assert [(step["kind"], step["duration_s"] < 15) for step in steps] == [("isolate-leader", True)]
+    assert [(step["kind"], step["duration_s"] < UNTIL_HEALED_S) for step in steps] == [("isolate-leader", True)]
     assert str(kept.resolve()) in text
     junit = (repository.path / "junit.xml").read_text()
     assert f'name="capsize_store" value="{kept.resolve()}"' in junit

@@ -280,7 +280,7 @@ def _commit(draft: _Draft, event: TraceEvent) -> None:
         draft.add(
             event,
             "commit",
-            f"commits index {event.state.commit}: {copies} of {len(voters)} servers hold it, a majority",
+            f"commits index {event.state.commit}: {copies} of {len(voters)} servers hold it",
             "commit",
         )
     else:

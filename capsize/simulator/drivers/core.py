@@ -27,7 +27,7 @@ from typing import Any, Protocol
 import orjson
 
 from capsize.checker.liveness.majorities import CLAIMS
-from capsize.diagnosis.crash_output import ProcessEnd, shortened
+from capsize.diagnosis.crash_output import ProcessEnd
 from capsize.errors import AdapterError, UsageError
 
 PROTOCOL = 1
@@ -85,7 +85,7 @@ class CoreDied(Exception):
         self.end = end
 
     def __str__(self) -> str:
-        return shortened(self.output, self.end)
+        return self.end.with_output(self.output)
 
 
 class Core(Protocol):

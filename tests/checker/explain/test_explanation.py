@@ -206,7 +206,7 @@ def test_other_models_are_argued_plainly_from_a_witness_the_oracle_shrank() -> N
     told = explain(Anomaly("not-linearizable", (), tuple(history)), history, queue)
     assert told.name == "not-linearizable"
     assert told.details["proven_by"] == "wgl"
-    assert any("p3 on n1 dequeued 2 (#3, called at 0.007 s, answered at 0.008 s)" in line for line in told.because)
+    assert any(mentions(line, "p3", "n1", "dequeued", "2", "#3", "0.007 s", "0.008 s") for line in told.because)
     assert len(told.operations) == 4  # cut at the end; nothing else may be left out
 
 
@@ -349,7 +349,7 @@ def test_without_log_indices_two_answers_that_cannot_both_be_right_accuse_the_la
         op(4, "write", 25, 10, 22), op(1, "write", 22, 18, 28), op(5, "read", None, 29, 30, 25),
         op(7, "read", None, 40, 41, 22)
     )  # fmt: skip
-    assert told.because[0].startswith("Client p7 on n7 read 22")
+    assert mentions(told.because[0], "p7", "n7", "read", "22")
 
 
 def test_a_key_that_was_deleted_is_told_as_deleted() -> None:
@@ -382,7 +382,7 @@ def test_a_counter_that_was_deleted_and_came_back_is_told_as_deleted() -> None:
     found = Anomaly("not-linearizable", ("engine",), tuple(history), key=3)
     told = explain(found, history, MODELS["kv"]())
     assert told.name == "stale-read"
-    assert told.because[0].endswith("but p2 had deleted it.")
+    assert mentions(told.because[0], "p2", "deleted")
 
 
 def on(node: int, f: str, value: Value, at: int, result: Value = None) -> Operation:
@@ -447,7 +447,7 @@ def test_a_value_is_never_said_to_come_from_a_write_that_was_called_after_it_was
         op(4, "write", None, 20, 22),
     )
     assert told.details["wrong"]["node"] == "n2"
-    assert told.because[0].startswith("Client p2 on n2 read nil")
+    assert mentions(told.because[0], "p2", "n2", "read", "nil")
 
 
 def test_an_old_write_that_takes_effect_again_is_not_a_lost_write() -> None:

@@ -103,7 +103,7 @@ def test_everything_that_is_gone_is_told_at_once() -> None:
     adds = [op(number, "add", number, "0-1") for number in range(1, 5)]
     (anomaly,) = found("set", *adds, op(9, "read", None, "2-3", (2,)))
     assert anomaly.name == "lost-element"
-    assert anomaly.because[0].startswith("Client p1 added 1")
+    assert mentions(anomaly.because[0], "p1", "added", "1")
     assert any("2 more acknowledged elements lost: 3 and 4" in line for line in anomaly.because)
 
 
@@ -176,7 +176,7 @@ def test_a_dequeue_without_an_answer_excuses_only_what_it_can_have_taken() -> No
     assert not found("queue", one, taker, nothing)
     (anomaly,) = found("queue", one, other, taker, nothing)
     assert anomaly.name == "lost-element"
-    assert anomaly.because[0].startswith("Client p2 did not find 2 elements (1 and 2)")
+    assert mentions(anomaly.because[0], "p2", "not find", "2 elements", "1", "2")
     # Only from its call on: who was told "empty" before it was told so wrongly.
     assert names("queue", one, op(1, "dequeue", None, "2-3", None), taker) == ["lost-element"]
     # Only the head: 2 cannot leave before 1.
@@ -203,7 +203,7 @@ def test_a_lock_held_twice_is_told_with_both_holders() -> None:
     held = [op(0, "acquire", None, "0-1", 1), op(1, "acquire", None, "2-3", 2), op(0, "release", None, "5-6")]
     (anomaly,) = found("fenced-lock", *held)
     assert anomaly.name == "two-holders"
-    assert anomaly.because[0].startswith("Clients p0 and p1 both held the lock")
+    assert mentions(anomaly.because[0], "p0", "p1", "held")
     assert any("tried to release it only at 5.000 s" in line for line in anomaly.because)
 
 

@@ -51,7 +51,7 @@ def test_a_write_through_five_servers_goes_as_the_article_tells_it() -> None:
         ("n2", "acknowledges its log up to index 2"),
         ("n1", "counts n2's copy"),
         ("n1", "counts n3's copy"),
-        ("n1", "commits index 2: 3 of 5 servers hold it, a majority"),
+        ("n1", "commits index 2: 3 of 5 servers hold it"),
         ("n1", "answers the client: ok"),
         ("n1", "sends AppendEntries to n2: prev (index 2, term 1), no entries, commit 2"),
         ("n2", "learns that index 2 is committed"),

@@ -14,9 +14,9 @@ from capsize.history.json_object import JsonObject
 from capsize.report.html.sequence.assembly import CAUSE, FILLER, SCENE, WAY, diagram_of
 from capsize.report.html.sequence.steps import Diagram
 from capsize.trace.events import STARTS, TraceEvent
-from capsize.trace.marks import ELECTIONS, TURNS, Mark, mark_of, sent_entries
+from capsize.trace.marks import ELECTIONS, TURNS, Mark, sent_entries
 from capsize.trace.outages import listed
-from capsize.trace.requests import Request, appended, client_marks, named, open_requests, request_ids, sessions_of
+from capsize.trace.requests import Request, appended, client_marks, named_mark, open_requests, request_ids, sessions_of
 from capsize.trace.seeking_reader import Traces
 
 __all__ = ["Traces", "around_operations", "before_a_violation"]
@@ -139,7 +139,7 @@ def around_operations(traces: Traces, requests: Sequence[Request]) -> Diagram | 
     events = _each_once(events)
     for event in _without_echoes(events):
         if event.ev not in ("client_submit", "client_reply") and (rank := topic.rank(event)) is not None:
-            marks.append(named(mark_of(event, rank), event, ids))
+            marks.append(named_mark(event, rank, ids))
             if names := appended(event, sessions):
                 marks[-1].text += f" ({'with ' if len(event.e) > 1 else ''}{listed(set(names.values()))})"
     if not marks:
@@ -176,7 +176,7 @@ def before_a_violation(
         if event.at_ns == until_ns and event.node == known[-1].node and event.order > known[-1].order:
             rank = rank if rank == 0 else None
         if rank is not None:
-            marks.append(replace(named(mark_of(event, rank), event, ids), offending=rank == 0))
+            marks.append(replace(named_mark(event, rank, ids), offending=rank == 0))
     return diagram_of(traces, marks, topic.indices)
 
 

@@ -116,7 +116,7 @@ def outages_of_node(node: str, nodes: Sequence[str], outages: Sequence[Outage], 
 
 
 def _cut_text(node: str, nodes: Sequence[str], cut: frozenset[Link]) -> str:
-    """Return how a node is cut off. If some nodes have no majority any more, only they count as cut off."""
+    """Return how a node is cut off. A cut is drawn on its smaller side: at nodes that lost half of their links."""
     lost = {name: [other for other in nodes if {(name, other), (other, name)} & cut] for name in nodes}
     worst = [name for name in nodes if 2 * len(lost[name]) >= len(nodes)]
     if not lost[node] or (worst and node not in worst):
