@@ -67,9 +67,14 @@ def add_rollout(
     for index, kind in enumerate(order):
         at_s = round(first * time_limit_s + span_s * index / max(1, len(order) - 1), 3)
         steps.append(Step(at_s, STEP_S, kind.word, order[:index].count(kind), kind(grace_s=grace_s), queue=QUEUE))
-    if order[-1] is Upgrade:  # for a node that another fault held when it was its turn
-        steps.append(replace(steps[-1], nth=steps[-1].nth + 1, optional=True))
+    if order[-1] is Upgrade:
+        steps.append(_once_more(steps[-1]))
     return replace(schedule, steps=by_time([*schedule.steps, *steps]))
+
+
+def _once_more(last: Step) -> Step:
+    """Return a further upgrade, for a node that another fault held when it was its turn."""
+    return replace(last, nth=last.nth + 1, optional=True)
 
 
 def lasting_changes(kinds: Sequence[type[Fault]]) -> list[type[Fault]]:
@@ -101,4 +106,6 @@ def generate_stages(seed: int, changes: Sequence[type[Fault]], nodes: int, elect
             takes_s = duration_s + election_s * (nodes if kind.exclusive else 1)  # then all nodes start anew
         steps.append(Step(round(at_s, 3), duration_s, kind.word, nth, fault, queue=QUEUE))
         at_s += takes_s
+        if kind is Upgrade and nth == nodes - 1:
+            steps.append(_once_more(steps[-1]))
     return Stages(tuple(steps), round(at_s + QUIET_S, 1))

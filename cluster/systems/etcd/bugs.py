@@ -125,7 +125,9 @@ KNOWN_BUGS = (
         "a forced recovery can leave lost members in the store that later releases read",
         f"{ISSUES}/20009",
         ("members-differ", "wrong-members"),
+        since="3.5.0",
         fixed_in=("3.5.22", "3.6.1"),
-        faults=("recover-quorum",),
+        faults=("upgrade",),
+        logged="forcing restart member",
     ),
 )
