@@ -13,12 +13,12 @@ from xml.etree import ElementTree
 import pytest
 from jsonschema import Draft202012Validator
 
-from capsize import campaign
 from capsize.campaign.bisect import Bisected, Tally
 from capsize.campaign.hunt import finding as hunted
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import TrialResult, read_trial
 from capsize.cli import invoke
+from capsize.cli.commands import campaign
 from capsize.cli.commands.bisect import as_data
 from capsize.errors import CapsizeError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
