@@ -68,6 +68,7 @@ PASS = {"test_shared_fixture", "test_passes", "test_unknown_once", "test_failed_
 RETRIED = {"test_shared_fixture", "test_unknown_once", "test_failed_start_once", "test_unknown_twice"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [[], ["-p", "xdist.plugin", "-n", "1"]], ids=["alone", "xdist"])
 def test_only_an_inconclusive_realtime_test_is_retried_and_only_once(workers: list[str], tmp_path: Path) -> None:
     (tmp_path / "test_suite.py").write_text(SUITE)

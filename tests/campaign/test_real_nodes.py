@@ -75,6 +75,7 @@ def test_a_run_that_proved_nothing_says_what_it_lacked() -> None:
     assert why_unknown(verdict) == lacking.because[-1]
 
 
+@pytest.mark.slow
 def test_what_was_asked_for_is_kept_and_the_rest_is_drawn(tmp_path: Path) -> None:
     base = RunConfig(
         seed=1, faults=("kill", "halves", "time-rate", "clock-jump"), nodes=3, backend="local", name="hunt"
@@ -115,6 +116,7 @@ def test_nobody_is_asked_for_what_its_clients_lack(tmp_path: Path) -> None:
     assert workloads("rabbitmq") == {"queue"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("system", sorted(installed_systems()))
 def test_a_hunt_draws_nothing_that_a_run_refuses(system: str, tmp_path: Path) -> None:
     options = {"bin": "echo"} if system == "maelstrom" else {}

@@ -84,6 +84,7 @@ def test_unknown_words_are_refused(given: dict[str, object], problem: str) -> No
     assert problem in str(error.value)
 
 
+@pytest.mark.slow
 def test_simulate_prints_a_failing_seed_and_the_command_that_repeats_it(
     capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -75,6 +75,7 @@ def drawn(dice: random.Random, *, unique: bool) -> History:
     return History.of(operations)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unique", [True, False])
 def test_the_verdict_is_that_of_the_oracle_and_each_witness_is_impossible_alone(unique: bool) -> None:
     seen: set[Any] = set()

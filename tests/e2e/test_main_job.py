@@ -90,6 +90,7 @@ def test_losing_power_everywhere_is_survived_with_fsync_and_caught_without(
     assert result["figures"]["health"]["faults"]["power-loss"]["landed"] == 1
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_a_short_run_of_the_map_workload_is_valid_too(tmp_path: Path) -> None:
     """The whole way from the command line to the verdict, for any user."""

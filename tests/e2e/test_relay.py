@@ -89,6 +89,8 @@ def test_clients_can_be_shut_out_of_one_node(cluster: Cluster) -> None:
     assert ask(two.reach("peer"), "status", 10.0) == "follower 1"
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_a_lost_write_is_found(tmp_path: Path) -> None:
     schedule = tmp_path / "power.json"
     step = {"at_s": 2, "duration_s": 0.5, "fault": {"fault": "power-loss", "target": "all"}}

@@ -161,6 +161,7 @@ def test_etcd_says_that_a_watch_is_complete_before_it_is(tmp_path: Path) -> None
     check_pair("etcd-watch-ahead-of-itself", tmp_path)
 
 
+@pytest.mark.long
 @pytest.mark.docker
 @pytest.mark.slow
 @pytest.mark.realtime

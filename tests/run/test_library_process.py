@@ -61,6 +61,7 @@ def test_a_library_that_cannot_be_built_changes_no_verdict(tmp_path: Path, monke
     assert (verdict.axes, verdict.figures) == ({}, {"error": "this machine has no compiler"})
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 @pytest.mark.parametrize("faults", [("default",), ("kill",)])
 def test_only_a_run_with_usual_faults_simulates_the_library(

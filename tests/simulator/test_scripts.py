@@ -33,6 +33,7 @@ def outcomes(run: Scripted, key: str) -> list[str]:
     return [op.outcome for op in run.clients.history if op.key == key and op.f != "read"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", own_scripts())
 def test_a_sound_raft_passes_each_script_and_answers_its_clients(name: str) -> None:
     testbed = core()

@@ -30,6 +30,7 @@ def asked(workload: Workload, count: int = 300) -> list[list[Invocation]]:
     return [list(islice(workload.requests(thread), count)) for thread in range(workload.threads)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", EVERY)
 def test_the_same_seed_asks_the_same(word: str) -> None:
     assert asked(WORKLOADS[word](7, 10)) == asked(WORKLOADS[word](7, 10))

@@ -69,6 +69,7 @@ def test_the_judge_agrees_with_every_order(kind: str) -> None:
     assert seen["general"] < 100, "nearly all must be decided at once"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", ["set", "queue", "lock"])
 def test_a_run_its_folder_its_file_and_the_early_stop_say_the_same(word: str, tmp_path: Path) -> None:
     model, seen = WORKLOADS[word].model, Counter[bool]()

@@ -348,6 +348,7 @@ def check(path: Path, options: str, capsys: pytest.CaptureFixture[str]) -> tuple
     return code, output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bad", [False, True], ids=["sound", "anomalous"])
 @pytest.mark.parametrize("name", LOGS)
 def test_no_step_gives_the_wrong_verdict(

@@ -149,6 +149,7 @@ def check(path: Path, options: list[tuple[str, str]], capsys: pytest.CaptureFixt
     return code, "\n".join(line for line in (out + err).splitlines() if not line.startswith("  repeat"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 60, 20))
 def test_no_step_gives_the_wrong_verdict(first: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "log"

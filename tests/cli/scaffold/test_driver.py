@@ -48,12 +48,15 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
+@pytest.mark.slow
 def test_the_python_core_is_a_valid_raft_at_once(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["init", "--core", "--lang", "python"]) == 0
     assert "capsize simulate --core 'python3 core.py' --runs 20" in capsys.readouterr().out
     assert invoke(["simulate", "--core", "python3 capsize-core/core.py", "--seed", "3", "--runs", "2"]) == 0
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_a_broken_line_of_it_is_found(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["init", "--core", "mine", "--lang", "python"]) == 0
     core = folder / "mine" / "core.py"

@@ -62,6 +62,7 @@ def eventually_clean(hosts: Hosts) -> None:
     assert left == []
 
 
+@pytest.mark.slow
 @pytest.mark.docker
 def test_a_host_whose_key_is_not_known_is_refused_and_a_way_is_named(hosts: Hosts, tmp_path: Path) -> None:
     (tmp_path / "empty").write_text("")

@@ -57,6 +57,7 @@ def composed(tmp_path: Path) -> Iterator[list[str]]:
     client.images.remove(tag, force=True)
 
 
+@pytest.mark.long
 @pytest.mark.realtime
 @pytest.mark.docker
 @pytest.mark.slow

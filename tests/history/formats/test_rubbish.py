@@ -68,6 +68,7 @@ def damaged(text: str, dice: random.Random) -> bytes:
     return bytes(data)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FORMATS)
 def test_a_damaged_history_is_read_or_refused_with_its_line(name: str, tmp_path: Path) -> None:
     path, refused = tmp_path / "history", 0

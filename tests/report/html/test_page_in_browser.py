@@ -73,6 +73,8 @@ def test_every_button_does_its_work(reports: dict[str, Path], open_page: OpenPag
     assert not page.locator("#help").is_visible()
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_filters_hide_and_are_cleared(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
     everything = page.evaluate("capsize.view.shown")
@@ -115,6 +117,8 @@ def test_the_search_walks_through_what_it_finds(reports: dict[str, Path], open_p
     assert page.locator("#found").inner_text() == "nothing found"
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_the_keyboard_alone_reaches_everything(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
     page.keyboard.press("g")
@@ -189,6 +193,8 @@ def test_an_empty_folder_gives_a_page_that_works(tmp_path: Path, open_page: Open
         page.keyboard.press(key)
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_dark_light_and_print_are_drawn(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"], color_scheme="dark")
     dark = page.evaluate("getComputedStyle(document.body).backgroundColor")
@@ -274,6 +280,8 @@ def test_the_pictures_of_an_argument_fit_the_page(tmp_path: Path, open_page: Ope
     assert table.bounding_box()["width"] <= page.locator(".talk").first.bounding_box()["width"] + 1
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_no_text_crosses_the_order_line_or_leaves_its_row(reports: dict[str, Path], open_page: OpenPage) -> None:
     for width in (1400, 390):
         page = open_page(reports["invalid"], width, 900)

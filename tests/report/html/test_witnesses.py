@@ -126,6 +126,8 @@ def test_what_is_told_of_a_random_run_is_small_proven_and_true(bug: str, tmp_pat
     check(drawn(bug, tmp_path))
 
 
+@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("bug", FOLLOWED)
 def test_what_is_told_of_a_run_with_chosen_faults_is_small_proven_and_true(bug: str, tmp_path: Path) -> None:
     check(followed(bug, tmp_path))
@@ -237,6 +239,7 @@ def test_a_false_opening_line_is_noticed(bug: str, said: str, instead: str, tmp_
     assert untrue_lines(re.sub(said, instead, page), outcome) != []
 
 
+@pytest.mark.slow
 def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: Path) -> None:
     outcome = stored_run("quorum.minority", "lasting-faults")
     verdict = keep(outcome, tmp_path)

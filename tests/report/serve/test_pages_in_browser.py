@@ -125,6 +125,8 @@ def test_the_list_works_without_its_script(visit: Visit) -> None:
     assert page.locator("tr[data-state]").get_attribute("data-state") == "invalid"
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_two_ticked_runs_are_compared(visit: Visit) -> None:
     page = visit("/")
     assert page.locator("#compare").is_disabled()
@@ -181,6 +183,8 @@ def test_a_report_cannot_reach_the_pages_around_it(visit: Visit, url: str) -> No
     assert "All runs" in page.locator("body > p").first.inner_text()
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_a_campaign_shows_its_runs_seed_by_seed(visit: Visit) -> None:
     page = visit("/campaigns")
     page.click("main table a")
@@ -216,6 +220,7 @@ def test_a_run_that_goes_on_is_followed_to_its_verdict(visit: Visit, store: Path
     page.wait_for_function("() => document.body?.dataset.ready !== undefined")
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "path", ["/", "/campaigns", "/campaign/20261123T101500Z-s1", "/run/register/20261123T101502Z-s2", "/compare",

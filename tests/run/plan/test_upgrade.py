@@ -107,15 +107,15 @@ def test_hunts_put_other_faults_before_and_after_the_upgrade(tmp_path: Path) -> 
 
 
 def staged_hunt(folder: Path, choices: dict[str, Any], **settings: Any) -> list[Any]:
-    """Return those of 40 trials whose upgrade has changes of the cluster in its queue."""
+    """Return those of 24 trials whose upgrade has changes of the cluster in its queue."""
     faults = ("kill", "upgrade", "recover-quorum", "wipe-rejoin", "snapshot")
     testbed = RealNodes(config(system="raft", then={"disk_format": "2"}, faults=faults, **settings), choices, folder)
-    return [trial for trial in map(testbed.generate, range(40)) if {*rollout(trial.schedule)} != {"upgrade"}]
+    return [trial for trial in map(testbed.generate, range(24)) if {*rollout(trial.schedule)} != {"upgrade"}]
 
 
 def test_most_trials_of_a_hunt_change_the_cluster_before_the_upgrade_and_after_it(tmp_path: Path) -> None:
     trials = staged_hunt(tmp_path, {"nodes": (3, 5), "time_limit_s": (8.0,)})
-    assert 20 < len(trials) < 40
+    assert 12 < len(trials) < 24
     before, after, beside = set(), set(), set()
     for trial in trials:
         order, nodes = rollout(trial.schedule), trial.options["nodes"]

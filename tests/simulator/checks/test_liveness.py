@@ -49,6 +49,7 @@ STALLS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "changes", "name"), STALLS)
 def test_a_stall_is_found_in_the_mutant_only(mutant: str, changes: dict[str, Any], name: str) -> None:
     verdict = judged(mutant, **changes)

@@ -125,6 +125,7 @@ def as_rows(lines: Sequence[Row]) -> list[Row]:
     return rows
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OBJECTS)
 def test_every_kind_of_object_gets_the_verdict_that_it_has_as_events(name: str, tmp_path: Path) -> None:
     for seed in range(25):

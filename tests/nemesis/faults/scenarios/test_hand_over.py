@@ -151,6 +151,7 @@ def simulated(mutant: str, seed: int) -> Any:
     return run, check_simulation(run)
 
 
+@pytest.mark.slow
 def test_a_simulated_hand_over_finds_votes_for_candidates_that_are_behind() -> None:
     run, verdict = simulated("", 1)
     assert verdict.valid is True, verdict.axes

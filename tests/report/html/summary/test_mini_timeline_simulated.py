@@ -76,6 +76,7 @@ LONG = (pytest.mark.slow, pytest.mark.long)
 QUICK = ("commit.regress", "log.no_prev_check", "vote.reply_before_persist")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [pytest.param(bug, marks=[] if bug in QUICK else LONG) for bug in CAUSES])
 def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path: Path) -> None:
     page = page_of(bug, tmp_path)

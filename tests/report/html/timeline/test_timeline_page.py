@@ -46,6 +46,8 @@ def shade_begins(page: Any, canvas: str, y: int) -> int:
     return x
 
 
+@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(("width", "scheme"), [(1280, "light"), (360, "dark")])
 def test_one_moment_is_at_one_place_in_overview_timeline_and_plots(
     reports: dict[str, Path], open_page: OpenPage, width: int, scheme: str
@@ -62,6 +64,8 @@ def test_one_moment_is_at_one_place_in_overview_timeline_and_plots(
     assert (cursor["y"], cursor["y"] + cursor["height"]) == pytest.approx((board["y"], rate["y"] + rate["height"]))
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_the_cursor_follows_the_pointer_and_then_returns(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["valid"])
     page.evaluate("capsize.setWindow(1e6, 2e6); capsize.showMoment(20e6)")
@@ -102,6 +106,8 @@ def test_a_click_on_a_fault_names_the_operations_that_failed_during_it(
     page.wait_for_function(f"capsize.view.selected === {failed[0]}", timeout=3000)
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_the_keyboard_reaches_every_fault(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["valid"])
     for key, title in (("f", "kill-leader n2"), ("f", "partition n3"), ("F", "kill-leader n2"), ("F", "pause-disk n4")):
@@ -114,6 +120,8 @@ def test_the_keyboard_reaches_every_fault(reports: dict[str, Path], open_page: O
     assert page.evaluate("capsize.view.t0 < 12e6 && capsize.view.t0 > 10e6 && capsize.view.t1 < 20e6")
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_a_tooltip_goes_when_the_selection_moves(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
     page.keyboard.press("a")
@@ -191,6 +199,8 @@ def test_long_keys_are_short_and_stay_apart_and_emoji_stay_whole(tmp_path: Path,
     assert {cut.replace(FAMILY, "") for cut in cuts} == {"…"}
 
 
+@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_paper_has_the_whole_timeline_and_no_empty_page(
     reports: dict[str, Path], open_page: OpenPage, scheme: str
