@@ -92,11 +92,12 @@ def generate_stages(seed: int, changes: Sequence[type[Fault]], nodes: int, elect
     """
     rng = stream(seed, "nemesis", QUEUE, "stages")
     before, after = (rng.choices(changes, k=rng.choice(CHANGES)) for _ in range(2))
-    upgrade = Upgrade(grace_s=rng.choice(GRACES_S))
+    upgrade: Fault = Upgrade(grace_s=rng.choice(GRACES_S))
     steps: list[Step] = []
     counts = Counter[str]()
     at_s = QUIET_S
-    for kind in (*before, *[Upgrade] * nodes, *after):
+    upgrades: list[type[Fault]] = [Upgrade] * nodes
+    for kind in before + upgrades + after:
         nth = counts[kind.word]
         counts[kind.word] += 1
         if kind is Upgrade:
