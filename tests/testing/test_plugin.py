@@ -310,7 +310,8 @@ import time, pathlib
 def test_that_takes_long(capsize):
     with capsize.load(), capsize.nemesis("pause-process", on="n2"):
         pathlib.Path("label").write_text(capsize.session.record.label)
-        time.sleep(60)
+        for _ in range(600):  # Python misses a signal that comes just before a sleep, until the sleep ends
+            time.sleep(0.1)
 """
     )
     # What a shell starts in the background ignores SIGINT, and so would all that it starts.
