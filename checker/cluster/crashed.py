@@ -38,6 +38,8 @@ MAX_ASKED = 4
 MAX_FILES = 4
 VARIABLE = re.compile(r"0x[0-9a-f]+|\b[0-9a-f]{8,}\b|\d+", re.I)
 """Parts that differ between two crashes with the same cause: numbers, addresses, hashes."""
+MESSAGE = re.compile(r'"@?(?:msg|message|error|err)":\s*"((?:[^"\\]|\\.)*)')
+"""The fields of a JSON log line that say what happened. No JSON parser: a long line is recorded without its end."""
 
 
 def check_crashes(history: History) -> Verdict:
@@ -49,7 +51,7 @@ def check_crashes(history: History) -> Verdict:
     for line in crashes:
         doubt = _doubt(line, faults)
         if doubt is None:
-            alike.setdefault(signature(str(line.value.get("last_words", ""))), []).append(line)
+            alike.setdefault(signature(_message(line)), []).append(line)
         elif doubt[1]:
             unknown.setdefault(doubt[0], []).append(f"the process of {line.value.get('node')} ended {doubt[1]}")
     anomalies = tuple(_anomaly(words, lines, faults, history) for words, lines in alike.items())
@@ -66,6 +68,13 @@ def signature(words: str) -> str:
     'BUG: revision # not locked at #'
     """
     return VARIABLE.sub("#", words)
+
+
+def _message(crash: Line) -> str:
+    """Return the last error of a crash; of a JSON log line, only the message, since all such lines begin alike."""
+    line = str(crash.value.get("last_words", ""))
+    fields = MESSAGE.findall(line) if line.startswith("{") else []
+    return ": ".join(filter(None, fields)).replace('\\"', '"') or line
 
 
 def _doubt(line: Line, faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None:
@@ -110,7 +119,7 @@ def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault
 
 def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault], history: History) -> Anomaly:
     when, _, crash = crashes[0]
-    node, last = str(crash.get("node")), str(crash.get("last_words", ""))
+    node, last = str(crash.get("node")), _message(crashes[0])
     ends = [(str(line.value.get("node")), seconds(line.time_ns)) for line in crashes]
     nodes = joined([f"{name} at {time}" for name, time in ends])
     because = [sentence(f"the process of {nodes} ended by itself (code {crash.get('code')}){last and f': {last}'}")]
@@ -137,7 +146,7 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         for (name, time), line in zip(ends, crashes, strict=True)
     ]
     crashed = sorted({name for name, _ in ends})
-    lines = str(crash.get("last_lines") or last)
+    lines = str(crash.get("last_lines") or crash.get("last_words", ""))
     details: dict[str, Any] = {
         "signature": words,
         "error": last,

@@ -62,6 +62,17 @@ def test_a_power_loss_before_a_crash_is_named_also_when_it_is_over() -> None:
         assert mentions(hint, "power loss", "not synced", "docs/explanation/disks.md")
 
 
+def test_a_json_log_line_is_named_by_its_message_even_if_its_end_is_missing() -> None:
+    start = '{"level":"fatal","ts":"2026-01-02T03:04:05Z","caller":"main/main.go:18","msg":"cannot start",'
+    lines = (start + r'"error":"no \"log\" found"}', start + '"error":"too many learners","stacktrace":"main.sta')
+    anomalies = judged(ended("n1", 2, crash_output=lines[0]), ended("n2", 3, crash_output=lines[1])).anomalies
+    assert [anomaly.details["signature"] for anomaly in anomalies] == [
+        'cannot start: no "log" found',
+        "cannot start: too many learners",
+    ]
+    assert tuple(anomaly.details["last_lines"] for anomaly in anomalies) == lines
+
+
 def test_two_causes_are_two_anomalies() -> None:
     assert len(judged(ended("n1", 2), ended("n2", 3, crash_output="panic: log is empty")).anomalies) == 2
 
