@@ -1,4 +1,4 @@
-"""Monitors that run through monitor node for the whole run, whatever the clients do: a lease, and a watch of all keys.
+"""Monitors that run through one node for the whole run, whatever the clients do: a lease, and a watch of all keys.
 
 Locks, elections and caches rest on them. The monitors only observe when a lease ends and where a watch jumps;
 `checker/cluster/observations.py` decides whether that was allowed.
@@ -30,7 +30,7 @@ IDLE_TIMEOUT_S = 3.0
 MAX_OBSERVATIONS = 64
 """How many observations a monitor keeps. The run records them several times a second."""
 ARRIVED_S = 0.0003
-"""The watch takes the changes that have arrived, and does not wake up for monitor further one."""
+"""The watch takes the changes that have arrived, and does not wake up for each further one."""
 NO_SERVICE = (OSError, HTTPException, HttpStatusError, DefiniteError)
 """The errors of a node that a fault keeps from serving."""
 
@@ -51,13 +51,16 @@ class Monitor(ABC):
         """Why the last step failed, if it did."""
         self._polled_s = 0.0
         self._thread: threading.Thread | None = None
+        self._starting = threading.Lock()
+        """Several threads poll. A second thread of the monitor would share its stream, and see changes out of order."""
 
     def poll(self) -> tuple[Mapping[str, Any], ...]:
         """Return the latest observations, and keep running. Polling does not use them up: faults read statuses, too."""
         self._polled_s = time.monotonic()
-        if self._thread is None or not self._thread.is_alive():
-            self._thread = threading.Thread(target=self._run, name=f"monitor {self.node.name}", daemon=True)
-            self._thread.start()
+        with self._starting:
+            if self._thread is None or not self._thread.is_alive():
+                self._thread = threading.Thread(target=self._run, name=f"monitor {self.node.name}", daemon=True)
+                self._thread.start()
         return self.observations
 
     def stop(self) -> None:
@@ -140,7 +143,7 @@ class LeaseMonitor(Monitor):
 
 
 class WatchMonitor(Monitor):
-    """A watch that continues after the last revision that it showed. Observes monitor revision that is not the next."""
+    """A watch that continues after the last revision that it showed. Observes each revision that is not the next."""
 
     check = "that watches repeat no change"
     pause_s = 0.1

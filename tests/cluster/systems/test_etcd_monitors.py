@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import threading
 from collections.abc import Mapping
 from types import SimpleNamespace
 from typing import Any, cast
@@ -84,3 +85,28 @@ def test_a_lease_has_ended_when_its_key_is_gone(keys: list[Any], ended: bool, mo
     lease.step()
     observation = {"kind": "lease-ended", "number": 1, "lease": "ff", "ttl_s": 2.0, "after_s": 0.75}
     assert (lease.error, lease.observations) == (None, (observation,) if ended else ())
+
+
+def test_threads_that_poll_at_once_start_one_monitor(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two threads on one stream saw revisions out of order, which looked like a bug of the server."""
+    monitor, started = WatchMonitor(cast(Node, Nowhere())), []
+    second = threading.Thread(target=monitor.poll)
+
+    class SlowToStart:
+        def __init__(self, **arguments: Any) -> None:
+            self.alive = False
+
+        def is_alive(self) -> bool:
+            return self.alive
+
+        def start(self) -> None:
+            started.append(self)
+            if len(started) == 1:
+                second.start()
+                second.join(0.2)  # with the lock, it cannot end yet
+            self.alive = True
+
+    monkeypatch.setattr("capsize.cluster.systems.etcd.monitors.threading", SimpleNamespace(Thread=SlowToStart))
+    monitor.poll()
+    second.join(60)
+    assert len(started) == 1
