@@ -116,6 +116,24 @@ def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tm
     assert '"kind": "halves"' in text
 
 
+def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_path: Path) -> None:
+    class Crashing(Table):
+        def execute(self, trial: Trial) -> TrialResult:
+            result = super().execute(trial)
+            crashes = result.alarms and any(step.kind == "snapshot" for step in trial.schedule.steps)
+            return replace(result, alarms=(*result.alarms, "crashed-no-member")) if crashes else result
+
+    table = Crashing()
+    table.root = tmp_path / "hunt"
+    made = hunt(table.root, table)
+    made.run(Limits(3600, runs=70))
+    lost, crash = made.findings
+    assert (lost.name, crash.name) == ("lost-write", "crashed-no-member")
+    assert 0 < crash.runs < lost.runs
+    assert {step.kind for step in crash.best.trial.schedule.steps} == {"kill", "halves", "snapshot"}
+    assert all(finding.run(result).is_dir() for finding in made.findings for result in (finding.first, finding.best))
+
+
 def test_a_hunt_whose_limit_is_reached_says_what_it_still_finishes(tmp_path: Path) -> None:
     class Broken(Table):
         def execute(self, trial: Trial) -> TrialResult:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from capsize.campaign.hunt.finding import HuntFinding
@@ -69,12 +69,23 @@ class Triage:
         return None
 
     def add(self, result: TrialResult, run_number: int) -> None:
-        """Add an invalid result to its finding, or make a new finding."""
+        """Add an invalid result to its finding, or make a new finding.
+
+        The crash of a real server also gets a finding of its own: its message tells it apart from the run's other bugs.
+        """
         ignored = result.first_of(self._ignore)
         if ignored is not None:
             self._state.ignored[ignored] += 1
             return
-        finding = self.finding_of(result)
+        finding = self._count(self.finding_of(result), result, run_number)
+        for name in result.names:
+            if name.startswith("crashed-") and name != finding.name and not result.exact:
+                own = next((other for other in self.findings if other.name == name and not other.exact), None)
+                crash_first = replace(result, alarms=tuple(dict.fromkeys((name, *result.alarms))))
+                self._count(own, crash_first, run_number)
+
+    def _count(self, finding: HuntFinding | None, result: TrialResult, run_number: int) -> HuntFinding:
+        """Count a result for `finding`, or for a new one; return that finding."""
         if finding is not None and finding.gone:  # the fix was incomplete: this run is the evidence now
             self.findings.remove(finding)
             finding = None
@@ -83,6 +94,7 @@ class Triage:
         finding.runs += 1
         finding.other_anomalies.update(name for name in result.names if name != finding.name)
         self._unsaved[finding.folder] = finding
+        return finding
 
     def recheck(self) -> None:
         """Repeat the simulated findings of earlier sessions: a change of the driver may fix one, or bring it back."""
