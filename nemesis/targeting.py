@@ -99,23 +99,34 @@ class Targeting:
 
     def _plan(self, until_ns: int) -> Plan | None:
         fault, shared = self.fault, self.shared
-        while fault.claims and not shared.active.claim(self.number, fault.claims):
-            if self.step.nth == 0 and not self.step.optional:
-                shared.late.add(self.number)
-            if shared.ending.wait(LEADER_POLL_S):
-                self.skip(f"another fault was changing the {fault.claims} until the end of the load")
-                return None
+        if not self._claim():
+            return None
         if fault.exclusive and self.step.nth == 0 and not self.step.optional:
             shared.late.add(self.number)  # the load goes on until the cluster is whole again
         plan = self._resolve(until_ns)
         while isinstance(plan, Skip) and plan.passing and self._waits(until_ns):
+            if fault.exclusive and self.number not in shared.exclusive:
+                shared.active.unclaim(self.number)  # it may wait for a fault that needs the claim, such as an upgrade
             if shared.ending.wait(TARGET_POLL_S):
                 break
+            if not self._claim():
+                return None
             plan = self._resolve(until_ns)
         if isinstance(plan, Skip):
             self.skip(plan.reason)
             return None
         return plan
+
+    def _claim(self) -> bool:
+        """Wait until no other fault has what this one claims; return False, and skip it, if the load ends first."""
+        fault, shared = self.fault, self.shared
+        while fault.claims and not shared.active.claim(self.number, fault.claims):
+            if self.step.nth == 0 and not self.step.optional:
+                shared.late.add(self.number)
+            if shared.ending.wait(LEADER_POLL_S):
+                self.skip(f"another fault was changing the {fault.claims} until the end of the load")
+                return False
+        return True
 
     def _resolve(self, until_ns: int) -> Plan | Skip:
         """Choose the targets now. Every attempt uses the same random numbers, so only the cluster can differ."""

@@ -251,3 +251,24 @@ def test_no_other_fault_runs_beside_a_recovery(system: Recoverable, faults: tupl
     numbers = [value["id"] for _, value in system.lines if "phase" in value]
     assert sorted(number for number, _ in itertools.groupby(numbers)) == [1, 2]
     assert [value["landed"] for _, value in system.lines if value.get("phase") == "probe"] == [True, True]
+
+
+def test_a_recovery_that_waits_for_the_end_of_an_upgrade_lets_it_go_on(
+    system: Recoverable, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class LastUpgrade(Kill):
+        claims = "members"
+
+    asked = threading.Event()
+
+    def is_mixed(admin: ClusterAdmin) -> bool:
+        asked.set()
+        return "start n3" not in system.done
+
+    def claim(active: ActiveFaults, fault: int, thing: str, claim=ActiveFaults.claim) -> bool:
+        return (fault == 1 or asked.is_set()) and claim(active, fault, thing)  # the recovery is there first
+
+    monkeypatch.setattr(ClusterAdmin, "is_mixed", is_mixed)
+    monkeypatch.setattr(ActiveFaults, "claim", claim)
+    system.play(FORCED, LastUpgrade("n3"))
+    assert [value["id"] for _, value in system.lines if value.get("phase") == "probe" and value["landed"]] == [2, 1]
