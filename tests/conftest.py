@@ -41,7 +41,7 @@ hypothesis.settings.load_profile("untimed")
 collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
 
 REQUIRE_ALL = os.environ.get("CAPSIZE_REQUIRE_ALL") == "1"
-SLOW_S = 5.0
+SLOW_S = 4.0
 """A test function that takes longer on a quiet machine, all its parameters together, is marked `slow`."""
 
 

@@ -206,6 +206,7 @@ def test_a_fault_that_never_lands_makes_the_verdict_unknown(tmp_path: Path) -> N
     assert any("partition" in reason for reason in finished.verdict.axes[Axis.COVERAGE].because)
 
 
+@pytest.mark.slow
 def test_a_host_that_vanishes_half_way_is_a_harness_finding_and_never_valid(tmp_path: Path) -> None:
     world = World()
     threading.Timer(1.2, lambda: world.gone.add("n5")).start()
@@ -298,6 +299,7 @@ def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path
     assert not world.orders
 
 
+@pytest.mark.slow
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
     finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
@@ -312,6 +314,7 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
     assert (finished.folder / "schedule.json").read_text() == again
 
 
+@pytest.mark.slow
 def test_a_run_generates_and_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     generate, write = Mock(wraps=planner.generate_schedule), Mock(wraps=store.write_text)
     monkeypatch.setattr(planner, "generate_schedule", generate)

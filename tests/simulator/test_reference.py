@@ -89,6 +89,7 @@ def test_a_node_that_stops_after_a_failed_write_is_no_finding() -> None:
     assert any(fact.ev == "stop" for fact in run.facts)
 
 
+@pytest.mark.slow
 def test_a_client_that_asks_again_finds_a_write_that_is_applied_twice() -> None:
     load = Load(10, 200.0, tries=3, lost=0.3)
     assert execute([], load=load)[1].valid is True

@@ -162,6 +162,7 @@ def test_each_scenario_can_be_traced(name: str, capsys: pytest.CaptureFixture[st
     assert "probe" not in out, "it follows a write of the script, not one that tests the recovery"
 
 
+@pytest.mark.slow
 def test_a_late_vote_counts_only_if_a_single_fault_delays_it() -> None:
     testbed = core("vote.accept_stale_response")
     marked = own_scripts()["split-votes"].text.replace("?", "").replace("campaign 1 late", "campaign 1 ?")

@@ -135,6 +135,7 @@ def test_a_lost_increment_is_explained_in_spite_of_timeouts() -> None:
     assert [anomaly.name for anomaly in explained(verdict, history, Counter()).anomalies] == ["lost-increment"]
 
 
+@pytest.mark.slow
 def test_coarse_times_and_timeouts_have_a_small_budget() -> None:
     """Operations of one process that seem to overlap have a fixed order, which the general engine checks."""
     history = with_timeouts(100, 140, 141)

@@ -70,6 +70,7 @@ def renamed(op: Operation, *, many: bool) -> Operation:
     return replace(op, key=name(op.key), value=value, result=op.result if op.f == "cas" else result)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", WORDS)
 def test_names_that_cannot_be_mistaken_give_the_same_verdict(model: str) -> None:
     seen: dict[Any, int] = {True: 0, False: 0}

@@ -288,6 +288,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
 """What is special -> the text, the options, the exit code, and a part of the output."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOGS)
 def test_a_log_is_judged_refused_or_noted(name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     text, options, code, part = LOGS[name]

@@ -184,6 +184,7 @@ def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_ar
     assert "I19" in told.out
 
 
+@pytest.mark.slow
 def test_a_finding_is_a_failed_test_case_unless_it_is_ignored(tmp_path: Path, capsys) -> None:
     junit, summary = tmp_path / "results.xml", tmp_path / "results.md"
     for seed in SEEDS:

@@ -52,6 +52,7 @@ def test_a_torn_tail_loses_nothing_and_the_node_starts(tmp_path: Path, seed: int
     assert recovered(tmp_path / "data") == list(range(1, 41))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_flipped_bit_is_refused_and_with_the_bit_back_everything_is_there(tmp_path: Path, seed: int) -> None:
     a_log(tmp_path / "data")

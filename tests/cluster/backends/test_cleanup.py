@@ -179,6 +179,7 @@ def test_a_container_lost_while_its_disk_was_paused_leaves_nothing_when_the_run_
     assert left(label) + left_in_engine(label) == []
 
 
+@pytest.mark.slow
 @pytest.mark.docker
 def test_what_cannot_be_taken_away_is_told_and_not_forgotten(runs: Path) -> None:
     label = f"stuck-{os.getpid()}"

@@ -257,6 +257,7 @@ SYNCS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["strict", "directories"])
 def test_what_sync_and_syncfs_brought_to_the_disk_is_there(disk: FuseDisk, mode: str) -> None:
     """The kernel passes neither on to a file system in user space: a server that relies on them is right."""

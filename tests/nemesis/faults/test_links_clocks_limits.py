@@ -390,6 +390,7 @@ def test_a_node_with_a_lost_end_runs_cut_off_and_joins_only_with_its_data_put_ba
     untouched(world)
 
 
+@pytest.mark.slow
 def test_a_damaged_node_is_hit_by_no_other_fault_of_its_disk_and_not_killed_twice() -> None:
     world = World(3)
     lines = played((0.0, 4.0, FlipBit(("n2",))), (0.3, 0.1, TornTail(("n2",))), (0.3, 0.1, Kill(("n2",))), world=world)

@@ -115,6 +115,7 @@ def check(told: list[Told]) -> None:
     assert clients, "no client met it"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", PLAYED)
 def test_what_is_told_of_a_scenario_is_small_proven_and_true(bug: str, tmp_path: Path) -> None:
     check(played(bug, tmp_path))
@@ -163,6 +164,7 @@ def test_what_is_stated_about_any_mutant_is_true(bug: str, tmp_path: Path) -> No
         assert false_statements(bug, seed, tmp_path) == [], seed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (2, 3, 4))])
 def test_what_is_stated_about_the_sound_raft_is_true(seed: int, tmp_path: Path) -> None:
     """Its report has no anomaly and so no diagram; those of some operations must be true all the same."""
