@@ -20,6 +20,7 @@ from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import Reason, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.simulate_results import Results
+from capsize.cluster.agent.polling import wait_until
 from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
 
@@ -146,7 +147,8 @@ def test_runs_under_way_in_other_processes_end_with_the_command() -> None:
     next(results)
     assert multiprocessing.active_children()
     cast("Generator[TrialResult]", results).close()
-    assert not multiprocessing.active_children()
+    # The pool's thread may have reaped a killed process, and not have noted that yet.
+    assert wait_until(lambda: not multiprocessing.active_children(), 20.0, 0.01)
 
 
 @pytest.mark.parametrize(
