@@ -123,7 +123,7 @@ KNOWN_BUGS = (
     KnownBug(
         "etcd-lists-lost-members",
         "a forced recovery can leave lost members in the store that later releases read",
-        f"{ISSUES}/20009",
+        f"{ISSUES}/20055",
         ("members-differ", "wrong-members"),
         since="3.5.0",
         fixed_in=("3.5.22", "3.6.1"),
