@@ -6,6 +6,7 @@ Each hook that the adapter has is used on a healthy cluster, as the nemesis uses
 from __future__ import annotations
 
 import contextlib
+import signal
 from collections.abc import Callable, Iterator
 
 from capsize.cluster.agent.polling import attempts
@@ -118,8 +119,14 @@ def failpoints(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield bad("failpoints", "failpoints() is empty; remove the hook")
         return
     for name in names:
-        cluster.system.arm(node, name, "pause")
-        cluster.system.arm(node, name, "off")
+        try:
+            cluster.system.arm(node, name, "pause")
+            cluster.system.arm(node, name, "off")
+        except Exception:  # a running node may reach the failpoint before it is disarmed, and then cannot answer
+            if node.process().state not in ("T", "t"):
+                raise
+            node.signal(signal.SIGCONT)
+            cluster.system.arm(node, name, "off")
     try:
         cluster.system.arm(node, "capsize-no-such-failpoint", "crash")
     except Exception:  # expected, whatever it raises

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.client import Client
 from capsize.cluster.loading.guard import guard
@@ -59,6 +60,19 @@ def test_a_right_adapter_is_healthy() -> None:
 def test_the_start_alone_can_be_examined() -> None:
     results = examined(ReferenceRaft, "start").results
     assert [(result.check, result.verdict) for result in results] == [("start", "good")]
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_node_that_reaches_a_failpoint_before_it_is_disarmed_goes_on() -> None:
+    class SlowToDisarm(ReferenceRaft):
+        def arm(self, node: Node, failpoint: str, action: str) -> None:
+            super().arm(node, failpoint, action)
+            if (failpoint, action) == ("before_send", "pause"):
+                assert wait_until(lambda: node.process().state == "T", 60.0)
+
+    results = examined(SlowToDisarm, "failpoints").results
+    assert (results[-1].check, results[-1].verdict) == ("failpoints", "good")
 
 
 class LeaderOnly(wrong.Wrong):
