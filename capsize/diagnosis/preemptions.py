@@ -8,6 +8,7 @@ from capsize.diagnosis.kinds import line
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Diagnosis
+from capsize.text.formatting import seconds
 
 PREEMPTED = "preempted"
 MAX_NAMED = 3
@@ -28,6 +29,6 @@ def describe_preemptions(history: History) -> Iterator[Diagnosis]:
 
 def _describe(fault: RecordedFault) -> str:
     end_ns = fault.time_ns("heal")
-    until = "on" if end_ns is None else f"to {end_ns / 1e9:.3f} s"
+    until = "on" if end_ns is None else f"to {seconds(end_ns)}"
     stack = ", called by ".join(map(str, fault.plan["stack"][:MAX_FRAMES]))
-    return f"On {', '.join(fault.targets)}, from {fault.start_ns / 1e9:.3f} s {until}, in {stack}."
+    return f"On {', '.join(fault.targets)}, from {seconds(fault.start_ns)} {until}, in {stack}."

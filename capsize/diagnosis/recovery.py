@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import asdict
 
+from capsize.checker.checker import rollbacks_in
 from capsize.diagnosis.kinds import line
-from capsize.history.cluster.rollbacks import Rollback, era_at, rollbacks_of
-from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
@@ -16,7 +16,7 @@ from capsize.text.formatting import seconds
 
 def rollback_before(anomaly: Anomaly, history: History) -> Rollback | None:
     """Return the last rollback before an anomaly was complete; one without a time was seen at the end of the run."""
-    rollbacks = rollbacks_of(Timeline.of(history))
+    rollbacks = rollbacks_in(history)
     details = JsonObject(anomaly.details)
     if (resumed_ns := details.child("rollback").whole("resumed_ns")) is not None:
         return next((rollback for rollback in rollbacks if rollback.resumed_ns == resumed_ns), None)

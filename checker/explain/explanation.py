@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from capsize.checker.checker import rollbacks_in
 from capsize.checker.explain.anomalies.case import Case, Match, ends_before
 from capsize.checker.explain.context import Context, fate_of
 from capsize.checker.explain.effects import READS
@@ -17,7 +18,6 @@ from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.checker.rollbacks.eras import surviving
 from capsize.history.cluster.active_faults import faults_between
-from capsize.history.cluster.rollbacks import rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.imported import own_times
@@ -94,7 +94,7 @@ def explain(
         return anomaly
     part = history.only(anomaly.key) if anomaly.key is not None or len(history.keys()) == 1 else history
     if "era" in anomaly.details:  # what a rollback may have lost proves nothing
-        part = surviving(part, rollbacks_of(Timeline.of(history)), anomaly.details["era"])
+        part = surviving(part, rollbacks_in(history), anomaly.details["era"])
     everything = tuple(part)
     model = as_delivered(model, everything)
     numbers = {op.identity: int(row) for op, row in zip(everything, part.columns.row, strict=True)}

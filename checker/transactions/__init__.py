@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.budget import Budget
-from capsize.checker.checker import not_across_rollbacks
+from capsize.checker.checker import not_across_rollbacks, rollbacks_in
 from capsize.checker.models.model import plain
 from capsize.checker.transactions.anomalies import NO_ORDER, Explainer
 from capsize.checker.transactions.decide import Isolation
@@ -25,8 +25,6 @@ from capsize.checker.transactions.stale_read_cycle import ignored_cycle
 from capsize.checker.transactions.table import UNKNOWN, Transactions, transactions_of
 from capsize.checker.transactions.versions import LOST_UPDATE
 from capsize.gc_pause import uncollected
-from capsize.history.cluster.rollbacks import rollbacks_of
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 
@@ -46,7 +44,7 @@ def check_transactions(history: History, level: Level | None = None) -> Verdict:
 
     Raises HistoryError if an operation is no transaction, or if one value was written twice to a key.
     """
-    if rollbacks := rollbacks_of(Timeline.of(history)):
+    if rollbacks := rollbacks_in(history):
         from capsize.checker.rollbacks.transactions import check_across_rollbacks  # few histories need it
 
         if not TransactionChecker(level).takes_rollbacks:

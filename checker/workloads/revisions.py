@@ -9,9 +9,8 @@ forced recovery revisions go back, so each era is checked apart.
 
 from __future__ import annotations
 
-from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.rollbacks import era_at, rollbacks_of
-from capsize.history.cluster.timeline import Timeline
+from capsize.checker.checker import rollbacks_in, safety_verdict
+from capsize.history.cluster.rollbacks import era_at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Verdict
@@ -22,7 +21,7 @@ NAME = "revisions"
 
 def check_revisions(history: History) -> Verdict:
     """Compare each answer with those that had arrived when its request was sent; for `System.revisions`."""
-    rollbacks = rollbacks_of(Timeline.of(history))
+    rollbacks = rollbacks_in(history)
     eras: list[list[Operation]] = [[] for _ in range(len(rollbacks) + 1)]
     for op in history:
         if op.outcome == "ok" and op.key is not None and _revision(op):
