@@ -50,11 +50,11 @@ def check_across_rollbacks(
             verdicts.append(eras.check(era))
         if verdicts[-1].valid is False:  # later eras would repeat it
             return verdicts[-1]
-    doubts = (*(reason for verdict in verdicts for reason in verdict.axes[Axis.SAFETY].because), *eras.doubts)
-    valid = "unknown" if eras.doubts else most_severe(verdict.valid for verdict in verdicts)
+    reasons = (*(reason for verdict in verdicts for reason in verdict.axes[Axis.SAFETY].because), *eras.unknown_reasons)
+    valid = "unknown" if eras.unknown_reasons else most_severe(verdict.valid for verdict in verdicts)
     if not eras.has_reads(history):
         return check(history_of(map(unanswered, history), history))
-    return replace(verdicts[-1], axes={Axis.SAFETY: Finding(valid, tuple(dict.fromkeys(doubts)))})
+    return replace(verdicts[-1], axes={Axis.SAFETY: Finding(valid, tuple(dict.fromkeys(reasons)))})
 
 
 def _parts(op: Operation) -> list[Any]:
@@ -88,7 +88,7 @@ class _Eras:
                 self.own[era_at(rollbacks, op.call_ns)].append(op)
         self.lineage = {0: self.own[0]}
         """For each era: what was kept, and its own transactions."""
-        self.doubts: list[str] = []
+        self.unknown_reasons: list[str] = []
 
     @staticmethod
     def has_reads(history: History) -> bool:
@@ -177,7 +177,7 @@ class _Eras:
         """Return the anomaly of a first state that the old era did not have within the window."""
         verdict = self.check(parent, _backup(restored, rollback.earliest_ns, rollback.latest_ns))
         if verdict.valid is not False:
-            self.doubts += verdict.axes[Axis.SAFETY].because
+            self.unknown_reasons += verdict.axes[Axis.SAFETY].because
             return None
         return self._name(restored, parent, rollback, verdict)
 

@@ -33,11 +33,11 @@ def examined(adapter: type[ReferenceRaft], *only: str) -> Examination:
 
 
 def bad(examination: Examination) -> dict[str, str]:
-    told: dict[str, str] = {}
+    output: dict[str, str] = {}
     for result in examination.results:
         if result.verdict == "bad":
-            told[result.check] = f"{told.get(result.check, '')} {result.message}"
-    return told
+            output[result.check] = f"{output.get(result.check, '')} {result.message}"
+    return output
 
 
 @pytest.fixture
@@ -210,10 +210,10 @@ def test_a_status_with_fields_that_cannot_be_used_is_a_problem() -> None:
 
 def test_a_failover_longer_than_the_faults_of_a_campaign_is_a_note_that_says_what_to_ask_for() -> None:
     assert list(leadership.slow_failover(3.9)) == []
-    (told,) = leadership.slow_failover(12.3)
-    assert told.verdict == "note"
-    assert all(fact in told.message for fact in ("after 12.3 s", "2 to 4 s"))
-    assert "--fault-duration 13-25 " in told.message
+    (output,) = leadership.slow_failover(12.3)
+    assert output.verdict == "note"
+    assert all(fact in output.message for fact in ("after 12.3 s", "2 to 4 s"))
+    assert "--fault-duration 13-25 " in output.message
 
 
 def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -250,8 +250,8 @@ def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name(
     refused = "\n".join(coverage(Plain(), place))
     assert "evidence  L0 client histories only" in refused
     assert re.search(r"^refused   .*kill-leader.*: status\(\) is not written", refused, re.MULTILINE)
-    told = "\n".join(coverage(Tells(), place))
-    assert re.search(r"^refused   .*remove-member.*: members\(\), add_member\(\), ", told, re.MULTILINE)
+    output = "\n".join(coverage(Tells(), place))
+    assert re.search(r"^refused   .*remove-member.*: members\(\), add_member\(\), ", output, re.MULTILINE)
     assert re.search(r"^refused   .*power-loss.*: local: ", refused, re.MULTILINE)
     possible = coverage(ReferenceRaft(), place)[1]
     assert "kill-leader" in possible

@@ -38,9 +38,9 @@ def test_a_valid_run_is_three_lines() -> None:
 
 
 def test_a_rate_that_was_not_reached_is_a_note_and_no_reason() -> None:
-    told = text(verdict(True, rate={"wanted": 100_000.0, "asked": 1044.5})).splitlines()
-    assert told[0].startswith("VALID")
-    assert re.match(r"  note \D*1,044 \D*per second\D*100,000\D*--rate", told[1])
+    output = text(verdict(True, rate={"wanted": 100_000.0, "asked": 1044.5})).splitlines()
+    assert output[0].startswith("VALID")
+    assert re.match(r"  note \D*1,044 \D*per second\D*100,000\D*--rate", output[1])
     waits = text(verdict(True, rate={"wanted": 200.0, "asked": 6.0}, failures={"no answer came in time": 33}))
     assert re.search(r"\b33 operations.*in time.*--concurrency.*shorter timeouts", waits)
     for enough in ({"wanted": 90.0, "asked": 46.0}, {"wanted": None, "asked": 5.0}, {"wanted": 9.0, "asked": None}):
@@ -89,9 +89,9 @@ def test_why_faults_were_skipped_is_a_note_where_others_of_their_kind_landed() -
         "partition": {"intended": 0, "landed": 0, "skipped": 1, "failed": 0},
     }
     why = {"kill-leader": ["no node is 'leader' now", "no quorum to spare"], "partition": ["no node is 'leader' now"]}
-    told = text(verdict(True, faults=faults, skipped_because=why)).splitlines()
-    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", told[1])
-    assert not any("partition" in line for line in told[1:]), "that it never landed is a reason of its own"
+    output = text(verdict(True, faults=faults, skipped_because=why)).splitlines()
+    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", output[1])
+    assert not any("partition" in line for line in output[1:]), "that it never landed is a reason of its own"
 
 
 def test_an_anomaly_is_told_with_its_key_and_its_reasons_once() -> None:
@@ -110,9 +110,9 @@ def test_an_anomaly_is_told_with_its_key_and_its_reasons_once() -> None:
 def test_what_the_nodes_events_show_is_told_with_its_second() -> None:
     late = Anomaly("unsafe-read", ("n3 let it be served",), details={"at_s": 1.25})
     early = Anomaly("two-leaders", ("n1 and n2 led",), details={"at_s": -0.024})
-    told = text(verdict(False, late, early)).splitlines()
-    assert told[1] == "  two-leaders 0.024 s before the load: n1 and n2 led"
-    assert told[2] == "  unsafe-read at 1.250 s: n3 let it be served"
+    output = text(verdict(False, late, early)).splitlines()
+    assert output[1] == "  two-leaders 0.024 s before the load: n1 and n2 led"
+    assert output[2] == "  unsafe-read at 1.250 s: n3 let it be served"
 
 
 def test_an_unknown_verdict_names_the_checker_of_each_reason() -> None:
@@ -120,17 +120,17 @@ def test_an_unknown_verdict_names_the_checker_of_each_reason() -> None:
     health = Verdict("health", {Axis.COVERAGE: missing})
     stored = merge("run", [verdict(True), merge("inner", [health])]).to_json()
     assert stored["axes"]["coverage"]["checkers"] == ["health"]
-    told = text(Verdict.from_json(stored), report=None).splitlines()
-    assert told[0].startswith("UNKNOWN  register")
-    assert told[1] == "  coverage unknown: partition never landed: no node is 'leader' now (checker: health)"
-    assert told[-1] == f"  repeat  {REPEAT}"
+    output = text(Verdict.from_json(stored), report=None).splitlines()
+    assert output[0].startswith("UNKNOWN  register")
+    assert output[1] == "  coverage unknown: partition never landed: no node is 'leader' now (checker: health)"
+    assert output[-1] == f"  repeat  {REPEAT}"
 
 
 def test_many_anomalies_are_counted_and_the_first_shown() -> None:
     many = [Anomaly("stale-read", (f"reason {number}",), key=number) for number in range(12)]
-    told = text(verdict(False, *many))
-    assert "12 anomalies in" in told
-    assert "… and 11 more, in the report" in told
+    output = text(verdict(False, *many))
+    assert "12 anomalies in" in output
+    assert "… and 11 more, in the report" in output
 
 
 def test_skipped_faults_are_not_counted_as_intended() -> None:

@@ -104,8 +104,8 @@ def test_what_the_probe_saw_of_a_fault_that_did_not_land_is_told() -> None:
         event if event["value"]["phase"] != "probe" else fault("kill-leader", "probe", 3.1, landed=False, detail=seen)
         for event in LANDED
     ]
-    told = coverage(LOAD, missed, FINAL, DONE)
-    assert "kill-leader never landed: n1 still runs (pid 100)" in told
+    output = coverage(LOAD, missed, FINAL, DONE)
+    assert "kill-leader never landed: n1 still runs (pid 100)" in output
 
 
 def test_why_faults_were_skipped_is_kept_also_where_others_of_their_kind_landed() -> None:
@@ -119,8 +119,8 @@ def test_why_faults_were_skipped_is_kept_also_where_others_of_their_kind_landed(
 
 
 def test_a_fault_that_nobody_probed_is_not_said_to_have_been_probed() -> None:
-    told = coverage(LOAD, LANDED[:2])
-    assert mentions(told, "kill-leader", "never landed", "ended before", "probed")
+    output = coverage(LOAD, LANDED[:2])
+    assert mentions(output, "kill-leader", "never landed", "ended before", "probed")
 
 
 def test_a_skipped_fault_is_not_a_fault_that_landed() -> None:
@@ -141,12 +141,12 @@ def test_a_fault_that_lay_in_wait_and_was_skipped_counts_as_skipped_only() -> No
 
 def test_operations_must_succeed_and_reads_must_see_writes() -> None:
     nothing = [phase("load", 0), *[event for n in range(30) for event in op(1, "write", n / 10, "fail", value=n)]]
-    told = coverage(nothing, LANDED, [phase("recover", 5), phase("final", 6)], DONE)
-    assert "no operation succeeded" in told
-    assert "none of 30 write operations succeeded" in told
+    output = coverage(nothing, LANDED, [phase("recover", 5), phase("final", 6)], DONE)
+    assert "no operation succeeded" in output
+    assert "none of 30 write operations succeeded" in output
     nothing = [event | {"error": "503 no\nleader\n"} if event["type"] == "fail" else event for event in nothing]
-    told = coverage(nothing, LANDED, [phase("recover", 5), phase("final", 6)], DONE)
-    assert "none of 30 write operations succeeded: 503 no leader" in told
+    output = coverage(nothing, LANDED, [phase("recover", 5), phase("final", 6)], DONE)
+    assert "none of 30 write operations succeeded: 503 no leader" in output
     blind = [phase("load", 0), *op(1, "write", 1, "ok", value=5), *op(1, "read", 2, "ok")]
     final = [phase("recover", 5), phase("final", 6), *op(1, "read", 6, "ok", final=True),
              *op(2, "read", 6, "ok", node="n2", final=True)]  # fmt: skip
@@ -226,8 +226,8 @@ def test_a_removal_that_leaves_nobody_who_leads_is_the_failure_of_the_system() -
     verdict = judged(LOAD, LANDED, removed, dead, DONE)
     assert verdict.valid is False
     assert "remove-member on n1 was not undone: no leader" in " ".join(verdict.axes[Axis.COVERAGE].because)
-    told = [fault("remove-member", "error", 4, id=2, detail={"error": "not healed"})]
-    assert judged(LOAD, LANDED, removed, told, dead, DONE).valid == "unknown"
+    output = [fault("remove-member", "error", 4, id=2, detail={"error": "not healed"})]
+    assert judged(LOAD, LANDED, removed, output, dead, DONE).valid == "unknown"
 
 
 def test_one_fault_in_many_that_did_not_land_is_a_note() -> None:

@@ -33,9 +33,9 @@ def op(
     process: int, f: str, value: Value, call: int, ret: int, result: Value = None, outcome: str = "ok", **more: Any
 ) -> Operation:
     """One operation on key 3; times in milliseconds."""
-    told: Any = outcome
+    explanation: Any = outcome
     back = None if outcome == "info" else ret * MS
-    return Operation(process, f, 3, value, call * MS, back, told, result, node=f"n{process}", **more)
+    return Operation(process, f, 3, value, call * MS, back, explanation, result, node=f"n{process}", **more)
 
 
 def retold(*operations: Operation) -> Anomaly:
@@ -49,29 +49,31 @@ NOISE = [op(20 + k, "write", 100 + k, 1 + k, 3 + k) for k in range(3)] + [op(30,
 
 
 def test_a_write_nobody_saw_and_two_nodes_deny_is_lost() -> None:
-    told = retold(
+    explanation = retold(
         *NOISE,
         op(1, "write", 17, 10, 12),
         op(2, "write", 18, 20, 22, meta={"term": 4, "log_index": 93, "served_by": "n2"}),
         op(3, "read", None, 30, 31, 17, meta={"term": 5, "log_index": 95, "served_by": "n3"}),
         op(4, "read", None, 40, 41, 17),
     )
-    assert told.name == "lost-write"
-    assert [item.value for item in told.operations] == [17, 18, None]
+    assert explanation.name == "lost-write"
+    assert [item.value for item in explanation.operations] == [17, 18, None]
     write = "p2", "n2", "wrote 18", "key 3", "#5", "0.020 s", "0.022 s", "n2", "term 4", "index 93"
-    assert any(mentions(line, *write) for line in told.because)
-    assert any(mentions_only(line, "No client", "18", "2 later answers") for line in told.because)
-    assert any(mentions_only(line, "n2", "acknowledged", "term 4", "n3", "later", "term 5") for line in told.because)
+    assert any(mentions(line, *write) for line in explanation.because)
+    assert any(mentions_only(line, "No client", "18", "2 later answers") for line in explanation.because)
+    assert any(
+        mentions_only(line, "n2", "acknowledged", "term 4", "n3", "later", "term 5") for line in explanation.because
+    )
 
 
 def test_nodes_that_are_behind_do_not_make_a_write_lost() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 12),
         op(2, "write", 18, 20, 22, meta={"term": 1, "log_index": 93, "served_by": "n2"}),
         op(3, "read", None, 30, 31, 17, meta={"term": 1, "log_index": 92, "served_by": "n3"}),
         op(4, "read", None, 40, 41, 17, meta={"term": 1, "log_index": 91, "served_by": "n4"}),
     )
-    assert told.name == "stale-read"
+    assert explanation.name == "stale-read"
 
 
 def test_most_nodes_denying_a_write_make_it_lost_where_answers_name_no_index() -> None:
@@ -91,67 +93,73 @@ REFUSED = [op(n, "read", None, 70, 71, outcome="fail", meta={"refused": True}) f
 def test_where_only_leaders_answer_a_write_is_lost_that_the_next_one_lacks(
     refused: list[Operation], next_leader: int, name: str
 ) -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 12), op(2, "write", 18, 20, 22), op(1, "read", None, 30, 31, 17),
         op(next_leader, "write", 19, 40, 41), op(1, "read", None, 50, 51, 19), *refused,
     )  # fmt: skip
-    assert told.name == name
+    assert explanation.name == name
 
 
 def test_one_old_answer_is_a_stale_read_while_others_see_the_new_value() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 12),
         op(2, "write", 18, 20, 22, meta={"term": 5, "served_by": "n2"}),
         op(3, "read", None, 30, 31, 17, meta={"term": 4, "served_by": "n3"}),
         op(4, "read", None, 40, 41, 18),
     )
-    assert told.name == "stale-read"
-    assert any(mentions_only(line, "18", "seen", "n4") for line in told.because)
-    assert any(mentions_only(line, "n2", "acknowledged", "term 5", "n3", "later", "term 4") for line in told.because)
+    assert explanation.name == "stale-read"
+    assert any(mentions_only(line, "18", "seen", "n4") for line in explanation.because)
+    assert any(
+        mentions_only(line, "n2", "acknowledged", "term 5", "n3", "later", "term 4") for line in explanation.because
+    )
 
 
 def test_a_value_that_comes_back_is_told_by_who_had_seen_it_go() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 30),
         op(2, "write", 18, 11, 0, outcome="info"),
         op(3, "read", None, 15, 16, 17),
         op(4, "read", None, 20, 21, 18),
         op(5, "read", None, 40, 41, 17),
     )
-    assert told.name == "stale-read"
-    assert any("18 had taken effect" in line for line in told.because)
-    assert len(told.operations) == 5
+    assert explanation.name == "stale-read"
+    assert any("18 had taken effect" in line for line in explanation.because)
+    assert len(explanation.operations) == 5
 
 
 def test_two_values_read_after_both_were_written_are_one_stale_read_too_many() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 20, meta={"term": 4, "log_index": 342, "served_by": "n1"}),
         op(2, "write", 18, 15, 22, meta={"term": 4, "log_index": 347, "served_by": "n2"}),
         op(3, "read", None, 30, 35, 17, meta={"term": 4, "log_index": 345, "served_by": "n3"}),
         op(4, "read", None, 31, 33, 18, meta={"term": 4, "log_index": 347, "served_by": "n4"}),
     )
-    assert told.name == "stale-read"
-    assert mentions_only(told.because[0], "p3", "n3", "read 17", "0.035 s", "term 4", "index 345", "18", "replaced")
-    assert any(mentions_only(line, "17", "index 342", "18", "347") for line in told.because)
-    assert any(mentions_only(line, "n3", "index 345", "write", "347") for line in told.because)
-    assert told.details["wrong"]["process"] == 3
+    assert explanation.name == "stale-read"
+    assert mentions_only(
+        explanation.because[0], "p3", "n3", "read 17", "0.035 s", "term 4", "index 345", "18", "replaced"
+    )
+    assert any(mentions_only(line, "17", "index 342", "18", "347") for line in explanation.because)
+    assert any(mentions_only(line, "n3", "index 345", "write", "347") for line in explanation.because)
+    assert explanation.details["wrong"]["process"] == 3
 
 
 def test_without_proof_of_the_later_write_neither_of_two_reads_is_accused() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 20), op(2, "write", 18, 15, 22), op(3, "read", None, 30, 35, 17),
         op(4, "read", None, 31, 33, 18),
     )  # fmt: skip
-    assert told.name == "stale-read"
-    assert mentions(told.because[0], "p3", "n3", "p4", "n4", "different", "17", "18")
-    assert "wrong" not in told.details
+    assert explanation.name == "stale-read"
+    assert mentions(explanation.because[0], "p3", "n3", "p4", "n4", "different", "17", "18")
+    assert "wrong" not in explanation.details
 
 
 def test_a_value_of_a_refused_write_is_a_dirty_read() -> None:
-    told = retold(op(1, "write", 17, 1, 2, outcome="fail", error="not the leader"), op(2, "read", None, 5, 6, 17))
-    assert told.name == "dirty-read"
-    assert len(told.operations) == 2
-    assert "answered fail (not the leader)" in told.because[2]
+    explanation = retold(
+        op(1, "write", 17, 1, 2, outcome="fail", error="not the leader"), op(2, "read", None, 5, 6, 17)
+    )
+    assert explanation.name == "dirty-read"
+    assert len(explanation.operations) == 2
+    assert "answered fail (not the leader)" in explanation.because[2]
 
 
 def test_what_looks_like_a_mistake_of_the_recorder_is_named() -> None:
@@ -168,15 +176,17 @@ def test_a_value_nobody_wrote_is_garbage_and_one_from_the_future_is_early() -> N
 
 
 def test_two_compare_and_set_of_one_value_are_a_lost_update() -> None:
-    told = retold(op(1, "write", 17, 1, 2), op(2, "cas", (17, 18), 5, 6, True), op(3, "cas", (17, 19), 5, 7, True))
-    assert told.name == "lost-update"
-    assert len(told.operations) == 3
+    explanation = retold(
+        op(1, "write", 17, 1, 2), op(2, "cas", (17, 18), 5, 6, True), op(3, "cas", (17, 19), 5, 7, True)
+    )
+    assert explanation.name == "lost-update"
+    assert len(explanation.operations) == 3
 
 
 def test_a_possible_history_is_never_explained() -> None:
     near_miss = [op(1, "write", 17, 10, 12), op(2, "write", 18, 20, 32), op(3, "read", None, 30, 31, 17)]
-    told = retold(*near_miss)
-    assert told.because == ("engine",)
+    explanation = retold(*near_miss)
+    assert explanation.because == ("engine",)
     assert shrunk(list(History.of(near_miss)), CAS, None, SearchBudget(10_000)) is None
 
 
@@ -203,11 +213,11 @@ def test_other_models_are_argued_plainly_from_a_witness_the_oracle_shrank() -> N
         ask(1, "enqueue", 1, 1), ask(2, "enqueue", 2, 3), ask(1, "enqueue", 9, 5), ask(3, "dequeue", None, 7, 2),
         ask(4, "dequeue", None, 9, 1),
     ])  # fmt: skip
-    told = explain(Anomaly("not-linearizable", (), tuple(history)), history, queue)
-    assert told.name == "not-linearizable"
-    assert told.details["proven_by"] == "wgl"
-    assert any(mentions(line, "p3", "n1", "dequeued", "2", "#3", "0.007 s", "0.008 s") for line in told.because)
-    assert len(told.operations) == 4  # cut at the end; nothing else may be left out
+    explanation = explain(Anomaly("not-linearizable", (), tuple(history)), history, queue)
+    assert explanation.name == "not-linearizable"
+    assert explanation.details["proven_by"] == "wgl"
+    assert any(mentions(line, "p3", "n1", "dequeued", "2", "#3", "0.007 s", "0.008 s") for line in explanation.because)
+    assert len(explanation.operations) == 4  # cut at the end; nothing else may be left out
 
 
 def test_faults_that_landed_are_named_and_others_are_not() -> None:
@@ -226,8 +236,8 @@ def test_faults_that_landed_are_named_and_others_are_not() -> None:
             )
     history = History.from_events(sorted(events, key=lambda event: event["time_ns"]))
     assert [fault.name for fault in Timeline.of(history).landed()] == ["partition-1"]
-    told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS)
-    assert told.because[-1] == "Active faults: partition-1 of n2 (from 0.015 s until 0.060 s)."
+    explanation = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS)
+    assert explanation.because[-1] == "Active faults: partition-1 of n2 (from 0.015 s until 0.060 s)."
 
 
 def test_the_nodes_own_events_say_where_the_entry_was_and_how_it_went() -> None:
@@ -251,12 +261,14 @@ def test_the_nodes_own_events_say_where_the_entry_was_and_how_it_went() -> None:
     placed = Context.of(history, traces).placed
     assert placed is not None
     assert abs(placed[0] - base) <= placed[1] + MS
-    told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces))
-    assert told.name == "lost-write"
-    assert any(mentions(line, "n2 had appended", "entry 93", "term 4", "acknowledged") for line in told.because)
-    assert any(mentions(line, "n3", "leader", "term 5", "last", "92", "term 4") for line in told.because)
-    assert any(mentions(line, "truncated", "0.050 s", "index 92") for line in told.because)
-    assert any(mentions(line, "applied", "different", "entry 93", "term 5") for line in told.because)
+    explanation = explain(
+        Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS, Context.of(history, traces)
+    )
+    assert explanation.name == "lost-write"
+    assert any(mentions(line, "n2 had appended", "entry 93", "term 4", "acknowledged") for line in explanation.because)
+    assert any(mentions(line, "n3", "leader", "term 5", "last", "92", "term 4") for line in explanation.because)
+    assert any(mentions(line, "truncated", "0.050 s", "index 92") for line in explanation.because)
+    assert any(mentions(line, "applied", "different", "entry 93", "term 5") for line in explanation.because)
 
 
 def test_of_the_nodes_events_only_those_of_accused_keys_are_kept() -> None:
@@ -267,7 +279,11 @@ def test_of_the_nodes_events_only_those_of_accused_keys_are_kept() -> None:
     history = History.of([written[0], replace(written[1], key="b")])
     traces = [event("append", 1), event("append", 2), event("recover", 2), event("apply", 1), event("apply", 2)]
     context = Context.of(history, traces, 0, keys=["b"])
-    assert [(told.ev, told.lc) for told in context.events] == [("append", 2), ("recover", 2), ("apply", 2)]
+    assert [(explanation.ev, explanation.lc) for explanation in context.events] == [
+        ("append", 2),
+        ("recover", 2),
+        ("apply", 2),
+    ]
 
 
 def test_a_node_that_came_back_without_an_entry_is_named_and_one_that_had_cut_it_before_is_not() -> None:
@@ -282,9 +298,9 @@ def test_a_node_that_came_back_without_an_entry_is_named_and_one_that_had_cut_it
     meta = {"term": 4, "log_index": 93, "served_by": "n2"}
     history = History.of([op(2, "incr", 5, 20, 22, 5, meta=meta), op(3, "get", None, 30, 31, None)])
     context = Context.of(history, traces, origin=0)
-    told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, MODELS["kv"](), context)
-    assert told.name == "stale-read"
-    appended, restarted = told.because[-2:]
+    explanation = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, MODELS["kv"](), context)
+    assert explanation.name == "stale-read"
+    appended, restarted = explanation.because[-2:]
     assert mentions_only(appended, "traces", "n1", "n2", "appended", "entry 93", "term 4", "acknowledged")
     assert mentions_only(restarted, "n2", "restarted", "0.026 s", "index 92", "entry 93", "gone")
 
@@ -312,44 +328,46 @@ def test_whatever_is_explained_is_impossible_and_so_is_the_history(seed: int) ->
     assert (shrunk(tuple(history), CAS, None, SearchBudget(50_000)) is not None) is isinstance(truly, Illegal)
     if not isinstance(truly, Illegal):
         return
-    told = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS)
-    assert told.because
-    assert len(told.operations) <= 12
+    explanation = explain(Anomaly("not-linearizable", (), tuple(history), key=3), history, CAS)
+    assert explanation.because
+    assert len(explanation.operations) <= 12
 
 
 def test_the_engines_own_witness_is_enough_to_start_from() -> None:
     history = History.of([
         *NOISE, op(1, "write", 17, 10, 12), op(2, "cas", (17, 18), 20, 22, True), op(3, "read", None, 30, 31, 17),
     ])  # fmt: skip
-    told = explained(check_linearizable(history, CAS), history, CAS)
-    assert [anomaly.name for anomaly in told.anomalies] == ["stale-read"]
-    assert len(told.anomalies[0].operations) == 3
-    (reason,) = told.axes[Axis.SAFETY].because
+    explanation = explained(check_linearizable(history, CAS), history, CAS)
+    assert [anomaly.name for anomaly in explanation.anomalies] == ["stale-read"]
+    assert len(explanation.anomalies[0].operations) == 3
+    (reason,) = explanation.axes[Axis.SAFETY].because
     assert mentions_only(reason, "stale-read", "key 3", "p3", "n3", "read 17", "0.031 s", "18", "replaced")
-    assert told.axes[Axis.SAFETY].valid is False
+    assert explanation.axes[Axis.SAFETY].valid is False
 
 
 def test_of_two_answers_that_cannot_both_be_right_the_one_from_an_older_log_is_accused() -> None:
     """25 and 22 were written at once. By the log 22 came last: who read 25 after that was told the past."""
-    told = retold(
+    explanation = retold(
         op(4, "write", 25, 10, 22, meta={"term": 1, "log_index": 13, "served_by": "n5"}),
         op(1, "write", 22, 18, 28, meta={"term": 1, "log_index": 15, "served_by": "n2"}),
         op(5, "read", None, 29, 30, 25, meta={"term": 1, "log_index": 13, "served_by": "n1"}),
         op(7, "read", None, 40, 41, 22, meta={"term": 1, "log_index": 18, "served_by": "n3"}),
     )
-    assert told.name == "stale-read"
-    assert mentions(told.because[0], "p5", "n5", "read 25", "0.030 s", "n1", "term 1", "index 13", "22", "replaced")
-    assert any(mentions_only(line, "25", "index 13", "22", "15") for line in told.because)
-    assert any(mentions_only(line, "n1", "index 13", "write", "15") for line in told.because)
-    assert any(mentions(line, "25", "not written last", "p7", "n7", "read 22", "key 3") for line in told.because)
+    assert explanation.name == "stale-read"
+    assert mentions(
+        explanation.because[0], "p5", "n5", "read 25", "0.030 s", "n1", "term 1", "index 13", "22", "replaced"
+    )
+    assert any(mentions_only(line, "25", "index 13", "22", "15") for line in explanation.because)
+    assert any(mentions_only(line, "n1", "index 13", "write", "15") for line in explanation.because)
+    assert any(mentions(line, "25", "not written last", "p7", "n7", "read 22", "key 3") for line in explanation.because)
 
 
 def test_without_log_indices_two_answers_that_cannot_both_be_right_accuse_the_later_one() -> None:
-    told = retold(
+    explanation = retold(
         op(4, "write", 25, 10, 22), op(1, "write", 22, 18, 28), op(5, "read", None, 29, 30, 25),
         op(7, "read", None, 40, 41, 22)
     )  # fmt: skip
-    assert mentions(told.because[0], "p7", "n7", "read", "22")
+    assert mentions(explanation.because[0], "p7", "n7", "read", "22")
 
 
 def test_a_key_that_was_deleted_is_told_as_deleted() -> None:
@@ -357,10 +375,10 @@ def test_a_key_that_was_deleted_is_told_as_deleted() -> None:
     read = op(3, "get", None, 30, 31, 17, meta={"term": 5, "log_index": 95, "served_by": "n3"})
     history = History.of([op(1, "put", 17, 10, 12), deleted, read])
     found = Anomaly("not-linearizable", ("engine",), tuple(history), key=3)
-    told = explain(found, history, MODELS["kv"]())
-    assert told.name == "lost-write"
+    explanation = explain(found, history, MODELS["kv"]())
+    assert explanation.name == "lost-write"
     assert mentions_only(
-        told.because[0],
+        explanation.because[0],
         "p2",
         "n2",
         "deleted",
@@ -373,16 +391,16 @@ def test_a_key_that_was_deleted_is_told_as_deleted() -> None:
         "0.031 s",
     )
     delete = "p2", "n2", "deleted", "key 3", "#1", "0.020 s", "0.022 s", "n2", "term 4"
-    assert any(mentions(line, *delete) for line in told.because)
-    assert any(mentions(line, "17", "#0", "deleted") for line in told.because)
+    assert any(mentions(line, *delete) for line in explanation.because)
+    assert any(mentions(line, "17", "#0", "deleted") for line in explanation.because)
 
 
 def test_a_counter_that_was_deleted_and_came_back_is_told_as_deleted() -> None:
     history = History.of([op(1, "incr", 5, 10, 12, 5), op(2, "delete", None, 20, 22), op(3, "get", None, 30, 31, 5)])
     found = Anomaly("not-linearizable", ("engine",), tuple(history), key=3)
-    told = explain(found, history, MODELS["kv"]())
-    assert told.name == "stale-read"
-    assert mentions(told.because[0], "p2", "deleted")
+    explanation = explain(found, history, MODELS["kv"]())
+    assert explanation.name == "stale-read"
+    assert mentions(explanation.because[0], "p2", "deleted")
 
 
 def on(node: int, f: str, value: Value, at: int, result: Value = None) -> Operation:
@@ -400,54 +418,58 @@ OLD = [on(node, "read", None, 60 + 10 * node, 1) for node in (1, 2, 3)]
 @pytest.mark.parametrize("model", ["register", "cas-register"])
 def test_the_write_that_was_lost_is_the_last_one_and_the_first_bad_read_shows_it(model: str) -> None:
     history = History.of([*REPLACED, *OLD])
-    told = explained(check_linearizable(history, MODELS[model]()), history, MODELS[model]()).anomalies[0]
-    assert told.name == "lost-write"
-    assert mentions_only(told.because[0], "p1", "n1", "wrote 4", "0.051 s", "after 0.061 s", "missing", "n1", "0.071 s")
-    assert told.operations[-1].result == 1
-    assert told.operations[-1].call_ns == 70 * MS
+    explanation = explained(check_linearizable(history, MODELS[model]()), history, MODELS[model]()).anomalies[0]
+    assert explanation.name == "lost-write"
+    assert mentions_only(
+        explanation.because[0], "p1", "n1", "wrote 4", "0.051 s", "after 0.061 s", "missing", "n1", "0.071 s"
+    )
+    assert explanation.operations[-1].result == 1
+    assert explanation.operations[-1].call_ns == 70 * MS
 
 
 def test_a_write_that_nobody_saw_is_the_lost_one_though_others_were_seen() -> None:
-    told = retold(*REPLACED[:-1], *OLD)
-    assert told.name == "lost-write"
+    explanation = retold(*REPLACED[:-1], *OLD)
+    assert explanation.name == "lost-write"
     assert mentions_only(
-        told.because[0], "p1", "n1", "wrote 4", "0.051 s", "no client ever", "missing", "n1", "0.071 s"
+        explanation.because[0], "p1", "n1", "wrote 4", "0.051 s", "no client ever", "missing", "n1", "0.071 s"
     )
 
 
 def test_a_write_that_is_seen_again_was_not_lost() -> None:
-    told = retold(*REPLACED, *OLD, on(3, "read", None, 100, 4))
-    assert told.name == "stale-read"
-    assert mentions(told.because[0], "p1", "n1", "read 1", "0.071 s", "4", "replaced")
+    explanation = retold(*REPLACED, *OLD, on(3, "read", None, 100, 4))
+    assert explanation.name == "stale-read"
+    assert mentions(explanation.because[0], "p1", "n1", "read 1", "0.071 s", "4", "replaced")
 
 
 def test_a_write_without_an_answer_that_was_seen_is_what_had_replaced_the_others() -> None:
-    told = retold(*REPLACED[:4], op(5, "write", 4, 50, 0, outcome="info"), REPLACED[-1], *OLD)
-    assert mentions(told.because[0], "p1", "n1", "read 1", "0.071 s", "4", "replaced")
+    explanation = retold(*REPLACED[:4], op(5, "write", 4, 50, 0, outcome="info"), REPLACED[-1], *OLD)
+    assert mentions(explanation.because[0], "p1", "n1", "read 1", "0.071 s", "4", "replaced")
 
 
 def test_an_answer_from_a_log_that_lacked_a_write_is_the_wrong_one_and_not_a_later_read_of_that_write() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 5, 1, 0, outcome="info"),
         op(3, "write", 116, 10, 12, meta={"term": 4, "log_index": 40, "served_by": "n1"}),
         op(2, "read", None, 14, 16, 5, meta={"term": 4, "log_index": 3, "served_by": "n2"}),
         op(4, "read", None, 30, 31, 116, meta={"term": 4, "log_index": 46, "served_by": "n1"}),
     )
-    assert told.name == "stale-read"
-    assert mentions_only(told.because[0], "p2", "n2", "read 5", "0.016 s", "term 4", "index 3", "116", "replaced")
-    assert told.details["wrong"]["node"] == "n2"
-    assert "116 was still there later" in " ".join(told.because)
+    assert explanation.name == "stale-read"
+    assert mentions_only(
+        explanation.because[0], "p2", "n2", "read 5", "0.016 s", "term 4", "index 3", "116", "replaced"
+    )
+    assert explanation.details["wrong"]["node"] == "n2"
+    assert "116 was still there later" in " ".join(explanation.because)
 
 
 def test_a_value_is_never_said_to_come_from_a_write_that_was_called_after_it_was_read() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 7, 1, 3),
         op(2, "read", None, 5, 6, None),
         op(3, "read", None, 8, 9, 7),
         op(4, "write", None, 20, 22),
     )
-    assert told.details["wrong"]["node"] == "n2"
-    assert mentions(told.because[0], "p2", "n2", "read", "nil")
+    assert explanation.details["wrong"]["node"] == "n2"
+    assert mentions(explanation.because[0], "p2", "n2", "read", "nil")
 
 
 def test_an_old_write_that_takes_effect_again_is_not_a_lost_write() -> None:
@@ -460,21 +482,21 @@ def test_an_old_write_that_takes_effect_again_is_not_a_lost_write() -> None:
     def reads(revision: int) -> list[Operation]:
         return [op(node, "read", None, 30 + node, 31 + node, 17, meta={"revision": revision}) for node in (3, 4, 5)]
 
-    told = retold(*written, *reads(11))
-    assert told.name == "request-applied-twice"
-    assert mentions(told.because[0], "twice", "17", "came back", "18")
+    explanation = retold(*written, *reads(11))
+    assert explanation.name == "request-applied-twice"
+    assert mentions(explanation.because[0], "twice", "17", "came back", "18")
     assert retold(*written, *reads(5)).name == "lost-write"  # 18 is gone, and 17 is still the old write
 
 
 def test_revisions_that_count_the_whole_store_do_not_show_that_a_write_took_effect_again() -> None:
-    told = retold(
+    explanation = retold(
         op(1, "write", 17, 10, 12, meta={"revision": 5}),
         op(1, "read", None, 13, 14, 17, meta={"revision": 7}),
         op(2, "write", 18, 20, 22, meta={"revision": 8}),
         op(2, "read", None, 24, 25, 18, meta={"revision": 10}),
         *(op(node, "read", None, 30 + node, 31 + node, 17, meta={"revision": 11}) for node in (3, 4, 5)),
     )
-    assert told.name == "lost-write"
+    assert explanation.name == "lost-write"
 
 
 def test_a_right_read_is_not_blamed_for_a_replica_that_is_wrong() -> None:
@@ -484,8 +506,8 @@ def test_a_right_read_is_not_blamed_for_a_replica_that_is_wrong() -> None:
     ]  # fmt: skip
     history = History.of(operations)
     found = Anomaly("not-linearizable", ("engine",), tuple(history), key=3)
-    told = explain(found, history, CAS, context=Context(outvoted=frozenset({"n3"})))
-    assert told.name == "diverged-reads"
-    assert told.details["wrong"]["node"] == "n3"
-    assert mentions(told.because[0], "only n3", "18", "differs", "replicas")
+    explanation = explain(found, history, CAS, context=Context(outvoted=frozenset({"n3"})))
+    assert explanation.name == "diverged-reads"
+    assert explanation.details["wrong"]["node"] == "n3"
+    assert mentions(explanation.because[0], "only n3", "18", "differs", "replicas")
     assert explain(found, history, CAS).details["wrong"]["node"] == "n1"  # without that evidence

@@ -35,10 +35,10 @@ def reported(lines: list[dict[str, Any]]) -> RoleHistory:
     return RoleHistory.of(Timeline(lines), (), None)
 
 
-def said(*told: tuple[int, str, int | None]) -> RoleHistory:
+def said(*explanation: tuple[int, str, int | None]) -> RoleHistory:
     lines = [
         {"f": "status", "time_ns": ms * MS, "value": {"node": "n1", "role": role, "term": term}}
-        for ms, role, term in told
+        for ms, role, term in explanation
     ]
     return reported(lines)
 
@@ -139,7 +139,9 @@ def test_of_two_contradicting_reads_the_one_that_a_replaced_leader_answered_is_n
     open_ = explain(anomaly, recorded, MODELS["register"]())
     assert mentions(open_.because[0], "one of the two", "stale")
     assert "wrong" not in open_.details
-    told = explain(anomaly, recorded, MODELS["register"](), roles=reported(lines))
-    assert mentions_only(told.because[0], "p3", "n1", "read 5", "0.510 s", "n1", "leader", "term 4", "n2", "term 5")
-    assert not any("one of the two" in line for line in told.because)
-    assert told.details["wrong"]["process"] == 3
+    explanation = explain(anomaly, recorded, MODELS["register"](), roles=reported(lines))
+    assert mentions_only(
+        explanation.because[0], "p3", "n1", "read 5", "0.510 s", "n1", "leader", "term 4", "n2", "term 5"
+    )
+    assert not any("one of the two" in line for line in explanation.because)
+    assert explanation.details["wrong"]["process"] == 3

@@ -111,12 +111,12 @@ def test_a_read_is_called_wrong_only_if_it_is_wrong_in_every_explanation(name: s
         verdict = check_linearizable(drawn, model)
         if verdict.valid is not False:
             continue
-        (told,) = explained(verdict, drawn, model).anomalies
-        wrong = told.details.get("wrong")
+        (explanation,) = explained(verdict, drawn, model).anomalies
+        wrong = explanation.details.get("wrong")
         op = next((op for op in drawn if wrong is not None and op.process == wrong["process"]), None)
         if op is not None and op.f in READS:
             accused += 1
-            assert not can_be_right(op, list(drawn), model), (number, told.because)
+            assert not can_be_right(op, list(drawn), model), (number, explanation.because)
     assert accused > 5
 
 
@@ -127,11 +127,11 @@ def test_places_in_the_log_never_accuse_a_read_of_the_current_value(name: str) -
         dice = random.Random(f"places/{name}/{number}")
         drawn = History.of(with_old_reads(name, dice, dice.randrange(4, 12), evidence=True))
         verdict = check_linearizable(drawn, model)
-        for told in explained(verdict, drawn, model).anomalies:
-            wrong = told.details.get("wrong")
+        for explanation in explained(verdict, drawn, model).anomalies:
+            wrong = explanation.details.get("wrong")
             if wrong is not None and wrong["f"] in READS:
                 accused += 1
-                assert wrong["process"] >= OLD, (number, told.because)
+                assert wrong["process"] >= OLD, (number, explanation.because)
     assert accused > 20
 
 
@@ -155,13 +155,13 @@ def test_a_value_that_only_a_failed_write_had_is_marked_where_it_was_read_with_t
     ops = list(history("w:5 |--|\nr->5    |--|\nw:6         |--|\nr->6            |--|"))
     ops[2] = replace(ops[2], outcome="fail", error="the leader did not answer in time", node="n2")
     recorded, model = History.of(ops), MODELS["cas-register"]()
-    (told,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
+    (explanation,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
     error = "the leader did not answer in time"
-    assert mentions_only(told.because[0], "n2", "fail", "only attempt", "write 6", error, "p3", "6", "0.000 s")
-    assert any(mentions(line, "unknown outcome", "info") for line in told.because)
-    orders = partial_linearizations(told.operations, model)
+    assert mentions_only(explanation.because[0], "n2", "fail", "only attempt", "write 6", error, "p3", "6", "0.000 s")
+    assert any(mentions(line, "unknown outcome", "info") for line in explanation.because)
+    orders = partial_linearizations(explanation.operations, model)
     assert orders is not None
-    assert [told.operations[place].process for place, _ in orders.each[orders.longest].refused] == [3]
+    assert [explanation.operations[place].process for place, _ in orders.each[orders.longest].refused] == [3]
 
 
 @pytest.mark.parametrize(
@@ -179,28 +179,28 @@ def test_the_read_that_the_history_proves_wrong_is_named_and_marked(
 ) -> None:
     model = MODELS["cas-register"]()
     recorded = history(text)
-    (told,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
-    assert told.details.get("wrong", {}).get("process") == wrong
-    assert any(mentions(line, *facts) for line in told.because)
-    orders = partial_linearizations(told.operations, model)
+    (explanation,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
+    assert explanation.details.get("wrong", {}).get("process") == wrong
+    assert any(mentions(line, *facts) for line in explanation.because)
+    orders = partial_linearizations(explanation.operations, model)
     assert orders is not None
     if wrong is not None:
-        assert f"Client p{wrong} read" in told.because[0]
-        marked = orders.each[_order_that_refuses(orders, told.operations, told)]
-        assert [told.operations[place].process for place, _ in marked.refused] == [wrong]
+        assert f"Client p{wrong} read" in explanation.because[0]
+        marked = orders.each[_order_that_refuses(orders, explanation.operations, explanation)]
+        assert [explanation.operations[place].process for place, _ in marked.refused] == [wrong]
 
 
 @pytest.mark.parametrize(("later", "name", "wrong"), [("", "lost-increment", None), ("r->2 {}|--|", "stale-read", 2)])
 def test_increments_that_a_later_answer_has_were_not_lost(later: str, name: str, wrong: int | None) -> None:
     model = MODELS["counter"]()
     recorded = history("incr:1 |--|\nincr:1      |--|\nr->1             |--|\n" + later.format(" " * 20))
-    (told,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
-    assert (told.name, told.details.get("wrong", {}).get("process")) == (name, wrong)
+    (explanation,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
+    assert (explanation.name, explanation.details.get("wrong", {}).get("process")) == (name, wrong)
 
 
 def test_an_old_answer_does_not_make_the_next_increment_a_double_one() -> None:
     model = MODELS["counter"]()
     before = "incr:1 |--|\nincr:1      |--|\nr->1             |--|\n"
     recorded = history(f"{before}incr:1->3            |--|\nr->3                      |--|")
-    (told,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
-    assert (told.name, told.details["wrong"]["process"]) == ("stale-read", 2)
+    (explanation,) = explained(check_linearizable(recorded, model), recorded, model).anomalies
+    assert (explanation.name, explanation.details["wrong"]["process"]) == ("stale-read", 2)

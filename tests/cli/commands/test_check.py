@@ -173,12 +173,12 @@ def test_a_spent_budget_is_unknown_and_names_what_would_help(
 
 def test_a_folder_is_judged_although_one_file_is_unreadable(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert check(folder) == 1
-    told = capsys.readouterr()
-    assert [line.split()[0] for line in told.out.splitlines() if str(folder) in line][:4] == [
+    output = capsys.readouterr()
+    assert [line.split()[0] for line in output.out.splitlines() if str(folder) in line][:4] == [
         "INVALID", "VALID", "UNKNOWN", "ERROR",
     ]  # fmt: skip
-    assert "4 histories: 1 valid, 1 invalid, 1 unknown, 1 error" in told.out
-    errors = [line for line in told.err.splitlines() if line.startswith("capsize:")]
+    assert "4 histories: 1 valid, 1 invalid, 1 unknown, 1 error" in output.out
+    errors = [line for line in output.err.splitlines() if line.startswith("capsize:")]
     (error,) = errors
     assert error.startswith(f"capsize: {folder / 'rubbish.edn'}:1: ")
     assert "b'\\x00\\x01\\x02'" in error
@@ -199,9 +199,9 @@ def test_a_model_that_a_run_would_not_be_judged_by_is_refused(
 ) -> None:
     (tmp_path / "run.json").write_text('{"model": "cas-register", "config": {"workload": "register"}}')
     assert check(tmp_path, "-m", "kv") == 254
-    told = capsys.readouterr().err
-    assert told.startswith(f"capsize: --model: {tmp_path} ")
-    assert re.search(r"\ba run\b.*own workload", told)
+    output = capsys.readouterr().err
+    assert output.startswith(f"capsize: --model: {tmp_path} ")
+    assert re.search(r"\ba run\b.*own workload", output)
     assert check(tmp_path, "--format", "edn") == 254
     assert capsys.readouterr().err.startswith("capsize: --format: ")
 
@@ -287,9 +287,9 @@ def test_an_invalid_budget_is_refused(text: str) -> None:
 def test_a_thousand_operations_are_judged_in_a_fresh_process_without_waiting_for_a_compiler(tmp_path: Path) -> None:
     lines: list[str] = []
     for number in range(500):
-        for f, asked, told in (("write", number, number), ("read", "nil", number)):
+        for f, asked, output in (("write", number, number), ("read", "nil", number)):
             lines.append(f"{{:process 0, :type :invoke, :f :{f}, :value {asked}}}\n")
-            lines.append(f"{{:process 0, :type :ok, :f :{f}, :value {told}}}\n")
+            lines.append(f"{{:process 0, :type :ok, :f :{f}, :value {output}}}\n")
     path = tmp_path / "thousand.edn"
     path.write_text("".join(lines))
     script = (

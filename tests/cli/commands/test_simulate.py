@@ -181,9 +181,9 @@ def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_ar
     path = tmp_path / "trial.json"
     path.write_text(json.dumps(Trial(7, options, parse(json.dumps({"steps": steps}), where="test")).to_json()))
     assert invoke(["simulate", "--trial", str(path), "--mutant", "read.leader_local"]) == 1
-    told = capsys.readouterr()
-    assert re.search(r"earlier simulator.*without crash-loop", told.err)
-    assert "I19" in told.out
+    output = capsys.readouterr()
+    assert re.search(r"earlier simulator.*without crash-loop", output.err)
+    assert "I19" in output.out
 
 
 @pytest.mark.slow

@@ -189,9 +189,9 @@ def test_what_cannot_be_taken_away_is_told_and_not_forgotten(runs: Path) -> None
         backend.create(1)
         argv = ["docker", "run", "-d", "--name", guest, "--network", f"capsize-{label}", node_image(connect())]
         subprocess.run([*argv, "sleep", "600"], check=True, capture_output=True)
-        (told,) = backend.destroy()
-        assert told.startswith(f"network capsize-{label} of run {label} is still there: ")
-        assert told.endswith(f"; capsize cleanup --label {label} --force tries again")
+        (output,) = backend.destroy()
+        assert output.startswith(f"network capsize-{label} of run {label} is still there: ")
+        assert output.endswith(f"; capsize cleanup --label {label} --force tries again")
         assert left(label) == [f"manifest {label}"]
     finally:
         subprocess.run(["docker", "rm", "-f", guest], check=True, capture_output=True)
@@ -223,8 +223,8 @@ def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path, tmp
         assert first.startswith("good  start")
         (manifest,) = (runs / "capsize").glob("doctor-*.json")
         doctor.send_signal(signal.SIGTERM)
-        told = doctor.stderr.read()
-    assert re.match(r"capsize: interrupted by SIGTERM.*cluster.*removed", told.splitlines()[-1])
+        output = doctor.stderr.read()
+    assert re.match(r"capsize: interrupted by SIGTERM.*cluster.*removed", output.splitlines()[-1])
     assert doctor.returncode == 255
     assert left(manifest.stem) == []
 
@@ -275,8 +275,8 @@ def test_what_a_run_of_another_machine_has_here_is_left_alone_and_named(
         assert invoke(["cleanup", "--label", label]) == 255
         shown = re.escape(label.replace("\x1b", "\\u001b"))
         command = "capsize cleanup" if os.geteuid() == 0 else "sudo capsize cleanup"
-        told = rf"capsize: run {shown} may be running .*; {command} --label '{shown}' --force removes it\n"
-        assert re.fullmatch(told, capsys.readouterr().err)
+        output = rf"capsize: run {shown} may be running .*; {command} --label '{shown}' --force removes it\n"
+        assert re.fullmatch(output, capsys.readouterr().err)
         assert guest.poll() is None
         assert cleanup([label], force=True).removed == [f"process {guest.pid} (sleep) of run {label}"]
     finally:

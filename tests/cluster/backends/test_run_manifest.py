@@ -98,9 +98,9 @@ def test_a_folder_that_others_may_write_to_is_passed_over_or_refused(
     usual = shared / f"capsize-user-{USER}"
     assert as_user(USER, lambda: str(runtime_dir())) == str(usual)
     usual.chmod(0o777)
-    told = as_user(USER, lambda: str(runtime_dir()))
-    assert told.startswith(f"{BackendError.__name__}: ")
-    assert re.search(rf"manifests.*other users.*{re.escape(str(usual))}[^/].*XDG_RUNTIME_DIR.*chmod 700", told)
+    output = as_user(USER, lambda: str(runtime_dir()))
+    assert output.startswith(f"{BackendError.__name__}: ")
+    assert re.search(rf"manifests.*other users.*{re.escape(str(usual))}[^/].*XDG_RUNTIME_DIR.*chmod 700", output)
     home = shared / "home"
     home.mkdir()
     os.chown(home, USER, USER)

@@ -171,8 +171,8 @@ def test_a_connection_that_is_lost_comes_back_and_what_was_healed_meanwhile_is_t
         assert (state.alive, state.pid, state.state) == (True, pid, "S")
         assert node.disk.probe(wait_s=5.0).outcome == "done"
         assert not node.blocked_from(node)
-        (told,) = lost.heal()
-        assert re.match(r"n1: .*ssh.*lost.* \d+\.\d s.*healed.*stopped process.*paused disk.*cut links", told)
+        (output,) = lost.heal()
+        assert re.match(r"n1: .*ssh.*lost.* \d+\.\d s.*healed.*stopped process.*paused disk.*cut links", output)
         assert lost.heal() == []
         node.disk.freeze()
         assert node.disk.probe(wait_s=0.2).outcome == "stalled"

@@ -49,10 +49,10 @@ def test_a_run_over_ssh_is_one_command_and_leaves_nothing_on_the_hosts(
 ) -> None:
     words = ["run", "--backend", "ssh", *way(hosts), "--faults", "kill-leader,partition,pause-disk", "--seed", "3"]
     code = invoke([*words, "--time-limit", "8", "--store", str(tmp_path), "--quiet"])
-    told = capsys.readouterr()
-    expect_exit(code, 0, told)
-    assert re.match(r"VALID    register · seed 3 · [\d,]+ operations · faults landed (\d+)/\1\b", told.out), told
-    assert " ".join(way(hosts)) in told.out.splitlines()[-1]
+    output = capsys.readouterr()
+    expect_exit(code, 0, output)
+    assert re.match(r"VALID    register · seed 3 · [\d,]+ operations · faults landed (\d+)/\1\b", output.out), output
+    assert " ".join(way(hosts)) in output.out.splitlines()[-1]
     run = json.loads((tmp_path / "latest" / "run.json").read_text())
     assert run["config"]["nodes"] == 3  # as many as the file names
     assert run["config"]["ssh"]["key"] == str(hosts.key)
@@ -66,8 +66,8 @@ def test_hosts_without_loop_devices_have_our_own_disk(tmp_path: Path, capsys: py
         (tmp_path / "hosts").write_text("".join(f"root@{host.host}\n" for host in hosts.hosts))
         words = ["run", "--backend", "ssh", *way(hosts), "--faults", "pause-disk,power-loss:reordered", "--seed", "3"]
         code = invoke([*words, "--time-limit", "8", "--store", str(tmp_path / "store"), "--quiet"])
-        told = capsys.readouterr()
-        expect_exit(code, 0, told)
+        output = capsys.readouterr()
+        expect_exit(code, 0, output)
         run = json.loads((tmp_path / "store" / "latest" / "run.json").read_text())
         assert run["backend"]["disks"] == "our own file system, over FUSE", run["backend"]
         assert [left_on(hosts, number) for number in range(3)] == ["", "", ""]
@@ -93,11 +93,11 @@ def test_a_connection_lost_during_a_run_makes_it_unknown_and_says_why(
     schedule.write_text(json.dumps({"seed": 1, "steps": [step]}))
     words = ["run", "--backend", "ssh", *way(hosts), "--schedule", str(schedule), "--seed", "3"]
     code = invoke([*words, "--time-limit", "5", "--store", str(tmp_path / "store"), "--quiet"])
-    told = capsys.readouterr()
-    assert code == 2, told
-    assert told.out.startswith("UNKNOWN")
-    assert re.search(r"harness not valid: .*n2: .*ssh.*lost", told.out), told.out
-    assert "meanwhile its agent healed a paused disk" in told.out
+    output = capsys.readouterr()
+    assert code == 2, output
+    assert output.out.startswith("UNKNOWN")
+    assert re.search(r"harness not valid: .*n2: .*ssh.*lost", output.out), output.out
+    assert "meanwhile its agent healed a paused disk" in output.out
 
 
 @pytest.mark.long
@@ -108,19 +108,19 @@ def test_a_real_system_runs_over_ssh_under_kills_pauses_and_partitions(
     words = ["run", "--system", "pysyncobj", "--backend", "ssh", *way(hosts), "--seed", "3"]
     words += ["--faults", "kill,pause,partition", "--time-limit", "15", "--store", str(tmp_path), "--quiet"]
     code = invoke(words)
-    told = capsys.readouterr()
-    expect_exit(code, 0, told)
-    assert re.search(r"faults landed ([3-9])/\1\b", told.out), told
+    output = capsys.readouterr()
+    expect_exit(code, 0, output)
+    assert re.search(r"faults landed ([3-9])/\1\b", output.out), output
     assert [left_on(hosts, number) for number in range(3)] == ["", "", ""]
 
 
 @pytest.mark.long
 def test_the_doctor_examines_over_ssh(hosts: Hosts, capsys: pytest.CaptureFixture[str]) -> None:
     code = invoke(["doctor", "raft", "--backend", "ssh", *way(hosts), "--only", "answers,refused"])
-    told = capsys.readouterr()
-    expect_exit(code, 0, told)
-    assert told.out.startswith("HEALTHY  raft")
-    assert "--nodes-file" in told.out.splitlines()[-1]
+    output = capsys.readouterr()
+    expect_exit(code, 0, output)
+    assert output.out.startswith("HEALTHY  raft")
+    assert "--nodes-file" in output.out.splitlines()[-1]
 
 
 @pytest.mark.long
@@ -139,13 +139,13 @@ def test_what_a_killed_agent_leaves_on_a_host_is_taken_away_and_live_runs_are_no
         hosts.engine.nodes[0].run(["pkill", "-KILL", "-f", f"capsize-{LABEL}-s1-n1/agent.zip.*agent.server"])
         assert f"capsize-{LABEL}-s1-n1" in left_on(hosts)
         code = invoke(["cleanup", "--label", f"{LABEL}-s1", "--label", f"{LABEL}-s2", *way(hosts)])
-        told = capsys.readouterr()
-        assert code == 255, told
-        assert f"run {LABEL}-s2 is still running; --force removes it" in told.err
+        output = capsys.readouterr()
+        assert code == 255, output
+        assert f"run {LABEL}-s2 is still running; --force removes it" in output.err
         host = hosts.hosts[0].host
-        assert re.search(rf"^{host}: process \d+ of run {LABEL}-s1$", told.out, re.MULTILINE), told.out
-        assert f"{host}: folder /var/tmp/capsize-{LABEL}-s1-n1 of run {LABEL}-s1" in told.out
-        assert f"{host}: firewall chain CAPSIZE" in told.out
+        assert re.search(rf"^{host}: process \d+ of run {LABEL}-s1$", output.out, re.MULTILINE), output.out
+        assert f"{host}: folder /var/tmp/capsize-{LABEL}-s1-n1 of run {LABEL}-s1" in output.out
+        assert f"{host}: firewall chain CAPSIZE" in output.out
         assert left_on(hosts) == ""
         assert other.process().alive
         code = invoke(["cleanup", "--label", f"{LABEL}-s2", "--force", *way(hosts)])
@@ -170,8 +170,8 @@ def test_a_host_that_cannot_be_reached_is_told_and_keeps_no_other_from_being_swe
     node.run(["cp", "/capsize/agent.zip", "/var/tmp/capsize-nobodys-n1"])
     words = ["cleanup", "--label", "nobodys", "--nodes-file", str(tmp_path / "hosts"), *way(hosts)[2:], "--json"]
     code = invoke(words)
-    told = json.loads(capsys.readouterr().out)
+    output = json.loads(capsys.readouterr().out)
     assert code == 255
-    assert told["removed"] == [f"{hosts.hosts[2].host}: folder /var/tmp/capsize-nobodys-n1 of run nobodys"]
+    assert output["removed"] == [f"{hosts.hosts[2].host}: folder /var/tmp/capsize-nobodys-n1 of run nobodys"]
     assert node.run(["rmdir", "/var/tmp/capsize-nobodys-n2"]).code == 0
-    assert re.match(r"ssh: 127.0.0.1: no connection after 3 tries", told["left"][0])
+    assert re.match(r"ssh: 127.0.0.1: no connection after 3 tries", output["left"][0])

@@ -67,10 +67,10 @@ def test_a_run_that_left_only_the_binary_form_says_what_to_bring(
 ) -> None:
     folder = store(tmp_path, day1=("test.jepsen", "timeline.html"), day2=("history.edn", "test.jepsen"))
     assert invoke(["check", str(folder), "--model", "register"]) == 255
-    told = capsys.readouterr()
-    assert "1 unknown, 1 error" in told.out
+    output = capsys.readouterr()
+    assert "1 unknown, 1 error" in output.out
     assert any(
-        mentions(line, "day1/test.jepsen:", "binary", "expected", "history.edn") for line in told.err.splitlines()
+        mentions(line, "day1/test.jepsen:", "binary", "expected", "history.edn") for line in output.err.splitlines()
     )
 
 
