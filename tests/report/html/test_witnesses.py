@@ -204,7 +204,7 @@ def last_message_event(paths: list[Path], word: str, message: str, near: int) ->
         ("read.follower_local", "simulator.world.in_true_time", lambda events, _: events, "happened at|no arrival of"),
         (
             "dedup.none",
-            "trace.nearby_events.message_event",
+            "trace.seeking_reader.message_event",
             last_message_event,
             "arrived at|not after",
         ),
