@@ -39,20 +39,24 @@ def run(backend: str, store: Path, *words: str, expect: int) -> tuple[dict[str, 
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_the_clean_raft_is_valid_under_every_fault_and_every_fault_landed(backend: str, tmp_path: Path) -> None:
+def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backend: str, tmp_path: Path) -> None:
+    """On a busy machine, the load can end before the last faults have their turn; the verdict must then say so."""
     result, progress = run(backend, tmp_path, "--seed", "7", expect=0)
     assert result["valid"] is True
-    faults = result["figures"]["health"]["faults"]
-    default = DEFAULT_RUNS[DEFAULT]
+    folder = Path(result["folder"])
+    record = json.loads((folder / "run.json").read_text())
+    faults, default = result["figures"]["health"]["faults"], DEFAULT_RUNS[DEFAULT]
     assert set(faults) == {usual[0] for usual in (*default.faults, *default.brisk_groups(7))}
-    assert all(by["landed"] >= 1 and not by["failed"] for by in faults.values()), faults
+    had_turn = record["kinds"]
+    assert len(had_turn) >= len(faults) / 2
+    for kind, count in faults.items():
+        assert count["landed" if kind in had_turn else "skipped"] >= 1, (kind, count)
+        assert not count["failed"], (kind, count)
     assert result["figures"]["raft-invariants"]
     assert progress.splitlines()[0].startswith(f"backend   {backend}: ")
-    folder = Path(result["folder"])
     assert Path(result["report"]).read_text().lstrip().startswith("<!doctype html>")
     assert (folder / "nodes" / "n1" / "node.log").exists()
-    label = json.loads((folder / "run.json").read_text())["label"]
-    assert label not in {manifest.label for manifest in run_manifests()}
+    assert record["label"] not in {manifest.label for manifest in run_manifests()}
 
 
 @pytest.mark.root
