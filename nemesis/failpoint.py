@@ -99,7 +99,7 @@ class ArmedFailpoint:
         """Return whether the node has reached the failpoint; else why it never will, or "" if it still may."""
         state = self._active.node(name).process()
         if state.alive:
-            stands = self._action == "pause" and state.state in ("T", "t") and not self._active.held("paused", name)
+            stands = self._action == "pause" and state.stopped and not self._active.held("paused", name)
             return Caught(name, None, self._line()) if stands else ""
         by_another = f"another fault took {name} down before it reached {self._trigger.place}"
         if self._active.held_by_others(name, self._number, but=("out",)):

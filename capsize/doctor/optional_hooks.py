@@ -123,7 +123,7 @@ def failpoints(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             cluster.system.arm(node, name, "pause")
             cluster.system.arm(node, name, "off")
         except Exception:  # a running node may reach the failpoint before it is disarmed, and then cannot answer
-            if node.process().state not in ("T", "t"):
+            if not node.process().stopped:
                 raise
             node.signal(signal.SIGCONT)
             cluster.system.arm(node, name, "off")

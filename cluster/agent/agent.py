@@ -69,7 +69,7 @@ class Agent:
     def active_faults(self) -> list[str]:
         """Return the faults that are active on this node, as readable text."""
         faults = {
-            "a stopped process": self.process.state().state in ("T", "t"),
+            "a stopped process": self.process.state().stopped,
             "a paused disk": self.disk.frozen and not self.disk.slowed,
             "a slow disk": self.disk.slowed,
             "a full disk": self.disk.full,

@@ -61,7 +61,7 @@ class Process:
     def probe(self) -> ProcessState:
         """Like `state`, but the system counts as stopped only if all its processes are."""
         main = self.state()
-        if main.state not in ("T", "t"):
+        if not main.stopped:
             return main
         letters = (letter for pid in self.members() for letter in thread_states(pid))
         return main._replace(state=next((letter for letter in letters if letter not in "TtZX"), main.state))

@@ -14,6 +14,11 @@ class ProcessState(NamedTuple):
     code: int | None = None
     """The exit code after the end, negative for a signal; None if unknown."""
 
+    @property
+    def stopped(self) -> bool:
+        """Whether a signal or a debugger has stopped the process."""
+        return self.state in ("T", "t")
+
 
 class DiskProbe(NamedTuple):
     """The result of writing and syncing a new file on the data disk; `error` explains "failed"."""

@@ -158,11 +158,9 @@ class PauseProcess(StateFault):
         return plan
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        return probe_processes(
-            plan.targets, active, lambda state: state.alive and state.state in ("T", "t"), wait_s=1.0
-        )
+        return probe_processes(plan.targets, active, lambda state: state.alive and state.stopped, wait_s=1.0)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         free = [name for name in plan.targets if not active.held("paused", name) and not active.excused(name)]
         # A server that ended by itself is no longer paused; another checker reports its end.
-        return probe_processes(free, active, lambda state: state.state not in ("T", "t"), wait_s=2.0)
+        return probe_processes(free, active, lambda state: not state.stopped, wait_s=2.0)

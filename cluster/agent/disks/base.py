@@ -88,7 +88,7 @@ class Disk:
         does that, and the system would be blamed for it.
         """
         before = self.system.state()
-        running = before.alive and before.state not in ("T", "t")
+        running = before.alive and not before.stopped
         if running:
             self.system.send(signal.SIGSTOP)
             self.system.wait_stopped(STOPPED_WITHIN_S)
