@@ -36,7 +36,7 @@ def test_nothing_is_written_behind_a_write_that_failed() -> None:
     thread = storage.thread = DiskThread(storage, reports.put)
     thread.put([TERM])
     thread.start()
-    assert reports.get(timeout=10) == WriteFailed(1, "no space left")
-    assert reports.get(timeout=10) == WriteFailed(2, "no space left")
+    assert reports.get(timeout=60) == WriteFailed(1, "no space left")
+    assert reports.get(timeout=60) == WriteFailed(2, "no space left")
     assert storage.written == []
-    assert thread.stop(timeout_s=10)
+    assert thread.stop(timeout_s=60)

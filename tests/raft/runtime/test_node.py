@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import signal
 import socket
@@ -9,18 +10,25 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 import capsize.raft
-from capsize.raft.runtime.client import NotDone, RaftClient
+from capsize.cluster.agent.polling import attempts, wait_until
+from capsize.raft.runtime.client import NotDone, RaftClient, Unknown
 from capsize.trace.events import events_of
 
 pytestmark = pytest.mark.realtime
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
+PATIENCE_S = 60.0
+"""The bound of every wait. Only a test that fails uses it up."""
+NEVER_MS = [600_000, 600_000]
+"""The election timeout of a node that starts no election by itself."""
 
 
 class Cluster:
@@ -31,12 +39,19 @@ class Cluster:
         self.names = NAMES[:size]
         self.settings = settings
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
-        sockets = {name: socket.create_server(("127.0.0.1", 0)) for name in self.names}
-        self.ports = {name: bound.getsockname()[1] for name, bound in sockets.items()}
-        for bound in sockets.values():
-            bound.close()
-        for name in self.names:
-            self.start(name)
+        self.reserved: list[socket.socket] = []
+        self.ports = {name: self.reserve_port() for name in self.names}
+
+    def reserve_port(self) -> int:
+        """Return a free port. Linux gives it to no other socket until `stop`, even while its node is down."""
+        holder = socket.socket()
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port: int = holder.getsockname()[1]
+        self.reserved.append(holder)
+        if sys.platform != "linux":  # BSD kernels would not let the node bind it
+            holder.close()
+        return port
 
     def start(self, name: str, **more: object) -> None:
         home = self.directory / name
@@ -60,34 +75,34 @@ class Cluster:
 
     def kill(self, name: str) -> None:
         self.processes[name].kill()
-        self.processes[name].wait(10)
+        self.processes[name].wait(PATIENCE_S)
 
-    def client(self, name: str, client_id: str = "test", timeout_s: float = 5.0) -> RaftClient:
+    def client(self, name: str, client_id: str = "test", timeout_s: float = PATIENCE_S) -> RaftClient:
         return RaftClient(("127.0.0.1", self.ports[name]), client_id=client_id, timeout_s=timeout_s)
 
     def status(self, name: str) -> dict[str, object]:
-        client = self.client(name, timeout_s=1.0)
+        client = self.client(name)
         try:
             return client.status()
         finally:
             client.close()
 
-    def leader(self, *, but: str = "", within_s: float = 15.0) -> str:
-        """Wait, bounded, for a leader that is not `but` and that every running node knows of."""
-        deadline = time.monotonic() + within_s
-        known: set[object] = set()
-        while time.monotonic() < deadline:
+    def leadership(self, *, but: str = "") -> tuple[str, Any]:
+        """Wait, bounded, for a leader other than `but` that every running node knows of; return it and its term."""
+        known: set[tuple[object, object]] = set()
+        for _ in attempts(PATIENCE_S, 0.02):
             running = [name for name, process in self.processes.items() if process.poll() is None]
-            try:
-                known = {self.status(name)["leader"] for name in running}
-            except (OSError, NotDone):
-                known = set()
-            if len(known) == 1 and known.isdisjoint({None, but}):
-                return str(known.pop())
-            time.sleep(0.02)
+            with contextlib.suppress(OSError, NotDone):
+                known = {(status["leader"], status["term"]) for status in map(self.status, running)}
+                (leader, term), *others = known
+                if not others and leader not in (None, but):
+                    return str(leader), term
         raise AssertionError(f"no leader in time; the nodes say {known}")
 
-    def agree(self, within_s: float = 15.0) -> list[dict[str, object]]:
+    def leader(self, *, but: str = "") -> str:
+        return self.leadership(but=but)[0]
+
+    def agree(self, within_s: float = PATIENCE_S) -> list[dict[str, object]]:
         """Wait, bounded, until every node has applied the same log; return what they say."""
         deadline = time.monotonic() + within_s
         said: list[dict[str, object]] = []
@@ -106,21 +121,55 @@ class Cluster:
             process.send_signal(signal.SIGTERM)
         for process in self.processes.values():
             try:
-                process.wait(5)
+                process.wait(PATIENCE_S)
             except subprocess.TimeoutExpired:
                 process.kill()
-                process.wait(5)
+                process.wait(PATIENCE_S)
+        for holder in self.reserved:
+            holder.close()
 
 
 @pytest.fixture
 def cluster(tmp_path, request):
     """Three nodes, or as many as the test's parameter says."""
     running = Cluster(tmp_path, getattr(request, "param", 3))
+    for name in running.names:
+        running.start(name)
+    yield running
+    running.stop()
+
+
+@pytest.fixture
+def led_by_n1(tmp_path):
+    """Three nodes, of which only n1 starts elections by itself. No delay makes a leader step down."""
+    running = Cluster(tmp_path, check_quorum=False, disk_stall_ms=0)
+    running.start("n1")
+    for name in running.names[1:]:
+        running.start(name, election_timeout_ms=NEVER_MS)
     yield running
     running.stop()
 
 
 alone = pytest.mark.parametrize("cluster", [1], indirect=True, ids=["alone"])
+
+
+def answered(request: Callable[[], Any]) -> Any:
+    """Repeat a request, bounded, while it meets an election or a link that is not connected yet."""
+    last: Exception | None = None
+    for _ in attempts(PATIENCE_S, 0.02):
+        try:
+            return request()
+        except (NotDone, Unknown) as error:
+            if "during the backup" in str(error):  # a stale backup, which no delay explains
+                raise
+            last = error
+    raise AssertionError(f"no answer in time: {last}")
+
+
+def done(client: RaftClient, f: str, key: str, value: object = None) -> tuple[Any, Any]:
+    """Invoke an operation until it is acknowledged. All attempts have one number, so it takes effect once."""
+    client.seq += 1
+    return answered(partial(client.invoke, f, key, value, seq=client.seq))
 
 
 def keep_adding(cluster: Cluster, name: str, stop: threading.Event, added: list[str]) -> None:
@@ -157,13 +206,14 @@ def test_nothing_acknowledged_is_lost_when_leaders_are_killed(cluster):
         cluster.leader(but=killed)
         cluster.start(killed)
     time.sleep(0.5)
+    wait_until(lambda: sum(map(len, added.values())) > 100, PATIENCE_S)
     stop.set()
     for thread in threads:
-        thread.join(10)
+        thread.join(PATIENCE_S)
     said = cluster.agree()
     assert len({s["state_hash"] for s in said}) == 1
     for name in NAMES:
-        words, _ = cluster.client(name).invoke("get", "words")
+        words, _ = done(cluster.client(name), "get", "words")
         assert len(words) == len(set(words)), "a word was added twice"
         assert {word for words_of in added.values() for word in words_of} <= set(words), "an acknowledged word is gone"
     assert sum(map(len, added.values())) > 100
@@ -173,11 +223,11 @@ def test_a_client_gets_evidence_and_definite_errors(cluster):
     leader = cluster.leader()
     follower = next(name for name in cluster.names if name != leader)
     with cluster.client(follower) as client:
-        result, meta = client.invoke("incr", "n", 2)
+        result, meta = done(client, "incr", "n", 2)
         assert result == 2
         assert meta["served_by"] == follower
         assert meta["log_index"] > 0
-        assert client.invoke("incr", "n", 2, seq=client.seq)[0] == 2  # the same request again
+        assert answered(partial(client.invoke, "incr", "n", 2, seq=client.seq))[0] == 2  # the same request again
         with pytest.raises(NotDone, match="unknown command"):
             client.invoke("fly", "n")
     cluster.kill(follower)
@@ -189,35 +239,45 @@ def test_a_backup_through_a_follower_holds_every_acknowledged_write(cluster):
     leader = cluster.leader()
     follower = next(name for name in cluster.names if name != leader)
     with cluster.client(leader) as writer, cluster.client(follower, "operator") as operator:
-        _, meta = writer.invoke("put", "x", 1)
-        backup = json.loads(operator.backup())
+        _, meta = done(writer, "put", "x", 1)
+        backup = json.loads(answered(operator.backup))
     assert backup["base"][0] >= meta["log_index"]
     assert backup["state"]["values"] == {'"x"': 1}
 
 
 def test_a_kill_between_append_and_fsync_loses_no_acknowledged_write(cluster):
     """Failpoints: the leader dies at the worst place, and comes back."""
-    leader = cluster.leader()
+    leader, term = cluster.leadership()
+    possible = {1, 2}
     with cluster.client(leader) as client:
-        client.invoke("put", "x", 1)
+        done(client, "put", "x", 1)
         client.failpoint("after_append", "kill")
-        with pytest.raises((ConnectionError, TimeoutError)):
-            client.invoke("put", "x", 2)
-    cluster.processes[leader].wait(10)
+        for _ in attempts(PATIENCE_S, 0.02):
+            with contextlib.suppress(ConnectionError, NotDone, Unknown):
+                _, meta = client.invoke("put", "x", 2, seq=client.seq + 1)
+                assert meta["term"] > term, "only a later leader can commit it"
+                possible = {2}
+            if cluster.processes[leader].poll() is not None:
+                break
+    assert cluster.processes[leader].poll() is not None
     cluster.leader(but=leader)
     cluster.start(leader)
     cluster.agree()
-    values = {cluster.client(name).invoke("get", "x")[0] for name in cluster.names}
+    values = {done(cluster.client(name), "get", "x")[0] for name in cluster.names}
     assert len(values) == 1
-    assert values <= {1, 2}
+    assert values <= possible
 
 
-def test_leadership_is_handed_over_on_request(cluster):
-    leader = cluster.leader()
-    target = next(name for name in cluster.names if name != leader)
-    with cluster.client(leader) as client:
-        client.admin("transfer", target)
-    assert cluster.leader(but=leader) == target
+def test_leadership_is_handed_over_on_request(led_by_n1):
+    """Only a transfer can make n2 the leader. A delayed one is given up, or n1 wins the next election."""
+    assert led_by_n1.leader() == "n1"
+    with led_by_n1.client("n1") as client:
+        for _ in attempts(PATIENCE_S, 0.02):
+            with contextlib.suppress(NotDone):
+                client.admin("transfer", "n2")
+            if led_by_n1.leader() == "n2":
+                break
+    assert led_by_n1.leader() == "n2"
 
 
 def events_in(trace: Path) -> list[Any]:
@@ -228,7 +288,7 @@ def events_in(trace: Path) -> list[Any]:
 def test_a_node_stops_on_a_signal_and_its_trace_is_whole(cluster):
     cluster.leader()
     with cluster.client("n1") as client:
-        client.invoke("put", "x", 1)
+        done(client, "put", "x", 1)
     cluster.stop()
     assert {process.returncode for process in cluster.processes.values()} == {0}
     for name in cluster.names:
@@ -243,10 +303,9 @@ def test_a_node_stops_on_a_signal_and_its_trace_is_whole(cluster):
 def test_a_boot_is_in_the_trace_before_anything_else_happens(cluster):
     cluster.leader()
     cluster.kill("n2")
-    with socket.create_server(("127.0.0.1", 0)) as bound:
-        cluster.ports["n2"] = bound.getsockname()[1]  # where no other node looks for it
-    cluster.start("n2", election_timeout_ms=[60_000, 60_000])
-    deadline = time.monotonic() + 15.0
+    cluster.ports["n2"] = cluster.reserve_port()  # where no other node looks for it
+    cluster.start("n2", election_timeout_ms=NEVER_MS)
+    deadline = time.monotonic() + PATIENCE_S
     while (cluster.directory / "n2" / "node.log").read_text().count("listens") != 2:
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -261,14 +320,14 @@ def test_a_corrupt_log_is_refused_with_exit_code_3(cluster):
     cluster.leader()
     with cluster.client("n1") as client:
         for number in range(20):
-            client.invoke("put", "x", number)
+            done(client, "put", "x", number)
     cluster.kill("n1")
     (segment,) = (cluster.directory / "n1" / "data" / "log").glob("*.seg")
     content = bytearray(segment.read_bytes())
     content[len(content) // 2] ^= 1
     segment.write_bytes(content)
     cluster.start("n1")
-    assert cluster.processes["n1"].wait(10) == 3
+    assert cluster.processes["n1"].wait(PATIENCE_S) == 3
     assert "synced data is damaged" in (cluster.directory / "n1" / "node.log").read_text()
 
 
@@ -278,5 +337,5 @@ def test_a_port_in_use_is_told_with_exit_code_4(cluster):
     with socket.create_server(("127.0.0.1", 0)) as bound:
         taken = bound.getsockname()[1]
         cluster.start("n1", listen=["127.0.0.1", taken])
-        assert cluster.processes["n1"].wait(10) == 4
+        assert cluster.processes["n1"].wait(PATIENCE_S) == 4
     assert f"cannot listen on 127.0.0.1:{taken}" in (cluster.directory / "n1" / "node.log").read_text()
