@@ -70,7 +70,10 @@ def reports(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory
 
 @pytest.fixture
 def open_page(browser: Any) -> Iterator[Callable[..., Any]]:
-    """`open_page(path, width, height)` opens a file; at the end no error and no request may have been seen."""
+    """`open_page(path, width, height)` opens a file; at the end no error and no request may have been seen.
+
+    Give `wait_for_function` a function: the page's security policy forbids evaluating an expression a second time.
+    """
     contexts: list[Any] = []
     wrong: list[str] = []
 
@@ -86,7 +89,7 @@ def open_page(browser: Any) -> Iterator[Callable[..., Any]]:
         )
         page.on("dialog", lambda shown: (wrong.append(f"dialog {shown.message}"), shown.dismiss()))
         page.goto(path.as_uri())
-        page.wait_for_function("document.body?.dataset.ready !== undefined", timeout=10_000)
+        page.wait_for_function("() => document.body?.dataset.ready !== undefined")
         return page
 
     yield opened

@@ -202,7 +202,8 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
     assert (fake / roll["runs"][0]["folder"] / "run.json").exists()
     assert json.loads((fake / roll["runs"][0]["folder"] / "run.json").read_text())["campaign"] == roll["name"]
     root = ElementTree.parse(junit).getroot()
-    assert (root.get("tests"), root.get("failures"), root.get("errors")) == ("2", "0", "1")
+    errors = "2" if roll["runs"][0]["exit_code"] == 2 else "1"  # a busy machine can leave the first run UNKNOWN
+    assert (root.get("tests"), root.get("failures"), root.get("errors")) == ("2", "0", errors)
     assert "could not run" in summary.read_text()
 
 

@@ -92,7 +92,7 @@ def test_the_timeline_has_the_words_of_the_proof_and_exact_times(tmp_path: Path,
     page = open_page(tmp_path / "history.html")
     for row, title in enumerate(["write nil", "cas nil to false → swapped", "read → nil"]):
         page.evaluate(f"location.hash = '#op-{row}'")
-        page.locator(f"h3:text-is('#{row} {title}')").wait_for(timeout=5_000)
+        page.locator(f"h3:text-is('#{row} {title}')").wait_for()
     assert page.locator("dt:text-is('called') + dd").inner_text() == "6.173 ms (6172835 ns)"
 
 

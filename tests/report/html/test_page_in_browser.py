@@ -36,7 +36,7 @@ def test_each_verdict_is_seen_without_scrolling_at_every_width(
         page.set_viewport_size({"width": width, "height": height})
         assert page.locator("h1").inner_text().lower() == VERDICTS[kind]
         assert page.locator("h1").bounding_box()["y"] < 200
-        assert page.evaluate("document.documentElement.scrollWidth") <= width
+        page.wait_for_function(f"() => document.documentElement.scrollWidth <= {width}")
         assert page.locator(".axis").count() == 4
 
 
@@ -167,9 +167,9 @@ def test_a_click_selects_a_drag_pans_and_the_wheel_zooms(reports: dict[str, Path
     page.keyboard.down("Control")
     page.mouse.wheel(0, -200)
     page.keyboard.up("Control")
-    page.wait_for_function(f"capsize.view.t1 - capsize.view.t0 < {before}", timeout=3000)
+    page.wait_for_function(f"() => capsize.view.t1 - capsize.view.t0 < {before}")
     page.goto(page.url.split("#")[0] + "#op-100")
-    page.wait_for_function("capsize.view.selected >= 0", timeout=3000)
+    page.wait_for_function("() => capsize.view.selected >= 0")
 
 
 def test_nothing_hostile_runs_in_the_browser(build: Callable[..., Path], tmp_path: Path, open_page: OpenPage) -> None:

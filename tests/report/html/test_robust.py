@@ -178,7 +178,7 @@ def test_the_page_works_where_the_fonts_are_missing(browser: Any, build: Build, 
     bare = tmp_path / "bare.html"
     bare.write_text(re.sub(r'<meta http-equiv="Content-Security-Policy"[^>]*>', "", text))
     page.goto(bare.as_uri())
-    page.wait_for_function("document.body?.dataset.ready !== undefined", timeout=10_000)
+    page.wait_for_function("() => document.body?.dataset.ready !== undefined")
     assert page.evaluate("document.documentElement.scrollWidth") <= 1200
     page.close()
 

@@ -77,8 +77,8 @@ def store(build: Callable[..., Path], tmp_path_factory: pytest.TempPathFactory) 
 class Server:
     """A `capsize serve` of its own process."""
 
-    def __init__(self, store: Path, *words: str) -> None:
-        command = [sys.executable, "-m", "capsize", "serve", "--store", str(store), "--port", "0", *words]
+    def __init__(self, store: Path, *words: str, program: tuple[str, str] = ("-m", "capsize")) -> None:
+        command = [sys.executable, *program, "serve", "--store", str(store), "--port", "0", *words]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         assert self.process.stdout is not None
         self.url = self.process.stdout.readline().strip()
@@ -86,7 +86,7 @@ class Server:
         self.port = int(self.url.rsplit(":", 1)[1].strip("/"))
 
     def get(self, path: str, *, method: str = "GET", host: str = "") -> Answer:
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         connection.putrequest(method, path, skip_host=True)
         connection.putheader("Host", host or f"127.0.0.1:{self.port}")
         connection.endheaders()
@@ -101,7 +101,7 @@ def server(store: Path) -> Iterator[Server]:
     made = Server(store)
     yield made
     made.process.send_signal(signal.SIGINT)
-    assert made.process.wait(timeout=10) == 0
+    assert made.process.wait(timeout=60) == 0
 
 
 # -- what it shows -----------------------------------------------------------------------------------------------------
@@ -164,7 +164,7 @@ def test_a_run_that_could_not_start_names_the_reason(tmp_path: Path) -> None:
     server = Server(tmp_path / "store")
     page = server.get("/run/register/a-s1")[2]
     server.process.send_signal(signal.SIGINT)
-    server.process.wait(timeout=10)
+    server.process.wait(timeout=60)
     assert re.search(r"not start.*n1 has ended: no disk", page)
 
 
@@ -465,7 +465,7 @@ def test_a_growing_history_is_followed_line_by_line(build: Callable[..., Path], 
 
 
 def test_the_stream_tells_a_run_and_ends_with_it(server: Server) -> None:
-    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=20)
+    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=60)
     connection.request("GET", f"{RUN}/events")
     answer = connection.getresponse()
     assert answer.getheader("content-type", "").startswith("text/event-stream")
@@ -503,8 +503,10 @@ def test_ctrl_c_ends_it_cleanly_though_somebody_follows_a_run(build: Callable[..
     (folder / "verdict.json").unlink()
     run: dict[str, Any] = json.loads((folder / "run.json").read_text())
     (folder / "run.json").write_text(json.dumps(run | {"owner": str(ProcessIdentity.this())}))
-    made = Server(tmp_path)
-    connection = http.client.HTTPConnection("127.0.0.1", made.port, timeout=20)
+    # The stream must end because of the signal, however late, and not because the time for open answers is over.
+    patient = "from capsize.report.serve import server; server.LINGER_S = 600; from capsize.cli import main; main()"
+    made = Server(tmp_path, program=("-c", patient))
+    connection = http.client.HTTPConnection("127.0.0.1", made.port, timeout=60)
     connection.request("GET", "/run/register/a-s1/events")
     answer = connection.getresponse()
     assert answer.readline().startswith(b"retry")

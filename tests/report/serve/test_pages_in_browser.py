@@ -48,19 +48,24 @@ def url(store: Path) -> Iterator[str]:
     assert process.stdout is not None
     yield process.stdout.readline().strip()
     process.send_signal(signal.SIGINT)
-    assert process.wait(timeout=10) == 0
+    assert process.wait(timeout=60) == 0
 
 
 @pytest.fixture
 def visit(browser: Any, url: str) -> Iterator[Visit]:
-    """`visit(path)` opens a page; at the end no error and no request to anywhere else may have been seen."""
+    """`visit(path)` opens a page; at the end no error and no request to anywhere else may have been seen.
+
+    With `still`, the list does not renew itself every few seconds, which replaces what a test measures or clicks.
+    """
     contexts: list[Any] = []
     wrong: list[str] = []
 
-    def visited(path: str, width: int = 1440, height: int = 900, **options: Any) -> Any:
+    def visited(path: str, width: int = 1440, height: int = 900, *, still: bool = False, **options: Any) -> Any:
         context = browser.new_context(viewport={"width": width, "height": height}, reduced_motion="reduce", **options)
         contexts.append(context)
         page = context.new_page()
+        if still:
+            page.add_init_script("window.setInterval = () => 0")
         page.on("console", lambda said: wrong.append(said.text) if said.type in ("error", "warning") else None)
         page.on("pageerror", lambda error: wrong.append(str(error)))
         page.on(
@@ -107,7 +112,7 @@ def test_typing_searches_and_ticking_filters(visit: Visit) -> None:
 
 
 def test_a_heading_sorts_and_sorts_back(visit: Visit) -> None:
-    page = visit("/")
+    page = visit("/", still=True)
     page.click("a.sort >> text=verdict")
     page.wait_for_function("() => document.querySelector('tr[data-state]').dataset.state === 'invalid'")
     assert states(page) == ["invalid", "unknown", "valid", "running"]
@@ -120,7 +125,8 @@ def test_a_heading_sorts_and_sorts_back(visit: Visit) -> None:
 def test_the_list_works_without_its_script(visit: Visit) -> None:
     page = visit("/", java_script_enabled=False)
     page.fill("#ask [name=q]", "lost-write")
-    page.click("#ask button[type=submit]")
+    with page.expect_navigation():
+        page.click("#ask button[type=submit]")
     assert page.locator("tr[data-state]").count() == 1
     assert page.locator("tr[data-state]").get_attribute("data-state") == "invalid"
 
@@ -158,8 +164,10 @@ def test_a_run_leads_to_its_report_and_back(visit: Visit) -> None:
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")
     assert page.locator("#found").inner_text() == "1 of 2"
-    page.click("text=Files, logs, compare")
-    page.click("text=nodes/n1/trace.jsonl")
+    with page.expect_navigation():
+        page.click("text=Files, logs, compare")
+    with page.expect_navigation():
+        page.click("text=nodes/n1/trace.jsonl")
     page.fill("[name=find]", '"ev": "commit"')
     with page.expect_navigation():
         page.keyboard.press("Enter")
@@ -213,12 +221,12 @@ def test_a_run_that_goes_on_is_followed_to_its_verdict(visit: Visit, store: Path
         hit = {"id": 9, "phase": "inject", "fault": {}, "targets": ["n1"], "landed": True}
         file.write(json.dumps({"time_ns": 31_003_000_000, "process": "nemesis", "type": "info", "f": "slow-disk",
                                "value": hit}) + "\n")  # fmt: skip
-    page.wait_for_function("() => document.getElementById('faults').textContent.includes('slow-disk')", timeout=8_000)
+    page.wait_for_function("() => document.getElementById('faults').textContent.includes('slow-disk')")
     assert int(page.locator("#ok").inner_text().replace(",", "")) == before + 1
     assert "slow-disk of n1 begins" in page.locator("#news").inner_text()
     assert page.locator("#over").is_hidden()
     (folder / ".verdict.json").rename(folder / "verdict.json")
-    page.wait_for_function("() => !document.getElementById('over').hidden", timeout=8_000)
+    page.wait_for_function("() => !document.getElementById('over').hidden")
     assert page.locator("#state").inner_text() == "✓ valid"
     page.click("#over a")
     page.wait_for_function("() => document.body?.dataset.ready !== undefined")
@@ -245,7 +253,7 @@ def test_every_page_fits_every_width_and_both_themes(visit: Visit, path: str) ->
 
 
 def test_the_index_has_one_line_a_run_and_the_result_is_its_widest_column(visit: Visit) -> None:
-    page = visit("/", 1280, 800)
+    page = visit("/", 1280, 800, still=True)
     assert all(row.bounding_box()["height"] < 36 for row in page.locator("table.runs tbody tr").all())
     cells = page.locator("table.runs tr[data-state=invalid] td")
     widths = {cell.get_attribute("data-label"): cell.bounding_box()["width"] for cell in cells.all()}

@@ -103,7 +103,7 @@ def test_a_click_on_a_fault_names_the_operations_that_failed_during_it(
     assert sorted(int(name[1:]) for name in page.locator("#details a").all_inner_texts()) == failed
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     page.get_by_role("link", name=f"#{failed[0]}", exact=True).click()
-    page.wait_for_function(f"capsize.view.selected === {failed[0]}", timeout=3000)
+    page.wait_for_function(f"() => capsize.view.selected === {failed[0]}")
 
 
 @pytest.mark.slow
