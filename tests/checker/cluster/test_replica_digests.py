@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
 from typing import Any, cast
@@ -108,8 +107,25 @@ def test_a_node_that_stays_behind_is_not_blamed_for_what_another_finding_explain
     assert ended({"f": "partition", "value": {**unhealed, "targets": ["n1"]}}).valid is False
 
 
+class Clock:
+    """Stands in for the module `time` and for the event `interrupted`: time passes only by waiting."""
+
+    now_s = 0.0
+
+    def monotonic(self) -> float:
+        return self.now_s
+
+    def wait(self, seconds: float) -> bool:
+        self.now_s += seconds
+        return False
+
+
 def recorded(
-    replica: Callable[[str, int | None], tuple[int, str]], *, within_s: float = 0.5, recovery_s: float = 0.0
+    replica: Callable[[str, int | None], tuple[int, str]],
+    *,
+    within_s: float = 0.5,
+    recovery_s: float = 0.0,
+    clock: Clock | None = None,
 ) -> list[Mapping[str, Any]]:
     def at_once(action: Callable[[Any], Any]) -> dict[str, Any]:
         answers: dict[str, Any] = {}
@@ -131,9 +147,13 @@ def recorded(
     lines: list[Mapping[str, Any]] = []
     recorder = SimpleNamespace(nemesis=nemesis)
     cluster = cast(Cluster, SimpleNamespace(system=system, system_of=lambda node: system, at_once=at_once, nodes=()))
-    compare_replicas(
-        cluster, cast(Recorder, recorder), interrupted=threading.Event(), within_s=within_s, recovery_s=recovery_s
-    )
+    clock = clock or Clock()
+    interrupted = cast(threading.Event, clock)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(teardown, "time", clock)
+        compare_replicas(
+            cluster, cast(Recorder, recorder), interrupted=interrupted, within_s=within_s, recovery_s=recovery_s
+        )
     return lines
 
 
@@ -169,9 +189,9 @@ def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkey
             raise LookupError("required revision is a future revision")
         return (9, "x") if name == "n1" else (7, "x")
 
-    began = time.monotonic()
-    (line,) = recorded(replica, within_s=0.5, recovery_s=1.5)
-    assert time.monotonic() - began >= 1.5  # a replica that stands still has the whole recovery timeout
+    clock = Clock()
+    (line,) = recorded(replica, within_s=0.5, recovery_s=1.5, clock=clock)
+    assert clock.now_s >= 1.5  # a replica that stands still has the whole recovery timeout
     assert line["farthest"] == 9
     assert line["behind"]["n2"]["at"] == 7
     assert line["behind"]["n2"]["still_s"] >= 1.0
@@ -179,12 +199,13 @@ def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkey
 
 def test_a_replica_that_catches_up_late_is_not_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teardown, "STILL_S", 0.1)
-    began = time.monotonic()
+    clock = Clock()
 
     def replica(name: str, at: int | None) -> tuple[int, str]:
-        return (9, "x") if name == "n1" or time.monotonic() - began > 0.8 else (7, "y")
+        return (9, "x") if name == "n1" or clock.now_s > 0.8 else (7, "y")
 
-    assert recorded(replica, within_s=0.4, recovery_s=3600.0) == [{"states": {"n1": [9, "x"], "n2": [9, "x"]}}]
+    lines = recorded(replica, within_s=0.4, recovery_s=3600.0, clock=clock)
+    assert lines == [{"states": {"n1": [9, "x"], "n2": [9, "x"]}}]
 
 
 def test_equal_replicas_are_asked_twice_and_never_waited_for() -> None:

@@ -33,6 +33,8 @@ def test_a_hunt_without_findings_ends_with_the_command_that_repeats_it(
 
 
 def test_a_continued_hunt_removes_what_a_killed_worker_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The hunt cleans up after every dead process that has a manifest; tests in other workers need theirs.
+    monkeypatch.setattr("capsize.cluster.backends.run_manifest._manifest_folders", lambda: [tmp_path / "manifests"])
     words = [*SIMULATED, "--runs", "2", "--store", str(tmp_path)]
     assert invoke([*words[:-3], "1", *words[-2:]]) == 0
     left = tmp_path / "left"

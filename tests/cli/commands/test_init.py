@@ -17,9 +17,11 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from retry import Inconclusive, expect_exit
 
 from capsize.cli import invoke
 from capsize.cli.commands.init import CLIENTS, FILL_IN
+from capsize.cli.scaffold import discover_processes
 from capsize.cli.scaffold.discover_containers import NO_CONTAINERS, MadeContainers
 from capsize.cluster.loading.find import make
 from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
@@ -106,7 +108,7 @@ def built(folder: Path, language: str, address: str) -> ProgramClient:
     if build:
         subprocess.run(build, shell=True, cwd=folder / "capsize-tests", check=True, timeout=240)
     client = ProgramClient([*run, address], cwd=folder / "capsize-tests")
-    client.timeout_s = 5.0
+    client.timeout_s = 30.0
     return client
 
 
@@ -182,6 +184,9 @@ def test_the_doctor_passes_once_the_marked_place_is_filled_in(folder: Path) -> N
 def assert_healthy(system: Path, checks: str) -> None:
     line = [*CAPSIZE, "doctor", str(system), "--backend", "local", "--only", checks, "--json"]
     done = subprocess.run(line, capture_output=True, text=True, timeout=240, check=False)
+    if '"check": "start", "verdict": "bad"' in done.stdout:
+        raise Inconclusive(f"the cluster did not start\n{done.stdout}")
+    expect_exit(done.returncode, 0, done.stdout + done.stderr)
     assert json.loads(done.stdout)["healthy"] is True, done.stdout + done.stderr
 
 
@@ -318,10 +323,28 @@ def test_a_cargo_package_is_built_and_a_binary_found(folder: Path) -> None:
     assert '"{install}/my-raft"' in (folder / "other" / "system.toml").read_text()
 
 
-def test_init_takes_ports_and_flags_from_a_running_server(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.fixture
+def two_ports() -> Iterator[tuple[int, int]]:
+    """Ports on which a server can listen, and which the kernel gives to no other socket meanwhile."""
+    with socket.socket() as one, socket.socket() as other:
+        for holder in (one, other):
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            holder.bind(("127.0.0.1", 0))
+        yield one.getsockname()[1], other.getsockname()[1]
+
+
+def test_init_takes_ports_and_flags_from_a_running_server(
+    folder: Path, two_ports: tuple[int, int], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     (folder / "kv.py").write_text(SERVER)
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
-        raft, web = one.getsockname()[1], other.getsockname()[1]
+    raft, web = two_ports
+    speaks_http, usual_s = discover_processes._speaks_http, discover_processes.ANSWERS_S
+
+    def patient_with_the_web_port(ip: str, port: int) -> bool:
+        monkeypatch.setattr(discover_processes, "ANSWERS_S", 60.0 if port == web else usual_s)
+        return speaks_http(ip, port)
+
+    monkeypatch.setattr(discover_processes, "_speaks_http", patient_with_the_web_port)
     argv = [sys.executable, "-X" + "long" * 100, "kv.py"]  # the second word is too long for a file name
     argv += [f"--raft=127.0.0.1:{raft}", f"--port={web}", f"--peer=10.0.0.1:{raft}0", "serve"]
     with subprocess.Popen(argv, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as server:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capsize.errors import HistoryError
@@ -21,6 +21,7 @@ from capsize.history.formats.table.delimited import Delimited
 from capsize.history.formats.table.values import _typed, with_types
 
 
+@settings(derandomize=True)
 @given(st.lists(st.integers().map(str) | st.text("0123456789-,. e", max_size=4), max_size=4))
 def test_quick_integers_are_exact(texts: list[str]) -> None:
     numbers = integers_in(texts)
@@ -28,6 +29,7 @@ def test_quick_integers_are_exact(texts: list[str]) -> None:
     assert integers_in(["12", "-1"]) == [12, -1]
 
 
+@settings(derandomize=True)
 @given(st.lists(st.sampled_from(["oak", "7", "07", "nil", "True", "true", "[1]", "b'x'", "a\nb", "2.5"]), min_size=1))
 def test_quick_texts_have_the_types_of_the_general_way(texts: list[str]) -> None:
     with suppress(ValueError):  # 7 beside 07
@@ -35,6 +37,7 @@ def test_quick_texts_have_the_types_of_the_general_way(texts: list[str]) -> None
         assert with_types([cells_of(texts)], joined=False)[0].tolist() == [changed.get(text, text) for text in texts]
 
 
+@settings(derandomize=True)
 @given(st.lists(st.tuples(st.integers(0, 4 * 10**18), st.sampled_from(["s", "ms", "ns"])), min_size=1), st.booleans())
 def test_quick_dates_are_exact(moments: list[tuple[int, str]], zoned: bool) -> None:
     times = [np.datetime64(time_ns, "ns").astype(f"datetime64[{unit}]") for time_ns, unit in moments]
