@@ -7,6 +7,7 @@ import itertools
 import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
+from typing import TypeVar
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
@@ -17,11 +18,26 @@ from capsize.cluster.system import System
 from capsize.errors import AdapterError, DefiniteError, in_words
 from capsize.history.operation import Invocation, Reply, Value
 
+T = TypeVar("T")
 FIXED_KEY = "capsize-doctor"
 """Written in every examination, so that a later one can find old data under it."""
 READY_S = 60.0
 OBJECTS = {"queue": ("enqueue", "dequeue"), "set": ("add", "read")}
 """Workload -> its operations to write and to read, for systems without a register."""
+TRIES = 3
+"""How often a step is tried that an election or a busy machine can spoil. A mistake of the adapter spoils every try."""
+
+
+def tried(step: Callable[[], T]) -> T:
+    """Return the result of `step`, which may raise in all but the last of `TRIES`. An AdapterError is final."""
+    for _ in range(TRIES - 1):
+        try:
+            return step()
+        except AdapterError:
+            raise
+        except Exception:  # a client may raise anything
+            continue
+    return step()
 
 
 class ExaminedCluster(Cluster):

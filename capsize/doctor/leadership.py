@@ -19,7 +19,7 @@ from capsize.cluster.system import NodeStatus, open_ports
 from capsize.config import SchedulePattern
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import why_missing
-from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.examined_cluster import TRIES, ExaminedCluster
 from capsize.errors import AdapterError
 
 STALL_S = 0.08
@@ -41,11 +41,18 @@ def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     yield from wrong_fields(cluster.statuses())
     key = cluster.key()  # always the same key: in some systems, each key has its own leader
     cluster.write(key, cluster.number())
-    named, term = _named(cluster)
-    without_leader_s = _stall(cluster, named, key)
-    after, later = _named(cluster, not_before=term)
-    other = next(node for node in cluster.nodes if node is not after)
-    without_other_s = _stall(cluster, other, key)
+    tries = 0
+    while True:
+        named, term = _named(cluster)
+        without_leader_s = _stall(cluster, named, key)
+        after, later = _named(cluster, not_before=term)
+        other = next(node for node in cluster.nodes if node is not after)
+        without_other_s = _stall(cluster, other, key)
+        # An election may come just before the first pause, and a busy machine may prolong the second stall.
+        in_doubt = later != term if without_leader_s < STALL_S else without_leader_s < without_other_s / 2
+        tries += 1
+        if not in_doubt or tries == TRIES:
+            break
     if without_leader_s > SchedulePattern().durations()[1]:  # perhaps only because a request was lost
         election_s = _election(cluster)
         yield from slow_failover(election_s)

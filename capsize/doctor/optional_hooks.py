@@ -8,12 +8,13 @@ from __future__ import annotations
 import contextlib
 import signal
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import why_missing
-from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.examined_cluster import TRIES, ExaminedCluster, tried
 from capsize.nemesis.cluster_admin import ClusterAdmin
 
 DONE_S = 20.0
@@ -31,7 +32,7 @@ def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     # In some systems, a node that has just started does not vote at once.
     _eventually(lambda: all(set(cluster.system.members(node)) == names for node in cluster.nodes))
     for node in cluster.nodes:
-        members = set(cluster.system.members(node))
+        members = set(tried(partial(cluster.system.members, node)))
         if members != names:
             expected = ", ".join(sorted(names))
             yield bad("members", f"members({node.name}) says {', '.join(sorted(members))}; expected {expected}")
@@ -93,19 +94,31 @@ def transfer(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     if len(cluster.nodes) < 2:
         yield skipped("transfer", "needs two nodes")
         return
-    if not _eventually(lambda: cluster.leader()[0] is not None):
+    asked = tried(lambda: _ask_to_hand_over(cluster))
+    if asked is None:
         yield bad("transfer", f"status() named no leader within {DONE_S:g} s")
         return
-    leader, _ = cluster.leader()
-    assert leader is not None
-    to = next(node for node in cluster.nodes if node is not leader)
-    cluster.system.transfer_leadership(leader, to)
-    if _eventually(lambda: cluster.leader()[0] is to):
-        yield good("transfer", f"{leader.name} handed over to {to.name}")
-    else:
-        now, _ = cluster.leader()
-        leading = now.name if now else "no node"
-        yield bad("transfer", f"{leader.name} was asked to hand over to {to.name}; {DONE_S:g} s later {leading} leads")
+    leader, to = asked
+    for tries in range(TRIES):
+        if tries and (now := cluster.leader()[0]) is not None and now is not to:
+            with contextlib.suppress(Exception):  # a leader gives up a slow transfer, but may still be at it
+                cluster.system.transfer_leadership(now, to)
+        if _eventually(lambda: cluster.leader()[0] is to, DONE_S / TRIES):
+            yield good("transfer", f"{leader.name} handed over to {to.name}")
+            return
+    now, _ = cluster.leader()
+    leading = now.name if now else "no node"
+    yield bad("transfer", f"{leader.name} was asked to hand over to {to.name}; {DONE_S:g} s later {leading} leads")
+
+
+def _ask_to_hand_over(cluster: ExaminedCluster) -> tuple[Node, Node] | None:
+    """Ask the leader to hand over to another node, and return both; None if there is no leader."""
+    for _ in attempts(DONE_S, POLL_S):
+        if (leader := cluster.leader()[0]) is not None:
+            to = next(node for node in cluster.nodes if node is not leader)
+            cluster.system.transfer_leadership(leader, to)
+            return leader, to
+    return None
 
 
 def failpoints(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -175,11 +188,17 @@ def replica(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         at = max(cluster.system.replica(node, None)[0] for node in cluster.nodes)
         return {cluster.system.replica(node, at) for node in cluster.nodes}
 
+    agreed: list[tuple[int, str]] = []
+
+    def agree() -> bool:
+        agreed[:] = states()
+        return len(agreed) == 1
+
     cluster.write(cluster.key(), cluster.number())
-    if not _eventually(lambda: len(states()) == 1):
+    if not _eventually(agree):
         yield bad("replica", f"idle nodes differ: {sorted(states())}")
         return
-    (before,) = states()
+    (before,) = agreed
     cluster.write(cluster.key(), cluster.number())
     if not _eventually(lambda: len(after := states()) == 1 and next(iter(after))[1] != before[1]):
         yield bad("replica", f"the digest is {before[1]!r} before and after a write")

@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Literal
 
 from capsize.cluster.client import GRACE_S, Client
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
-from capsize.doctor.examined_cluster import OBJECTS, ExaminedCluster
+from capsize.doctor.examined_cluster import OBJECTS, TRIES, ExaminedCluster, tried
 from capsize.errors import AdapterError, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
 from capsize.run.clients.interception import InterceptedNode, Mode
@@ -77,17 +78,18 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     )
     for f, argument in others:
         try:
-            cluster.ask(node, Invocation(f, cluster.key(), argument))
+            op = Invocation(f, cluster.key(), argument)
+            if f == "cas" and f not in cluster.system.lacks:
+                tried(partial(_ask_a_serving_node, cluster, op))
+            else:
+                cluster.ask(node, op)
             known.append(f)
         except Exception as error:  # the system may not have the operation
             if not isinstance(error, DefiniteError):
                 yield note("answers", f"{f} raised {in_words(error)}; for an unknown operation, {_fail(cluster)}")
     if "cas" in known:
-        key, old, new = cluster.key(), cluster.number(), cluster.number()
-        cluster.write(key, old)
-        held = cluster.ask(node, Invocation("cas", key, (old, new))).result
-        failed = cluster.ask(node, Invocation("cas", key, (old, cluster.number()))).result
-        if held is not True or failed is not False or cluster.read(node, key) != new:
+        held, failed, stored = tried(lambda: _cas_twice(cluster))
+        if held is not True or failed is not False or not stored:
             odd = True
             yield bad(
                 "answers",
@@ -106,6 +108,19 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         silent = ", ".join(f for f, _ in others if f not in known and f not in lacks)
         more = f"; name the others in lacks, or hunts will use them: {silent}" if silent else ""
         yield good("answers", f"values come back unchanged; operations: {', '.join(known)}{more}")
+
+
+def _ask_a_serving_node(cluster: ExaminedCluster, op: Invocation) -> None:
+    cluster.ask(cluster.write(cluster.key(), cluster.number()), op)
+
+
+def _cas_twice(cluster: ExaminedCluster) -> tuple[Value, Value, bool]:
+    """Return the results of a cas that matches and of one that does not, and whether the first one's value stays."""
+    key, old, new = cluster.key(), cluster.number(), cluster.number()
+    node = cluster.write(key, old)
+    held = cluster.ask(node, Invocation("cas", key, (old, new))).result
+    failed = cluster.ask(node, Invocation("cas", key, (old, cluster.number()))).result
+    return held, failed, cluster.read(node, key) == new
 
 
 def _own_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -134,11 +149,11 @@ def _info(cluster: ExaminedCluster) -> str:
 
 def lost_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a write without an answer is `info`, and that the client does not retry it."""
-    yield from _withheld(cluster, "cut", "lost-answer", "the connection was closed before the answer came")
-    yield from _withheld(cluster, "silent", "timeout", "the answer never came")
+    yield tried(lambda: _withheld(cluster, "cut", "lost-answer", "the connection was closed before the answer came"))
+    yield tried(lambda: _withheld(cluster, "silent", "timeout", "the answer never came"))
 
 
-def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str) -> Iterator[CheckResult]:
+def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries: int = TRIES) -> CheckResult:
     key = cluster.key()
     node = cluster.write(key, cluster.number())  # the first write to a key may take longer than CLIENT_TIMEOUT_S
     between = InterceptedNode(node)
@@ -150,8 +165,7 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str) -> It
         client.invoke(cluster.writing(key, cluster.number()))
         usual = between.connections
         if not between.sent:
-            yield skipped(check, "the client does not connect to node.reach(port), so its answers cannot be withheld")
-            return
+            return skipped(check, "the client does not connect to node.reach(port), so its answers cannot be withheld")
         between.arm(mode)
         value = cluster.number()
         write = outcome_of(client, cluster.writing(key, value))
@@ -160,24 +174,25 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str) -> It
         client.close()
         between.close()
     if retried:
-        yield bad(
+        return bad(
             "retries",
             f"{what}, and the client retried by itself: switch hidden retries off, or a write "
             "that happens twice looks like a bug of the server",
         )
-    elif write.outcome == "fail":
+    if write.outcome == "fail":
         there = any(cluster.holds(key, value).values())
-        yield bad(
+        return bad(
             check,
             f"{what}, and the client reported fail ({write.error}), but the outcome is unknown: "
             f"{_info(cluster)}{'. The value was written' if there else ''}",
         )
-    elif write.outcome == "ok":
-        yield bad(check, f"{what}, and the client reported ok without an answer")
-    elif write.took_s > 2 * CLIENT_TIMEOUT_S + GRACE_S / 2:
-        yield bad(check, f"with timeout_s = {CLIENT_TIMEOUT_S:g}, a write blocked the client for {write.took_s:.1f} s")
-    else:
-        yield good(check, f"{what}: info after {write.took_s:.1f} s, without a retry")
+    if write.outcome == "ok":
+        return bad(check, f"{what}, and the client reported ok without an answer")
+    if write.took_s <= 2 * CLIENT_TIMEOUT_S + GRACE_S / 2:
+        return good(check, f"{what}: info after {write.took_s:.1f} s, without a retry")
+    if tries > 1:
+        return _withheld(cluster, mode, check, what, tries - 1)
+    return bad(check, f"with timeout_s = {CLIENT_TIMEOUT_S:g}, a write blocked the client for {write.took_s:.1f} s")
 
 
 def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import shutil
 from collections.abc import Iterator
@@ -228,6 +229,45 @@ def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypa
     for election_s, verdicts in ((1.2, ["good"]), (5.0, ["note", "note", "good"])):
         monkeypatch.setattr(leadership, "_election", lambda _, took=election_s: took)
         assert [result.verdict for result in leadership.leader(cluster)] == verdicts
+
+
+@pytest.mark.parametrize(
+    ("terms", "stalls_s", "verdict"),
+    [
+        pytest.param([2, 3, 3, 4], [0.5, 3.0, 0.5, 0.01], "good", id="a busy machine"),
+        pytest.param([2, 3, 3, 4], [0.01, 0.01, 0.5, 0.01], "good", id="an election before the pause"),
+        pytest.param([2, 2], [0.01, 0.5], "bad", id="no stall and no election"),
+        pytest.param([2, 3] * 3, [0.1, 0.5] * 3, "bad", id="each time"),
+    ],
+)
+def test_stalls_that_chance_can_explain_are_measured_again(
+    terms: list[int], stalls_s: list[float], verdict: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    nodes = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
+    cluster: Any = SimpleNamespace(
+        reports_leader=True, nodes=nodes, statuses=dict, key=str, number=int, write=lambda *_: None
+    )
+    named, stalled = iter(terms), iter(stalls_s)
+    monkeypatch.setattr(leadership, "_named", lambda *_, **__: (nodes[0], next(named)))
+    monkeypatch.setattr(leadership, "_stall", lambda *_: next(stalled))
+    assert [result.verdict for result in leadership.leader(cluster)] == [verdict]
+
+
+@pytest.mark.realtime
+def test_requests_that_an_election_spoils_are_no_mistake_of_the_adapter() -> None:
+    asked = itertools.count()
+
+    class Unlucky(wrong.Wrong):
+        class around(wrong.Around):  # noqa: N801
+            def invoke(self, op: Invocation) -> Reply:
+                if op.f == "cas" and next(asked) in (0, 2):
+                    raise DefiniteError("no leader is known")
+                return super().invoke(op)
+
+    found = examine(
+        lambda: guard(Unlucky()), lambda label: LocalBackend(label, disk="plain"), nodes=1, only=["answers"]
+    )
+    assert bad(found) == {}
 
 
 def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name() -> None:
