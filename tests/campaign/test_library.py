@@ -54,7 +54,7 @@ def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     real: Any = Stale()
     testbed = WithLibrary(real, simulated_library(SYSTEM, {"depth": "2"}, faults=["power-loss"], nodes=3))
     hunt = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
-    hunt.run(Limits(60, runs=6))
+    hunt.run(Limits(3600, runs=6))
     names = sorted(finding.folder.name for finding in hunt.confirmed)
     assert names == ["library-stale-read", "lost-write"]
     (found,) = [finding for finding in hunt.confirmed if finding.exact]

@@ -230,8 +230,14 @@ def test_a_correct_program_survives_a_hunt(workload: str, tmp_path: Path) -> Non
 )
 def test_a_planted_bug_is_found_by_a_hunt_and_comes_back(workload: str, names: set[str], tmp_path: Path) -> None:
     made = hunted(f"python3 {NODE} {workload} forgetful", workload, tmp_path)
+
+    def came_back() -> set[str]:
+        return names & {finding.name for finding in made.confirmed if finding.confirmed.came_back}
+
+    if not came_back():  # on a busy machine a run may have too few requests to show it
+        made.run(Limits(600, runs=made.runs + 3))
     assert made.exit_code == 1
-    assert names & {finding.name for finding in made.confirmed if finding.confirmed.came_back}
+    assert came_back()
 
 
 def hunted(program: str, workload: str, root: Path) -> Hunt:

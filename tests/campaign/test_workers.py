@@ -22,6 +22,7 @@ from capsize.campaign.workers import (
     pack,
     unpack,
 )
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.cleanup import cleanup
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.errors import BackendError, StoreError, UsageError
@@ -67,6 +68,15 @@ def said() -> list[str]:
     return []
 
 
+def wait_for_both(two: DaskWorkers) -> None:
+    """Wait until both workers take tasks: one that a test has killed comes back."""
+
+    def statuses() -> list[str]:
+        return [worker["status"] for worker in two._client.scheduler_info(n_workers=-1)["workers"].values()]
+
+    assert wait_until(lambda: statuses() == ["running"] * 2, 120.0)
+
+
 class Group:
     """Says to which process group its worker belongs."""
 
@@ -86,9 +96,7 @@ def test_a_signal_for_the_group_of_this_process_does_not_reach_its_workers(two: 
 def test_nothing_is_lost_and_nothing_double(tmp_path: Path, two: DaskWorkers, said: list[str], harm: str) -> None:
     root, marks = tmp_path / "store", tmp_path / "marks"
     marks.mkdir()
-    until_s = time.monotonic() + 60
-    while two.size < 4 and time.monotonic() < until_s:  # one that was killed before comes back
-        time.sleep(0.1)
+    wait_for_both(two)
     names = [f"run-{number}" for number in range(8)]
     task = Leaves(root, marks, harm)
     assert [future.result(60) for future in [two.submit(task, name) for name in names]] == names
@@ -167,24 +175,30 @@ def test_no_profiler_halts_a_worker(two: DaskWorkers) -> None:
 
 @dataclass(frozen=True)
 class Waits:
-    """Returns by which signal it was ended."""
+    """Makes a file when it has begun, and returns by which signal it was ended."""
 
-    def execute(self, given: object) -> str:
+    def execute(self, begun: Path) -> str:
         with interruptible() as interruption:
-            interruption.wait(30)
+            begun.touch()
+            interruption.wait(240)
             return interruption.by
 
 
 @pytest.mark.slow
 @pytest.mark.realtime
-def test_a_signal_ends_what_is_under_way_and_what_waits_does_not_begin(two: DaskWorkers) -> None:
+def test_a_signal_ends_what_is_under_way_and_what_waits_does_not_begin(two: DaskWorkers, tmp_path: Path) -> None:
     crew, other = DaskWorkers(two._client, print), DaskWorkers(two._client, print)
-    first, beside = crew.submit(Waits(), None), other.submit(Waits(), None)
-    waits = [crew.submit(Waits(), None) for _ in range(4)]
-    time.sleep(1)
+    wait_for_both(two)
+    first = crew.submit(Waits(), tmp_path / "first")
+    assert wait_until((tmp_path / "first").exists, 60.0)
+    beside = other.submit(Waits(), tmp_path / "beside")
+    assert wait_until((tmp_path / "beside").exists, 60.0)
+    waits = [crew.submit(Waits(), tmp_path / "waits") for _ in range(4)]
     crew.end("SIGTERM")
-    assert first.result(20) == "SIGTERM"
+    assert first.result(60) == "SIGTERM"
+    owner = crew._name
+    assert wait_until(lambda: all(two._client.run(lambda: owner in workers.ended).values()), 60.0)
     assert not beside.done()
     other.end("SIGINT")
-    assert beside.result(20) == "SIGINT"
-    assert all(isinstance(future.exception(20), EndedEarly) for future in waits)
+    assert beside.result(60) == "SIGINT"
+    assert all(isinstance(future.exception(60), EndedEarly) for future in waits)

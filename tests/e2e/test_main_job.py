@@ -26,7 +26,7 @@ BACKENDS = [
 ]
 
 
-def capsize(*words: str | Path, within_s: float = 120) -> subprocess.CompletedProcess[str]:
+def capsize(*words: str | Path, within_s: float = 240) -> subprocess.CompletedProcess[str]:
     return subprocess.run([*CAPSIZE, *map(str, words)], capture_output=True, text=True, timeout=within_s, check=False)
 
 
@@ -156,7 +156,7 @@ def test_a_signal_heals_judges_and_cleans_up(number: signal.Signals, tmp_path: P
         pytest.skip("pauses disks")
     running, folder = start_run("local", tmp_path)
     running.send_signal(number)
-    out, err = running.communicate(timeout=60)
+    out, err = running.communicate(timeout=180)
     assert running.returncode == 2, err
     assert out.startswith("UNKNOWN")
     assert f"interrupted ({number.name})" in out

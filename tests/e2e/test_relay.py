@@ -53,7 +53,7 @@ def cluster() -> Iterator[Cluster]:
 
 def test_an_adapter_may_give_the_clients_address_to_nodes_in_commands_and_files(cluster: Cluster) -> None:
     one, two = cluster.nodes
-    assert ask(two.reach("peer"), "status") == "follower 1"
+    assert ask(two.reach("peer"), "status", 30.0) == "follower 1"
     near, real = ("{}:{}".format(*address) for address in (two.reach("peer"), two.listen("peer")))
     assert near.startswith("127.0.0.1:")
     one.upload(f"join = {near}\n".encode(), f"{one.install_dir}/config")
@@ -64,7 +64,7 @@ def test_an_adapter_may_give_the_clients_address_to_nodes_in_commands_and_files(
 
 
 def test_a_client_with_sockets_of_its_own_can_follow_an_advertised_address(cluster: Cluster) -> None:
-    assert ask(cluster.nodes[1].listen("peer"), "status") == "follower 1"
+    assert ask(cluster.nodes[1].listen("peer"), "status", 30.0) == "follower 1"
 
 
 def test_the_first_client_after_a_kill_is_refused(cluster: Cluster) -> None:
@@ -84,9 +84,9 @@ def test_clients_can_be_shut_out_of_one_node(cluster: Cluster) -> None:
     assert (one.clients_shut_out(), two.clients_shut_out()) == (False, True)
     with pytest.raises(OSError, match=r"refused|timed out"):
         ask(two.reach("peer"), "status", 0.5)
-    assert ask(one.reach("peer"), "status") == "leader 1"
+    assert ask(one.reach("peer"), "status", 30.0) == "leader 1"
     assert not cluster.heal()
-    assert ask(two.reach("peer"), "status", 10.0) == "follower 1"
+    assert ask(two.reach("peer"), "status", 30.0) == "follower 1"
 
 
 @pytest.mark.slow

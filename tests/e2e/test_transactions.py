@@ -9,9 +9,22 @@ import pytest
 from retry import expect_exit
 
 from capsize.cli import invoke
+from capsize.cluster.agent.polling import wait_until
+from capsize.run import runner
+from capsize.run.session import ClusterSession
 
 pytestmark = pytest.mark.realtime
-RUN = ["run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-limit", "3", "--quiet"]
+RUN = ["run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-limit", "1", "--quiet"]
+
+
+@pytest.fixture(autouse=True)
+def enough_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the time limit count from the 500th answer, so that a busy machine has no less to show."""
+
+    def wait(session: ClusterSession, *_: object) -> None:
+        wait_until(lambda: session.recorder.path.read_bytes().count(b'"type":"ok"') >= 500, 60.0, 0.1)
+
+    monkeypatch.setattr(runner, "_wait_for_first_write", wait)
 
 
 @pytest.mark.slow

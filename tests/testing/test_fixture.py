@@ -44,7 +44,7 @@ def cluster(world: World, tmp_path: Path) -> Iterator[ClusterUnderTest]:
 
 
 def test_a_test_that_was_killed_says_what_is_missing_and_which_faults_there_were(cluster: ClusterUnderTest) -> None:
-    cluster.client("n1").write("x", 1, within_s=5)
+    cluster.client("n1").write("x", 1, within_s=60)
     cluster.nemesis.strike("kill", on="n2")
     verdict = check_stored_run(cluster.folder)  # as `capsize check` would: nothing after this line was ever done
     assert verdict.valid == "unknown"

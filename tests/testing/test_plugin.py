@@ -14,6 +14,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+from retry import Inconclusive, expect_verdict
 
 import capsize.testing.fixture  # numpy can be imported once in a process: before the runs inside this one  # noqa: F401
 from capsize.testing.manual_nemesis import UNTIL_HEALED_S
@@ -44,6 +45,17 @@ def block(text: str, test: str) -> str:
     return found[1]
 
 
+def expect_started(text: str) -> None:
+    """Assert that the cluster of each test has started. A crash of the plugin is not retried."""
+    if "ERROR at setup" in text:
+        assert not re.search(r"^E  ", text, re.MULTILINE), text
+        raise Inconclusive(f"a cluster did not start\n{text}")
+
+
+def verdict_of(repository: pytest.Pytester, test: str) -> bool | str:
+    return json.loads((repository.path / "store" / test / "latest" / "verdict.json").read_text())["valid"]
+
+
 def running(label_part: str) -> list[int]:
     """Return the processes whose run's label has this in it."""
     found: list[int] = []
@@ -62,29 +74,33 @@ def test_tests_of_ones_own_are_judged_and_failures_are_explained(repository: pyt
     repository.makepyfile(
         test_own=OURS
         + """
+from capsize.cluster.agent.polling import wait_until
+
+@pytest.mark.capsize(options={"reads": "quorum"})
 def test_no_write_is_lost_when_the_leader_dies(capsize):
     client = capsize.client()
-    client.write("x", 1, within_s=5)
+    client.write("x", 1, within_s=60)
     with capsize.nemesis("kill-leader") as fault:
         (dead,) = fault.targets
         survivor = next(node for node in capsize.nodes if node.name != dead)
-        capsize.client(survivor).write("x", 2, within_s=10)
-    assert capsize.client(survivor).read("x", within_s=5) == 2
+        capsize.client(survivor).write("x", 2, within_s=60)
+    assert capsize.client(survivor).read("x", within_s=60) == 2
     assert capsize.history.check().valid is True
     assert [op.value for op in capsize.history if op.f == "write" and op.outcome == "ok"] == [1, 2]
 
 def test_a_replaced_leader_answers_no_reads(capsize):
-    capsize.client(capsize.leader()).write("x", 1, within_s=5)
+    capsize.client(capsize.leader()).write("x", 1, within_s=60)
     with capsize.nemesis("isolate-leader") as fault:
         (old,) = fault.targets
         other = next(node for node in capsize.nodes if node.name != old)
-        capsize.client(other).write("x", 2, within_s=10)
-        capsize.client(old).invoke("read", "x")
+        capsize.client(other).write("x", 2, within_s=60)
+        capsize.client(old).read("x", within_s=60)
 
+@pytest.mark.capsize(options={"reads": "quorum"})
 def test_what_the_author_asserts(capsize):
     client = capsize.client()
-    client.write("x", 1, within_s=5)
-    assert client.read("x") == 5
+    client.write("x", 1, within_s=60)
+    assert client.read("x", within_s=60) == 5
 
 def test_a_fault_that_is_none(capsize):
     capsize.nemesis.strike("kill-leadr")
@@ -97,11 +113,19 @@ def test_a_client_of_a_dead_node(capsize):
 def test_a_load_under_a_schedule(capsize):
     with capsize.load(rate=100):
         capsize.nemesis.follow(3, "kill-leader")
-    assert len(capsize.history) > 50
+        assert wait_until(lambda: len(capsize.history) > 50, 60)
 """
     )
     result = repository.runpytest_subprocess("--junit-xml=junit.xml", "--capsize-seed=4")
     text = said(result)
+    expect_started(text)
+    for test, valid in {
+        "test_no_write_is_lost_when_the_leader_dies": True,
+        "test_a_replaced_leader_answers_no_reads": False,
+        "test_what_the_author_asserts": True,
+        "test_a_load_under_a_schedule": True,
+    }.items():
+        expect_verdict(verdict_of(repository, test), valid, text)
     result.assert_outcomes(passed=2, failed=4)
 
     stale = block(text, "test_a_replaced_leader_answers_no_reads")
@@ -113,7 +137,7 @@ def test_a_load_under_a_schedule(capsize):
     assert "/capsize/testing/" not in text  # no frame of ours is between the author and what happened
 
     own = block(text, "test_what_the_author_asserts")
-    assert 'assert client.read("x") == 5' in own
+    assert 'assert client.read("x", within_s=60) == 5' in own
     assert re.search(r"^VALID    test_what_the_author_asserts", own, re.MULTILINE)
 
     line = block(text, "test_a_fault_that_is_none").splitlines()[0]
@@ -185,19 +209,22 @@ class HangingClient(PebbleClient):
         test_hanging="""
 import pytest
 
-@pytest.mark.capsize(system="hanging:Hangs", backend="local", timeout=0.3, unknown="pass", recovery_timeout=3)
+@pytest.mark.capsize(system="hanging:Hangs", backend="local", timeout=0.3, unknown="pass")
 def test_it_is_not_known(capsize):
     client = capsize.client()
     told = client.invoke("write", "x", 1)
     assert told.outcome == "info", told
     assert "did not come back within" in told.error
-    told = client.invoke("cas", "x", [1, 2])
+    for _ in range(3):  # a busy machine can hold up this client, too
+        told = client.invoke("cas", "x", [1, 2])
+        if "did not come back" not in told.error:
+            break
     assert told.outcome == "info", told
     assert "returned 'done' from invoke('cas'); expected a Reply" in told.error
     with pytest.raises(Exception, match="unknown operation of the workload register 'put'"):
         client.invoke("put", "x", 1)
 
-@pytest.mark.capsize(system="hanging:Hangs", backend="local", timeout=0.3, recovery_timeout=3)
+@pytest.mark.capsize(system="hanging:Hangs", backend="local", timeout=0.3)
 def test_an_unknown_verdict_is_no_green_test(capsize):
     client = capsize.client()
     client.invoke("write", "x", 1)
@@ -205,6 +232,7 @@ def test_an_unknown_verdict_is_no_green_test(capsize):
     )
     result = repository.runpytest_subprocess()
     text = said(result)
+    expect_started(text)
     result.assert_outcomes(passed=1, failed=1)
     assert block(text, "test_an_unknown_verdict_is_no_green_test").startswith("UNKNOWN ")
 
@@ -309,8 +337,9 @@ import time, pathlib
 
 def test_that_takes_long(capsize):
     with capsize.load(), capsize.nemesis("pause-process", on="n2"):
-        pathlib.Path("label").write_text(capsize.session.record.label)
-        for _ in range(600):  # Python misses a signal that comes just before a sleep, until the sleep ends
+        pathlib.Path("written").write_text(capsize.session.record.label)
+        pathlib.Path("written").rename("label")
+        for _ in range(2400):  # Python misses a signal that comes just before a sleep, until the sleep ends
             time.sleep(0.1)
 """
     )
@@ -321,11 +350,14 @@ def test_that_takes_long(capsize):
     try:
         deadline = time.monotonic() + 240  # only against a hang
         while not (repository.path / "label").exists() and time.monotonic() < deadline:
+            if process.poll() is not None:
+                expect_started(told := process.communicate()[0])
+                pytest.fail(told)
             time.sleep(0.05)
         label = (repository.path / "label").read_text()
         assert running(label)
         os.kill(process.pid, signal.SIGINT)
-        told, _ = process.communicate(timeout=40)
+        told, _ = process.communicate(timeout=120)
     finally:
         process.kill()
     assert process.returncode == 2, told

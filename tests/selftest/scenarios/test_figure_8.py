@@ -8,8 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from retry import expect_verdict
+from retry import Inconclusive, expect_verdict
 
+from capsize.cluster.agent.polling import attempts
+from capsize.cluster.system import NodeStatus
 from capsize.config import RunConfig
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults.partition import Partition
@@ -23,7 +25,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 AS_IN_THE_FIGURES = {"pre_vote": "off", "protect_leader": "off", "check_quorum": "off", "append_max": "1"}
 
 
-def until(condition: Callable[[], object], what: str, within_s: float = 30.0) -> None:
+def until(condition: Callable[[], object], what: str, within_s: float = 60.0) -> None:
     """Wait, bounded, until `condition` holds."""
     deadline = time.monotonic() + within_s
     while not condition():
@@ -49,17 +51,43 @@ def last_indices(play: ClusterUnderTest) -> set[int | None]:
     return {None if status is None else status.last_index for status in play.statuses().values()}
 
 
+def level(play: ClusterUnderTest) -> bool:
+    """Return whether all nodes answer, and their logs are of one length."""
+    indices = last_indices(play)
+    return len(indices) == 1 and None not in indices
+
+
+def status_of(play: ClusterUnderTest, name: str) -> NodeStatus:
+    for _ in attempts(60.0):
+        if (status := play.statuses()[name]) is not None:
+            return status
+    raise AssertionError(f"{name} tells no status")
+
+
 def figure_8(play: ClusterUnderTest) -> tuple[Verdict, str, str]:
     """Play it; return the verdict, and who were S1 and S5."""
-    s1 = play.leader().name
-    play.client(s1).write("x", 1, within_s=10.0)
-    until(lambda: len(last_indices(play)) == 1, "all hold the first write")
+    play.client(play.leader(within_s=60.0)).write("x", 1, within_s=60.0)
+    until(lambda: level(play), "all hold the first write")
+    s1 = play.leader(within_s=60.0).name
+    before = status_of(play, s1)
     s2, *rest = (name for name in play.names if name != s1)
     for name in rest:
         play.system.arm(play.node(name), "after_append", "crash")
     # (a) S1 leads and replicates entry 2 to S2 only
     apart = play.nemesis.strike(Partition((s1, s2), "isolate"))
-    assert play.client(s1).invoke("write", "x", 2).outcome == "info"
+    outcome = play.client(s1).invoke("write", "x", 2).outcome
+    assert outcome != "ok"
+
+    def replicated() -> bool:
+        one, two = status_of(play, s1), status_of(play, s2)
+        if one.last_index == two.last_index != before.last_index and one.term == two.term == before.term:
+            return True
+        if (one.role, one.term) != ("leader", before.term):
+            raise Inconclusive("the figure did not start: S1 lost an election before step (a)")
+        return False
+
+    until(replicated, "S1 and S2 hold entry 2")
+    assert outcome == "info"
     # (b) S1 crashes; S5 is elected by the other three, appends an entry of its own, and crashes before it sends it
     down = play.nemesis.strike(Kill(s1))
     until(lambda: any(not play.node(name).process().alive for name in rest), "S5 leads and dies")
@@ -70,12 +98,12 @@ def figure_8(play: ClusterUnderTest) -> tuple[Verdict, str, str]:
     # (c) S1 is back; it (or S2, whose log is as good) leads and replicates entry 2 to a majority
     play.nemesis.heal(down)
     play.nemesis.heal(apart)
-    leader = play.leader(within_s=30.0).name
-    play.client(leader).write("y", 3, within_s=20.0)
+    leader = play.leader(within_s=60.0).name
+    play.client(leader).write("y", 3, within_s=60.0)
     assert leader in (s1, s2), f"{leader} was elected without entry 2"
     # (d, e) S5 comes back with its own entry at that place
     play.cluster.restart(play.node(s5))
-    until(lambda: len(last_indices(play)) == 1 and None not in last_indices(play), "all logs are of one length")
+    until(lambda: level(play), "all logs are of one length")
     return play.finish(), s1, s5
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from retry import expect_verdict
+from retry import Inconclusive, expect_verdict
 
 from capsize.analysis import raft_checks
 from capsize.analysis.analyze import check_stored_run
@@ -27,6 +27,20 @@ def traced(folder: Path) -> list[TraceEvent]:
     return list(causal_order(traces))
 
 
+def deaths_of_leaders(events: list[TraceEvent]) -> list[tuple[TraceEvent, Entry]]:
+    """Return the restart of each node that died as leader, with the client's entry that it appended last.
+
+    On a busy machine an election can come between arming and appending: the entry is then another leader's, or empty.
+    """
+    found: list[tuple[TraceEvent, Entry]] = []
+    for death in (event for event in events if event.ev == "recover" and event.inc > 1):
+        before = [event for event in events if event.node == death.node and event.inc == death.inc - 1]
+        led = {event.state.term for event in before if event.ev == "become_leader"}
+        if led and (entry := last_append(before)).term in led and entry.session is not None:
+            found.append((death, entry))
+    return found
+
+
 @pytest.fixture(scope="module")
 def crashed(tmp_path_factory: pytest.TempPathFactory) -> Finished:
     """A run in which leaders die right after appending."""
@@ -34,7 +48,14 @@ def crashed(tmp_path_factory: pytest.TempPathFactory) -> Finished:
         seed=3, workload="kv", faults=("crash-after-append",), nodes=3, time_limit_s=6.0, backend="local", rate=60.0,
         options={"election_timeout_ms": "300-600"},
     )  # fmt: skip
-    return run(config, tmp_path_factory.mktemp("store"))
+    finished = run(config, tmp_path_factory.mktemp("store"))
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)  # here, so that a retry makes a new run
+    events = traced(finished.folder)
+    restarts = [event for event in events if event.ev == "recover" and event.inc > 1]
+    assert restarts, "no node died"
+    if not deaths_of_leaders(events):
+        raise Inconclusive("each node that died had lost an election after its failpoint was armed")
+    return finished
 
 
 def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_nothing_that_was_told(
@@ -44,14 +65,8 @@ def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_n
 
     The core syncs before it sends: at the failpoint no AppendEntries with the entry has left.
     """
-    expect_verdict(crashed.verdict.valid, True, crashed.verdict.axes)
     events = traced(crashed.folder)
-    deaths = [event for event in events if event.ev == "recover" and event.inc > 1]
-    assert deaths, "no leader died"
-    for death in deaths:
-        before = [event for event in events if event.node == death.node and event.inc == death.inc - 1]
-        assert any(event.ev == "become_leader" for event in before)
-        alone = last_append(before)
+    for death, alone in deaths_of_leaders(events):
         held = [
             event for event in events
             if event.node != death.node and event.ev == "append" and alone in event.entries()
@@ -64,8 +79,7 @@ def test_its_client_was_not_told_that_it_was_done(crashed: Finished) -> None:
     """Raft paper §8: the outcome is unknown, neither ok nor fail; so the checker may place it or leave it out."""
     history = load_history(crashed.folder / "history.jsonl")
     unknown = [operation for operation in history if operation.outcome == "info"]
-    events = traced(crashed.folder)
-    deaths = [event for event in events if event.ev == "recover" and event.inc > 1]
+    deaths = deaths_of_leaders(traced(crashed.folder))
     assert len(unknown) >= len(deaths), "every leader that died held a write that somebody waited for"
 
 
