@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import World, cluster_of
 from mentions import mentions
+from retry import expect_verdict
 
 from capsize.analysis.coverage_gaps import (
     find_common_gaps,
@@ -55,6 +56,7 @@ def execute(tmp_path: Path, world: World, *faults: str, able: tuple[str, ...]) -
 @pytest.mark.realtime
 def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), "kill", able=("processes", "network", "power"))
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     command = f"capsize run --system {SYSTEM} --workload register --faults partition,power-loss,pause-process"
     more = "--time-limit 18 --timeout 0.5 --mix turns"
     note = not_tested(finished.verdict)
@@ -85,6 +87,8 @@ def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> N
     able = ("processes", "network")
     runs = [execute(tmp_path, World(), fault, able=able) for fault in ("kill", "partition")]
     verdicts = [finished.verdict for finished in runs]
+    for verdict in verdicts:
+        expect_verdict(verdict.valid, True, verdict.axes)
     assert "not tested: paused processes; 3 faults (add members" in str(find_common_gaps(verdicts, runs[0].config))
 
 

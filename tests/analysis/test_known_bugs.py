@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from fake_cluster import FakeSystem, World, cluster_of
+from by_hand import load_lasts_until
+from fake_cluster import LOSSY_WRITES, FakeSystem, World, cluster_of
 from mentions import mentions
+from retry import expect_verdict
 
 from capsize.analysis.analyze import check_stored_run
 from capsize.analysis.coverage_gaps import traits_of
@@ -160,7 +162,9 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
         return CreatedCluster(cluster_of(world, plan.system), "fake: this is a test")
 
     config = RunConfig(seed=7, system=f"{__name__}:Published", time_limit_s=1.0, faults=(), timeout_s=0.5)
-    finished = execute(config, tmp_path, open_backend=place)
+    with load_lasts_until(lambda _: world.writes >= LOSSY_WRITES):
+        finished = execute(config, tmp_path, open_backend=place)
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
     for text in (as_text(finished), render(finished.folder)):
         passages = re.split("[\n<]", text)
         assert any(mentions(passage, "known bug", "old-reads", BUG.title) for passage in passages)

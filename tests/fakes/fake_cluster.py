@@ -23,6 +23,9 @@ from capsize.cluster.system import Library, NodeStatus, System
 from capsize.errors import AdapterError, BackendError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 
+LOSSY_WRITES = 50
+"""After so many writes, clients have seen that the bug "lossy" drops every tenth."""
+
 
 class World:
     """What is true: the map, and the state of every node."""

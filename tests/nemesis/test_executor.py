@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import threading
+import itertools
 import time
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from by_hand import ByHand
 from fake_cluster import World, nodes_of
 
 from capsize.errors import Declined
@@ -52,7 +53,7 @@ class OnFakes:
         ends = time.monotonic() + 60  # only against a hang
         while time.monotonic() < ends and not (until or self.done)():
             time.sleep(0.01)
-        self.nemesis.stop(timeout_s=5)
+        self.nemesis.stop()
         return self.phases()
 
     def done(self) -> bool:
@@ -109,16 +110,15 @@ def test_a_fault_that_needs_a_leader_is_skipped_when_there_is_none(monkeypatch: 
     assert not stage.world.orders
 
 
-@pytest.mark.parametrize(("nth", "duration_s"), [(0, 0.1), (1, 2.0)])
+@pytest.mark.parametrize(("nth", "duration_s"), [(0, 0.1), (1, 60.0)])
 def test_a_fault_waits_for_a_leader_and_the_first_of_its_kind_longer_than_it_would_have_lasted(
     nth: int, duration_s: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
     stage = OnFakes()
     stage.nemesis.schedule = Schedule((Step(0.0, duration_s, "kill", nth, Kill("leader")),), 7)
-    for name in ("n1", "n2"):
-        stage.world.frozen[name] = True
-    threading.Timer(0.3, lambda: stage.world.frozen.update(n1=False, n2=False)).start()
+    looks = itertools.count()  # they are 0.1 s or more apart
+    stage.nemesis._shared.leader = lambda: ("n1" if next(looks) >= 3 else None, 1)
     assert stage.play(until=lambda: "probe" in stage.phases())[:3] == ["intend", "inject", "probe"]
 
 
@@ -154,11 +154,10 @@ def test_stopping_heals_what_is_active_and_begins_nothing_more() -> None:
 def test_a_node_whose_disk_is_paused_is_not_killed_but_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
     """SIGKILL does not end a process that hangs in a frozen disk: the fault could not land."""
     monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
-    stage = OnFakes(PauseDisk(("n2",)), Kill(("n2",)), duration_s=0.5)
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 60.0, "pause-disk", 0, PauseDisk(("n2",))), Step(0.3, 0.2, "kill", 1, Kill(("n2",)))), 7
-    )
-    stage.play(until=lambda: "skip" in stage.phases())
+    stage = OnFakes()
+    paused = ByHand(stage.nemesis, PauseDisk(("n2",))).until("probe")
+    ByHand(stage.nemesis, Kill(("n2",)), nth=1, duration_s=0.2).until("skip")
+    paused.heal()
     assert "SIGKILL has no effect yet" in stage.line("skip")["detail"]["reason"]
 
 
@@ -174,14 +173,10 @@ def test_a_node_that_keeps_its_state_in_memory_is_not_started_anew(fault: Fault)
 
 def test_overlapping_partitions_are_each_probed_and_the_last_one_opens_the_link() -> None:
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (
-            Step(0.0, 0.4, "a", 0, Partition(("n1",), "isolate")),
-            Step(0.1, 0.1, "b", 0, Partition(("n1", "n2"), "isolate")),
-        ),
-        7,
-    )
-    stage.play(until=lambda: stage.phases().count("heal-probe") == 2)
+    first = ByHand(stage.nemesis, Partition(("n1",), "isolate")).until("probe")
+    ByHand(stage.nemesis, Partition(("n1", "n2"), "isolate")).until("probe").heal()
+    assert "n1" in stage.world.drops["n3"]
+    first.heal()
     assert all(value["landed"] for _, value in stage.lines if value["phase"] in ("probe", "heal-probe"))
     assert not any(stage.world.drops.values())
 
@@ -201,10 +196,10 @@ def test_a_nemesis_line_that_cannot_be_written_keeps_no_fault_from_being_healed(
 
 def test_a_node_without_power_is_not_started_by_the_heal_of_a_kill() -> None:
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 0.3, "kill", 0, Kill(("n2",))), Step(0.1, 0.6, "power-loss", 0, PowerLoss(("n2",)))), 7
-    )
-    stage.play(until=lambda: stage.phases().count("heal-probe") == 2)
+    kill = ByHand(stage.nemesis, Kill(("n2",))).until("probe")
+    power_loss = ByHand(stage.nemesis, PowerLoss(("n2",))).until("probe")
+    kill.heal()
+    power_loss.heal()
     orders = [order for order in stage.world.orders if order.endswith("n2")]
     assert orders == ["kill n2", "power-off n2", "power-on n2", "start n2"]
     assert all(value["landed"] for _, value in stage.lines if value["phase"] in ("probe", "heal-probe"))
@@ -213,26 +208,25 @@ def test_a_node_without_power_is_not_started_by_the_heal_of_a_kill() -> None:
 def test_one_disk_is_hit_by_one_fault_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(targeting, "TARGET_WAIT_S", 0.0)
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 60.0, "full-disk", 0, FullDisk(("n2",))), Step(0.1, 0.2, "power-loss", 1, PowerLoss(("n2",)))), 7
-    )
-    stage.play(until=lambda: "skip" in stage.phases())
+    full = ByHand(stage.nemesis, FullDisk(("n2",))).until("probe")
+    ByHand(stage.nemesis, PowerLoss(("n2",)), nth=1, duration_s=0.2).until("skip")
+    full.heal()
     assert "another fault already holds the disk of n2 (full)" in stage.line("skip")["detail"]["reason"]
 
 
 def test_a_fault_waits_for_a_disk_that_another_one_is_about_to_give_back() -> None:
     """Two kinds that meet on one disk of three land both: else a short run is unknown for a coincidence."""
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 0.4, "full-disk", 0, FullDisk(("n2",))), Step(0.1, 0.2, "power-loss", 0, PowerLoss(("n2",)))), 7
-    )
-    stage.play(until=lambda: stage.phases().count("heal-probe") == 2)
+    full = ByHand(stage.nemesis, FullDisk(("n2",))).until("probe")
+    power_loss = ByHand(stage.nemesis, PowerLoss(("n2",))).until_it_waits()
+    full.heal()
+    power_loss.until("probe").heal()
     assert all(value["landed"] for _, value in stage.lines if value["phase"] in ("probe", "heal-probe"))
 
 
 def test_a_crash_loop_kills_and_starts_in_turn_and_leaves_the_node_running() -> None:
-    stage = OnFakes(CrashLoop(("n2",), every_s=0.05), duration_s=0.6)
-    stage.play(until=lambda: "heal-probe" in stage.phases())
+    stage = OnFakes(CrashLoop(("n2",), every_s=0.05), duration_s=600.0)
+    stage.play(until=lambda: stage.world.orders.count("kill n2") >= 3)
     orders = [order for order in stage.world.orders if order.endswith("n2")]
     assert orders[:5] == ["kill n2", "start n2", "kill n2", "start n2", "kill n2"]
     assert orders[-1] == "start n2"
@@ -242,14 +236,19 @@ def test_a_crash_loop_kills_and_starts_in_turn_and_leaves_the_node_running() -> 
 
 def test_a_crash_loop_does_not_start_a_node_that_another_fault_keeps_down() -> None:
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (
-            Step(0.0, 0.8, "crash-loop", 0, CrashLoop(("n2",), every_s=0.05)),
-            Step(0.2, 0.8, "power-loss", 0, PowerLoss(("n2",))),
-        ),
-        7,
-    )
-    stage.play(until=lambda: stage.phases().count("heal-probe") == 2)
+    active, plan, waits = stage.nemesis._active, Plan(("n2",)), itertools.count()
+    loop, power_loss = CrashLoop(("n2",)), PowerLoss(("n2",))
+
+    def wait(seconds: float | None) -> bool:
+        number = next(waits)
+        if number == 1:
+            assert not power_loss.inject(2, plan, active)
+        return number >= 6
+
+    assert not loop.inject(1, plan, active)
+    loop.during(1, plan, active, wait)
+    assert not loop.heal(1, plan, active)
+    assert not power_loss.heal(2, plan, active)
     orders = [order for order in stage.world.orders if order.endswith("n2")]
     dark = orders[orders.index("power-off n2") : orders.index("power-on n2")]
     assert "start n2" not in dark
@@ -265,8 +264,9 @@ def test_a_process_that_ignores_sigterm_is_killed_and_that_is_told() -> None:
     assert stage.world.orders[:2] == ["ignored", "kill n2"]
 
 
-def test_two_steps_that_keep_the_quorum_never_take_it_together() -> None:
+def test_two_steps_that_keep_the_quorum_never_take_it_together(monkeypatch: pytest.MonkeyPatch) -> None:
     """Both strike at the same moment; each alone could take one of three nodes."""
+    monkeypatch.setattr(targeting, "TARGET_WAIT_S", 60.0)
     stage = OnFakes()
     stage.nemesis.schedule = Schedule(
         tuple(Step(0.0, 0.4, f"kill-{n}", n, Kill("one"), quorum="keep") for n in range(4)), 7
@@ -287,14 +287,12 @@ def test_two_steps_that_keep_the_quorum_never_take_it_together() -> None:
 
 def test_a_quorum_that_another_fault_took_is_lost_on_purpose_once_it_is_back() -> None:
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 0.4, "kill-all", 0, Kill("all")), Step(0.1, 0.2, "lose-quorum", 0, Kill("lose-quorum"))), 7
-    )
-    stage.play(until=lambda: stage.phases().count("heal-probe") == 2 or "skip" in stage.phases())
-    landed = [(word, value["landed"]) for word, value in stage.lines if value["phase"] == "probe"]
-    assert landed == [("kill-all", True), ("lose-quorum", True)]
-    order = [(word, value["phase"]) for word, value in stage.lines]
-    assert order.index(("lose-quorum", "intend")) > order.index(("kill-all", "heal"))
+    first = ByHand(stage.nemesis, Kill("all")).until("probe")
+    second = ByHand(stage.nemesis, Kill("lose-quorum")).until_it_waits()
+    first.heal()
+    second.until("probe").heal()
+    landed = [(value["id"], value["landed"]) for _, value in stage.lines if value["phase"] == "probe"]
+    assert landed == [(1, True), (2, True)]
 
 
 def test_a_system_that_declines_leaves_the_fault_skipped_and_nothing_to_explain() -> None:
@@ -377,24 +375,21 @@ def test_a_removal_that_cannot_be_undone_is_an_error_of_ours_only_where_somebody
 
 
 def test_a_fault_whose_target_is_down_for_a_moment_waits_for_it() -> None:
-    """A kill holds n2 for 0.4 s; the pause comes meanwhile, and lands once n2 runs again."""
+    """A kill holds n2; the pause comes meanwhile, and lands once n2 runs again."""
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 0.4, "kill", 0, Kill(("n2",))), Step(0.1, 0.2, "pause-process", 0, PauseProcess(("n2",)))), 7
-    )
-    stage.play(until=lambda: stage.phases().count("heal-probe") == 2 or "skip" in stage.phases())
+    kill = ByHand(stage.nemesis, Kill(("n2",))).until("probe")
+    pause = ByHand(stage.nemesis, PauseProcess(("n2",))).until_it_waits()
+    kill.heal()
+    pause.until("probe").heal()
     landed = [(word, value["landed"]) for word, value in stage.lines if value["phase"] == "probe"]
     assert landed == [("kill", True), ("pause-process", True)]
-    healed = [(word, value["phase"]) for word, value in stage.lines]
-    assert healed.index(("pause-process", "intend")) > healed.index(("kill", "heal"))
 
 
 def test_a_fault_whose_target_stays_down_is_skipped_and_touches_nothing() -> None:
     stage = OnFakes()
-    stage.nemesis.schedule = Schedule(
-        (Step(0.0, 60.0, "kill", 0, Kill(("n2",))), Step(0.1, 0.2, "pause-process", 1, PauseProcess(("n2",)))), 7
-    )
-    stage.play(until=lambda: "skip" in stage.phases())
+    kill = ByHand(stage.nemesis, Kill(("n2",))).until("probe")
+    ByHand(stage.nemesis, PauseProcess(("n2",)), nth=1, duration_s=0.2).until("skip")
+    kill.heal()
     assert "is down: nothing to pause" in stage.line("skip")["detail"]["reason"]
     assert "pause-process" not in [word for word, value in stage.lines if value["phase"] == "intend"]
 

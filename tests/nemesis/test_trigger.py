@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import pytest
+from by_hand import ByHand
 from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.cluster.cluster import Cluster
@@ -19,8 +20,10 @@ from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
+from capsize.nemesis.failpoint import ArmedFailpoint
+from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import parse
-from capsize.nemesis.trigger import BecomesLeader, LogMatches, Trigger, trigger_from_json
+from capsize.nemesis.trigger import BecomesLeader, LogMatches, TermReaches, Trigger, trigger_from_json
 from capsize.run.plan.planner import plan_run
 
 pytestmark = pytest.mark.realtime
@@ -112,7 +115,8 @@ WAIT_S = 25.0
 def watching(monkeypatch: pytest.MonkeyPatch) -> threading.Event:
     """Set once a trigger has noted the leader or the end of the log. It would miss an earlier change."""
     began = threading.Event()
-    for trigger in (BecomesLeader, LogMatches):
+    monkeypatch.setattr("capsize.nemesis.trigger.ANSWER_S", WAIT_S)  # a leader that answers late would seem new
+    for trigger in (BecomesLeader, LogMatches, TermReaches):
 
         def watch(*arguments: Any, original: Any = trigger.watch) -> Any:
             observe = original(*arguments)
@@ -268,10 +272,10 @@ def test_a_trigger_that_never_comes_leaves_the_fault_skipped_and_says_which() ->
     assert not any(order.startswith("kill") for order in stage.world.orders)
 
 
-def test_the_end_of_the_load_ends_the_waiting() -> None:
+def test_the_end_of_the_load_ends_the_waiting(watching: threading.Event) -> None:
     stage = OnFakes(kill('{"term": 9}'))
     stage.nemesis.start()
-    time.sleep(0.1)
+    assert watching.wait(WAIT_S)
     stage.nemesis.stop()  # a step that still waited at its timeout would be recorded as an error
     assert [value["phase"] for _, value in stage.lines] == ["skip"]
 
@@ -323,32 +327,32 @@ def test_what_ends_a_fault_may_be_another_step_and_no_failpoint() -> None:
 
 
 class Failing(FakeSystem):
-    """Has one failpoint; a node that reaches it is killed, or stopped, by `reach`."""
+    """Has one failpoint; the node `dies` reaches it as soon as it is armed, before the leader can be looked up."""
 
     armed: dict[str, str]
 
-    def __init__(self) -> None:
+    def __init__(self, dies: str = "") -> None:
         super().__init__()
-        self.armed = {}
+        self.armed, self.dies = {}, dies
 
     def failpoints(self) -> Mapping[str, str]:
         return {"after_append": "there"}
 
     def arm(self, node: Any, failpoint: str, action: str) -> None:
         self.armed[node.name] = action
+        if (node.name, action) == (self.dies, "crash"):
+            self.world.alive[node.name] = False
 
 
 def test_the_ambush_follows_the_leader_and_catches_it_at_the_failpoint() -> None:
     stage = OnFakes(kill('{"failpoint": "after_append", "node": "leader"}', target="leader"))
-    system = Failing()
+    system = Failing(dies="n2")
     stage.use(system)
     stage.nemesis.start()
     stage.wait_for(lambda: system.armed.get("n1") == "crash")
     stage.world.stopped["n1"] = True  # n1 leads no more: n2 does
-    stage.wait_for(lambda: system.armed.get("n2") == "crash")
-    assert system.armed == {"n1": "off", "n2": "crash"}
-    stage.world.alive["n2"] = False
     stage.until("heal-probe")
+    assert system.armed == {"n1": "off", "n2": "crash"}
     assert stage.line("probe")["targets"] == ["n2"]
     assert stage.line("probe")["landed"] is True
     assert stage.world.alive["n2"]
@@ -370,42 +374,56 @@ def test_a_node_that_ends_by_itself_while_armed_did_not_die_of_the_failpoint(cod
 
 
 def test_a_leader_that_is_taken_down_first_is_followed_by_the_next_one() -> None:
-    stage = OnFakes(
-        kill('{"failpoint": "after_append", "node": "leader"}', target="leader"),
-        json.dumps({"at_s": 0.3, "duration_s": 2, "fault": {"fault": "kill", "target": "n1"}}),
-    )
-    system = Failing()
+    stage = OnFakes(kill('{"failpoint": "after_append", "node": "leader"}', target="leader"))
+    system = Failing(dies="n2")
     stage.use(system)
     stage.nemesis.start()
-    stage.wait_for(lambda: system.armed.get("n2") == "crash")
-    stage.world.alive["n2"] = False
+    stage.wait_for(lambda: system.armed.get("n1") == "crash")
+    ByHand(stage.nemesis, Kill("n1"))
     stage.wait_for(lambda: [v for _, v in stage.lines if v["phase"] == "probe" and "when" in v])
     (probe,) = [value for _, value in stage.lines if value["phase"] == "probe" and "when" in value]
     assert (probe["targets"], probe["landed"]) == (["n2"], True)
     stage.nemesis.stop()
 
 
-KILL_N2 = json.dumps({"at_s": 1.0, "duration_s": 0.3, "fault": {"fault": "kill", "target": "n2"}})
+@pytest.fixture
+def missed(monkeypatch: pytest.MonkeyPatch) -> threading.Event:
+    """Set once an ambush has stopped waiting at a node."""
+    stopped, wait = threading.Event(), ArmedFailpoint.wait
+
+    def waiting(*arguments: Any) -> Any:
+        caught = wait(*arguments)
+        stopped.set()
+        return caught
+
+    monkeypatch.setattr(ArmedFailpoint, "wait", waiting)
+    return stopped
 
 
-def test_a_node_that_another_fault_takes_down_first_was_not_caught() -> None:
-    stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2", "within_s": 2.5}', target="n2"), KILL_N2)
-    stage.use(Failing())
-    stage.nemesis.start()
-    stage.until("skip")
-    assert "another fault took" in stage.line("skip")["detail"]["reason"]
-    assert [value for _, value in stage.lines if value["phase"] == "probe" and "when" in value] == []
-    stage.nemesis.stop()
-    assert stage.world.alive["n2"]
-
-
-def test_a_node_that_another_fault_took_down_first_is_armed_again_when_it_is_back() -> None:
-    stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"), KILL_N2)
+def test_a_node_that_another_fault_takes_down_first_was_not_caught(missed: threading.Event) -> None:
+    stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"))
     system = Failing()
     stage.use(system)
     stage.nemesis.start()
-    stage.until("heal-probe")
+    stage.wait_for(lambda: system.armed.get("n2") == "crash")
+    ByHand(stage.nemesis, Kill("n2"))
+    assert missed.wait(WAIT_S)
+    stage.nemesis.stop()
+    assert "another fault took" in stage.line("skip")["detail"]["reason"]
+    assert [value for _, value in stage.lines if value["phase"] == "probe" and "when" in value] == []
+    assert stage.world.alive["n2"]
+
+
+def test_a_node_that_another_fault_took_down_first_is_armed_again_when_it_is_back(missed: threading.Event) -> None:
+    stage = OnFakes(kill('{"failpoint": "after_append", "node": "n2"}', target="n2"))
+    system = Failing()
+    stage.use(system)
+    stage.nemesis.start()
+    stage.wait_for(lambda: system.armed.get("n2") == "crash")
+    other = ByHand(stage.nemesis, Kill("n2")).until("probe")
+    assert missed.wait(WAIT_S)
     system.armed.clear()
+    other.heal()
     stage.wait_for(lambda: system.armed.get("n2") == "crash")
     stage.world.alive["n2"] = False
     stage.until("heal-probe", 2)

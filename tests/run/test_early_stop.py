@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from fake_cluster import World
+from retry import expect_verdict
 
 from capsize.analysis.analyze import check_stored_run
 from capsize.checker.linearizability import Linearizability
@@ -31,7 +32,7 @@ def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_pa
     world = World()
     world.bugs = {"lossy"}
     finished = execute(tmp_path, world, faults=("partition",), time_limit_s=60.0, stop_at_anomaly=True)
-    assert finished.verdict.valid is False
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
     assert finished.verdict.exit_code == 1
     assert finished.verdict.axes[Axis.SAFETY].valid is False
     coverage = finished.verdict.axes[Axis.COVERAGE]
@@ -60,7 +61,7 @@ def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_pa
 @pytest.mark.realtime
 def test_a_valid_run_is_not_stopped(tmp_path: Path) -> None:
     finished = execute(tmp_path, World(), faults=("partition",), time_limit_s=3.0, stop_at_anomaly=True)
-    assert finished.verdict.valid is True, finished.verdict.axes
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     run = json.loads((finished.folder / "run.json").read_text())
     assert "stopped" not in run
 
@@ -95,7 +96,7 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
             return self.verdict
 
     monkeypatch.setattr(early_stop, "PrefixChecker", Suspicious)
-    finished = execute(tmp_path, World(), faults=(), time_limit_s=20.0, stop_at_anomaly=True)
+    finished = execute(tmp_path, World(), faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.SAFETY].valid is True
 

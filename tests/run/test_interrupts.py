@@ -76,7 +76,7 @@ def test_the_third_signal_ends_a_tool_that_does_not_end_by_itself() -> None:
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(0.2)
             break
-    _, errors = process.communicate(timeout=10)
+    _, errors = process.communicate(timeout=60)
     assert process.returncode == 255
     assert "run `capsize cleanup` to remove what is left" in errors
 
@@ -103,5 +103,5 @@ def test_in_another_thread_both_are_ended_from_outside() -> None:
 
     thread = threading.Thread(target=work)
     thread.start()
-    thread.join(10)
+    thread.join(60)
     assert ended == [True, True, False]

@@ -7,21 +7,25 @@ import json
 import signal
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from fake_cluster import FakeSystem, World, cluster_of
+from by_hand import load_lasts_until
+from fake_cluster import LOSSY_WRITES, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
 from capsize.analysis.analyze import check_stored_run
+from capsize.cluster.agent.polling import wait_until
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, Refused, StoreError, UsageError
 from capsize.history import load_history, store
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
 from capsize.run.clients import load
+from capsize.run.clients.worker import Worker
 from capsize.run.plan import planner
 from capsize.run.plan.planner import (
     CreatedCluster,
@@ -84,7 +88,8 @@ def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monk
         return check_stored_run(folder, **given)
 
     monkeypatch.setattr("capsize.run.results.check_stored_run", judge_afterwards)
-    assert execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict.valid is True
+    verdict = execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict
+    expect_verdict(verdict.valid, True, verdict.axes)
 
 
 def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,13 +114,14 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
         tmp_path, World(), faults=(), time_limit_s=1.0, listener=Watching(),
         on_finished=lambda finished: events.append(f"verdict {finished.verdict.valid}"),
     )  # fmt: skip
-    assert events == ["verdict True", "removing the cluster", "removal waited"]
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    assert events == ["verdict True", "removing the cluster", "removal waited"]
 
 
 def test_a_cluster_may_take_as_long_to_start_as_to_recover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.run.session.READY_S", 0.0)
-    assert execute(tmp_path, World(), faults=(), recovery_timeout_s=20.0).verdict.valid is True
+    verdict = execute(tmp_path, World(), faults=(), recovery_timeout_s=20.0).verdict
+    expect_verdict(verdict.valid, True, verdict.axes)
 
 
 def test_a_run_whose_evidence_is_missing_is_not_valid(tmp_path: Path) -> None:
@@ -137,7 +143,8 @@ def test_a_run_whose_evidence_is_missing_is_not_valid(tmp_path: Path) -> None:
 
 def test_a_workload_that_asks_what_the_system_lacks_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(FakeSystem, "lacks", frozenset({"cas"}))
-    assert execute(tmp_path, World(), faults=()).verdict.valid is True
+    verdict = execute(tmp_path, World(), faults=()).verdict
+    expect_verdict(verdict.valid, True, verdict.axes)
     with pytest.raises(Refused, match="set needs cas, which fake_cluster:FakeSystem lacks"):
         execute(tmp_path, World(), faults=(), workload="set")
 
@@ -152,8 +159,9 @@ def test_after_a_run_nothing_is_held_and_every_process_runs(tmp_path: Path) -> N
 def test_a_store_that_loses_writes_is_invalid_and_judging_again_says_the_same(tmp_path: Path) -> None:
     world = World()
     world.bugs = {"lossy"}
-    finished = execute(tmp_path, world, faults=())
-    assert finished.verdict.valid is False
+    with load_lasts_until(lambda _: world.writes >= LOSSY_WRITES):
+        finished = execute(tmp_path, world, faults=())
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
     assert finished.verdict.anomalies
     again = check_stored_run(finished.folder)
     assert again.valid is False
@@ -168,6 +176,21 @@ class Hears:
 
     def show(self, snapshot: RunProgress) -> None:
         return
+
+
+class ActsOnce:
+    """A listener who does something once, when the load has run for `after_s`."""
+
+    def __init__(self, after_s: float, act: Callable[[], object]) -> None:
+        self.after_s, self.act, self.has_acted = after_s, act, False
+
+    def log(self, text: str) -> None:
+        return
+
+    def show(self, snapshot: RunProgress) -> None:
+        if snapshot.elapsed_s >= self.after_s and not self.has_acted:
+            self.has_acted = True
+            self.act()
 
 
 class InterruptsAt:
@@ -209,8 +232,9 @@ def test_a_fault_that_never_lands_makes_the_verdict_unknown(tmp_path: Path) -> N
 @pytest.mark.slow
 def test_a_host_that_vanishes_half_way_is_a_harness_finding_and_never_valid(tmp_path: Path) -> None:
     world = World()
-    threading.Timer(1.2, lambda: world.gone.add("n5")).start()
-    finished = execute(tmp_path, world, faults=("halves",), time_limit_s=3.0)
+    listener = ActsOnce(1.2, lambda: world.gone.add("n5"))
+    with load_lasts_until(lambda _: listener.has_acted):
+        finished = execute(tmp_path, world, faults=("halves",), time_limit_s=3.0, listener=listener)
     assert finished.verdict.valid is not True
     assert finished.verdict.axes[Axis.HARNESS].valid is False
     assert not any(world.drops[name] for name in world.names if name != "n5")
@@ -220,9 +244,10 @@ def test_a_host_that_vanishes_half_way_is_a_harness_finding_and_never_valid(tmp_
 def test_a_process_that_ends_by_itself_is_noticed_during_the_load_and_started_again(tmp_path: Path) -> None:
     world = World()
     world.code = 70
-    threading.Timer(1.0, lambda: world.alive.update(n4=False)).start()
-    finished = execute(tmp_path, world, faults=(), time_limit_s=3.5)
-    assert finished.verdict.valid is False
+    listener = ActsOnce(1.0, lambda: world.alive.update(n4=False))
+    with load_lasts_until(lambda _: listener.has_acted):
+        finished = execute(tmp_path, world, faults=(), time_limit_s=3.5, listener=listener)
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
     (crash,) = finished.verdict.anomalies
     assert crash.name == "crashed"
     assert crash.because[0].endswith("ended by itself (code 70): BUG: revision 4286 not locked.")
@@ -257,7 +282,8 @@ def test_nodes_that_are_taken_away_are_the_tools_trouble(tmp_path: Path, phase: 
                 world.gone.update(world.names)
                 world.alive = dict.fromkeys(world.names, False)
 
-    finished = execute(tmp_path, world, faults=(), time_limit_s=1.0, recovery_timeout_s=1.0, listener=TakesAway([]))
+    with load_lasts_until(lambda _: world.gone or phase != "load"):
+        finished = execute(tmp_path, world, faults=(), time_limit_s=1.0, recovery_timeout_s=1.0, listener=TakesAway([]))
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.HARNESS].valid is False
     assert "n1: the host is gone" in finished.verdict.axes[Axis.HARNESS].because
@@ -302,7 +328,8 @@ def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path
 @pytest.mark.slow
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
-    finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
+    with load_lasts_until(lambda session: not session.nemesis.without_turn):
+        finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert sum(line.startswith("left out  pause-disk") and "no disks in a fake" in line for line in heard) == 1
     told = json.loads((finished.folder / "run.json").read_text())
@@ -358,11 +385,21 @@ def test_no_faults_is_a_run_too(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_an_operation_that_hangs_is_given_up_and_its_process_never_acts_again(tmp_path: Path) -> None:
-    world = World()
-    threading.Timer(1.0, world.hang.clear).start()
-    threading.Timer(3.0, world.hang.set).start()
-    finished = execute(tmp_path, world, faults=(), time_limit_s=4.0, timeout_s=0.2)
+def test_an_operation_that_hangs_is_given_up_and_its_process_never_acts_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world, abandon = World(), Worker.abandon
+
+    def hang_until_a_write_is_given_up(worker: Worker, **given: float) -> bool:
+        abandoned = abandon(worker, **given)
+        if abandoned and worker.outcome == "info":
+            world.hang.set()
+        return abandoned
+
+    monkeypatch.setattr(Worker, "abandon", hang_until_a_write_is_given_up)
+    listener = ActsOnce(1.0, world.hang.clear)
+    with load_lasts_until(lambda _: listener.has_acted and world.hang.is_set()):
+        finished = execute(tmp_path, world, faults=(), time_limit_s=4.0, timeout_s=0.2, listener=listener)
     history = load_history(finished.folder / "history.jsonl")
     given_up = [op for op in history if op.error and "did not come back" in op.error]
     assert given_up
@@ -388,7 +425,7 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
     with pytest.raises(StoreError, match=r"disk is full; capsize check .* checks what was recorded"):
         execute(tmp_path, world, time_limit_s=3_600.0, faults=("halves",))  # only the failure can end it
     assert world.destroyed
-    assert not [thread.name for thread in threading.enumerate() if thread.name == "status-poller"]
+    assert wait_until(lambda: all(thread.name != "status-poller" for thread in threading.enumerate()), 60)
     (folder,) = (tmp_path / "store" / "register").glob("2*")
     assert check_stored_run(folder).valid == "unknown"
 
@@ -396,7 +433,9 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
 def test_a_schedule_written_by_hand_is_followed(tmp_path: Path) -> None:
     path = tmp_path / "mine.json"
     path.write_text('{"steps": [{"at_s": 0.3, "duration_s": 0.5, "fault": {"fault": "kill", "target": "n4"}}]}')
-    finished = execute(tmp_path, World(), schedule=str(path))
+    world = World()
+    with load_lasts_until(lambda _: "kill n4" in world.orders):
+        finished = execute(tmp_path, world, schedule=str(path))
     faults = finished.verdict.figures["health"]["faults"]
     assert faults == {"kill": {"intended": 1, "landed": 1, "skipped": 0, "failed": 0}}
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)

@@ -42,7 +42,7 @@ class Played:
         self.recorder = Recorder(folder / "history.jsonl", clock := MonotonicClock())
         active: Any = SimpleNamespace(quorum=SimpleNamespace(remaining=lambda: connectivity(NODES, {}, self.down)))
         cluster: Any = self
-        self.watch = ServiceWatch(cluster, active, self.recorder, clock, reads=["read"], timeout_s=1, recovery_s=0.5)
+        self.watch = ServiceWatch(cluster, active, self.recorder, clock, reads=["read"], timeout_s=60, recovery_s=0.5)
 
     def node(self, name: str) -> Any:
         return SimpleNamespace(name=name)
@@ -102,7 +102,10 @@ def test_a_member_that_stays_behind_is_recorded(played: Played) -> None:
     assert (line.value["goal"], line.value["behind"]["n2"]["at"]) == (50, 7)
 
 
-def test_a_write_is_owed_from_a_change_of_the_majority_until_its_nodes_serve(played: Played) -> None:
+def test_a_write_is_owed_from_a_change_of_the_majority_until_its_nodes_serve(
+    played: Played, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capsize.run.write_probes.RECENT_S", 600.0)
     played.load()
     played.down = ["n1"]
     assert played.watch.owed()

@@ -117,10 +117,10 @@ class Bench:
             clock=MonotonicClock(),
         )
         nemesis.start()
-        deadline = time.monotonic() + 30.0
+        deadline = time.monotonic() + 60.0
         while time.monotonic() < deadline and not {"heal-probe", "skip"} & {line["phase"] for line in lines}:
             time.sleep(0.01)
-        nemesis.stop(timeout_s=20.0)
+        nemesis.stop(timeout_s=60.0)
         return lines
 
 
@@ -170,7 +170,7 @@ def left_on(node: Node, *, timers: bool) -> list[str]:
     state = node.process()
     if not state.alive or state.state in ("T", "t"):
         left.append(f"process {state}")
-    if node.disk.probe(wait_s=5.0).outcome != "done":
+    if node.disk.probe(wait_s=30.0).outcome != "done":
         left.append("disk")
     others = node.run(["ls", "-A", f"{node.root}/disk"]).out.split()
     left += [name for name in others if name.startswith("capsize-")]

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from by_hand import ByHand
 from fake_cluster import FakeNode, World, nodes_of
 
 from capsize.cluster.agent.results import ProcessState
@@ -56,10 +57,8 @@ ALL_AT_ONCE = [
 ]
 
 
-def played(
-    *steps: tuple[float, float, Fault], world: World, until: Callable[[list[Line]], bool] | None = None
-) -> list[Line]:
-    """Play faults, each at its time and for so long, and return what was recorded."""
+def nemesis_of(world: World, *steps: tuple[float, float, Fault]) -> tuple[Nemesis, list[Line]]:
+    """Return a nemesis on running nodes, and the list that it records into."""
     for name in world.names:
         world.alive[name] = True
     lines: list[Line] = []
@@ -70,8 +69,16 @@ def played(
         leader=lambda: (world.leader(), 1),
         clock=MonotonicClock(),
     )
+    return nemesis, lines
+
+
+def played(
+    *steps: tuple[float, float, Fault], world: World, until: Callable[[list[Line]], bool] | None = None
+) -> list[Line]:
+    """Play faults, each at its time and for so long, and return what was recorded."""
+    nemesis, lines = nemesis_of(world, *steps)
     nemesis.start()
-    ends = time.monotonic() + 20
+    ends = time.monotonic() + 30
 
     def over(lines: list[Line]) -> bool:
         return sum(
@@ -80,7 +87,7 @@ def played(
 
     while time.monotonic() < ends and not (until or over)(lines):
         time.sleep(0.01)
-    nemesis.stop(timeout_s=10)
+    nemesis.stop()
     return lines
 
 
@@ -231,7 +238,8 @@ def test_what_a_person_wrote_wrong_is_said(given: dict[str, Any], said: str) -> 
 # -- partitions --------------------------------------------------------------------------------------------------
 def test_a_flapping_partition_opens_and_closes_while_it_lasts() -> None:
     world = World(3)
-    lines = played((0.0, 0.5, Flapping("leader", cut_s=0.05, open_s=0.05)), world=world)
+    fault = Flapping("leader", cut_s=0.05, open_s=0.05)
+    lines = played((0.0, 600.0, fault), world=world, until=lambda _: world.orders.count("drop n1") >= 5)  # third cut
     assert line(lines, "heal")["detail"]["opened"] >= 2
     assert line(lines, "heal")["detail"]["seen_open"] >= 1
 
@@ -274,7 +282,10 @@ def test_a_random_minority_leaves_a_majority_that_hears_itself(seed: int) -> Non
 # -- clocks and limits -------------------------------------------------------------------------------------------
 def test_a_clock_that_one_fault_sets_is_not_set_by_another() -> None:
     world = World(3)
-    lines = played((0.0, 0.6, JumpClock("n1", 60.0)), (0.1, 0.2, RateClock("n1", 2.0)), world=world)
+    nemesis, lines = nemesis_of(world)
+    jump = ByHand(nemesis, JumpClock("n1", 60.0)).until("probe")
+    ByHand(nemesis, RateClock("n1", 2.0), nth=1, duration_s=0.2).until("skip")
+    jump.heal()
     assert re.search(r"clock.*another fault", line(lines, "skip")["detail"]["reason"])
     untouched(world)
 
@@ -373,17 +384,10 @@ def test_a_node_that_refuses_its_damaged_file_gets_it_back_and_one_that_runs_kee
 
 def test_a_node_with_a_lost_end_runs_cut_off_and_joins_only_with_its_data_put_back() -> None:
     world = World(3)
-    cut_at: dict[str, bool] = {}
-
-    def look(lines: list[Line]) -> bool:
-        if "probe" in phases(lines) and "heal" not in phases(lines):
-            others = {"n1", "n3"}
-            alone = world.drops["n2"] == others and all("n2" in world.drops[name] for name in others)
-            cut_at["running"] = alone or cut_at.get("running", False)  # the heal is told when it is done
-        return phases(lines).count("heal-probe") > 0
-
-    played((0.0, 0.3, Truncate(("n2",))), world=world, until=look)
-    assert cut_at["running"]
+    nemesis, _ = nemesis_of(world)
+    truncate = ByHand(nemesis, Truncate(("n2",))).until("probe")
+    assert world.drops == {"n1": {"n2"}, "n2": {"n1", "n3"}, "n3": {"n2"}}
+    truncate.heal()
     orders = [order for order in world.orders if order.split()[0] not in ("drop",) or order.endswith("n2")]
     assert orders.index("drop n2") < orders.index("start n2")
     assert orders.index("repair n2") < len(orders) - 1 - orders[::-1].index("drop n2")
@@ -393,7 +397,11 @@ def test_a_node_with_a_lost_end_runs_cut_off_and_joins_only_with_its_data_put_ba
 @pytest.mark.slow
 def test_a_damaged_node_is_hit_by_no_other_fault_of_its_disk_and_not_killed_twice() -> None:
     world = World(3)
-    lines = played((0.0, 4.0, FlipBit(("n2",))), (0.3, 0.1, TornTail(("n2",))), (0.3, 0.1, Kill(("n2",))), world=world)
+    nemesis, lines = nemesis_of(world)
+    flip = ByHand(nemesis, FlipBit(("n2",))).until("probe")
+    for other in [ByHand(nemesis, fault, nth=1, duration_s=0.1) for fault in (TornTail(("n2",)), Kill(("n2",)))]:
+        other.until("skip")
+    flip.heal()
     reasons = [found["detail"]["reason"] for found in lines if found["phase"] == "skip"]
     assert len(reasons) == 2
     untouched(world)
@@ -401,10 +409,12 @@ def test_a_damaged_node_is_hit_by_no_other_fault_of_its_disk_and_not_killed_twic
 
 def test_a_kill_of_a_damaged_node_waits_until_the_damage_is_mended() -> None:
     world = World(3)
-    seen = played((0.0, 0.6, FlipBit(("n2",))), (0.3, 0.1, Kill(("n2",))), world=world)
-    phases = [(found["id"], found["phase"]) for found in seen]
+    nemesis, seen = nemesis_of(world)
+    flip = ByHand(nemesis, FlipBit(("n2",))).until("probe")
+    kill = ByHand(nemesis, Kill(("n2",))).until_it_waits()
+    flip.heal()
+    kill.until("probe").heal()
     landed = {found["id"]: found["landed"] for found in seen if found["phase"] == "probe"}
     assert landed == {1: True, 2: True}
-    assert phases.index((2, "intend")) > phases.index((1, "heal"))
     assert world.orders.index("repair n2") < len(world.orders) - 1 - world.orders[::-1].index("kill n2")
     untouched(world)

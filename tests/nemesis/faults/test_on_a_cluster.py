@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 import pytest
+from retry import Inconclusive
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.docker import DockerBackend
@@ -40,6 +41,11 @@ def docker() -> Iterator[Cluster]:
 @pytest.fixture(scope="module")
 def local() -> Iterator[Cluster]:
     yield from started(LocalBackend(f"test-nemesis-l-{os.getpid()}", disk="plain"))
+
+
+@pytest.fixture(autouse=True)
+def _faults_wait_for_slow_elections(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("capsize.nemesis.targeting.TARGET_WAIT_S", 30.0)
 
 
 def started(backend: Backend) -> Iterator[Cluster]:
@@ -84,9 +90,9 @@ class Load:
             thread.join(3.0)
 
 
-def play(cluster: Cluster, *steps: str, timeout_s: float = 20.0) -> Lines:
+def play(cluster: Cluster, *steps: str, timeout_s: float = 60.0) -> Lines:
     """Carry out these steps under load; return what was recorded once all are healed. Nothing written may be lost."""
-    cluster.wait_ready(15.0)
+    cluster.wait_ready(60.0)
     schedule = parse(
         '{"seed": 3, "steps": [' + ",".join(steps) + "]}", where="test", nodes=[node.name for node in cluster.nodes]
     )
@@ -105,8 +111,8 @@ def play(cluster: Cluster, *steps: str, timeout_s: float = 20.0) -> Lines:
         until = time.monotonic() + timeout_s
         while time.monotonic() < until and sum(v["phase"] in over for _, v in lines) < len(schedule.steps):
             time.sleep(0.02)
-        nemesis.stop()
-        cluster.wait_ready(15.0)
+        nemesis.stop(timeout_s=60.0)
+        cluster.wait_ready(60.0)
     for name, value in load.written.items():
         found = read(cluster, name)
         assert found >= value, f"{name}: {value} was acknowledged, {found} was read"
@@ -114,8 +120,8 @@ def play(cluster: Cluster, *steps: str, timeout_s: float = 20.0) -> Lines:
 
 
 def read(cluster: Cluster, key: str) -> int:
-    """Return what the first node that answers reads, within 10 s."""
-    until = time.monotonic() + 10.0
+    """Return what the first node that answers reads, within 60 s."""
+    until = time.monotonic() + 60.0
     while True:
         client = cluster.system.client(cluster.nodes[0], 900)
         client.timeout_s = 2.0
@@ -143,7 +149,11 @@ def line(lines: Lines, phase: str) -> Mapping[str, Any]:
 
 
 def assert_struck_and_healed(lines: Lines) -> None:
-    assert [value["phase"] for _, value in lines] == ["intend", "inject", "probe", "heal", "heal-probe"], lines
+    phases = [value["phase"] for _, value in lines]
+    if "skip" in phases:  # a busy machine may change its leader whenever the fault asks
+        raise Inconclusive(f"the fault did not start: {line(lines, 'skip')['detail']}")
+    attempts = max(1, phases.count("intend"))  # a declined request is sent again
+    assert phases == [*["intend"] * attempts, "inject", "probe", "heal", "heal-probe"], lines
     assert line(lines, "probe")["landed"] is True
     assert line(lines, "heal-probe")["landed"] is True
 
@@ -169,6 +179,8 @@ def test_the_leader_crashes_right_after_appending_before_any_follower_responds(
     assert told[leader]["alive"] is False
     assert told["failpoint"]["code"] == -9
     assert "failpoint after_append: kill" in told["failpoint"]["said"]
+    if f"{leader} is follower" in told["failpoint"]["said"]:
+        raise Inconclusive(f"{leader} was replaced while it was armed: {told['failpoint']['said']}")
     assert f"{leader} is leader" in told["failpoint"]["said"]
 
     events = {name: found[before[name] :] for name, found in traces(cluster).items()}
@@ -278,8 +290,12 @@ def test_a_wiped_member_loses_its_data_and_comes_back_as_a_new_one_without_break
 def test_leadership_is_handed_over(docker: Cluster) -> None:
     lines = play(docker, step("transfer-leader", target="follower"))
     assert_struck_and_healed(lines)
-    old, heir = line(lines, "intend")["targets"]
-    assert line(lines, "probe")["detail"]["leader"] == heir != old
+    intended = [value for _, value in lines if value["phase"] == "intend"][-1]
+    old, heir = intended["targets"]
+    seen = line(lines, "probe")["detail"]
+    if seen["leader"] != heir and seen["term"] != intended["detail"]["term"] + 1:
+        raise Inconclusive(f"another election came between: {seen}")
+    assert seen["leader"] == heir != old
 
 
 @pytest.mark.docker

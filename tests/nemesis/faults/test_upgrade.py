@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from by_hand import load_lasts_until
 from fake_cluster import World
 from fake_releases import ADAPTER, Releases, cluster_of
 from retry import expect_verdict
@@ -89,7 +90,8 @@ def test_a_run_shows_each_nodes_release_and_checks_liveness_while_it_is_mixed(tm
 
     then = {"version": "2.0.0"}
     config = RunConfig(seed=3, system=ADAPTER, nodes=3, then=then, faults=("upgrade",), time_limit_s=1.2)
-    finished = run(config, tmp_path, open_backend=place)
+    with load_lasts_until(lambda session: len(session.cluster.upgraded) == len(NODES)):
+        finished = run(config, tmp_path, open_backend=place)
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert upgrade_text(finished.verdict).startswith("1.0.0 → 2.0.0: n")
     history = load_history(finished.folder / "history.jsonl")
@@ -107,7 +109,8 @@ def test_a_run_shows_each_nodes_release_and_checks_liveness_while_it_is_mixed(tm
 def test_the_reference_raft_gets_new_settings_under_kills(tmp_path: Path) -> None:
     then = {"snapshot_every": "20"}
     config = RunConfig(seed=1, nodes=3, backend="local", then=then, faults=("upgrade", "kill-leader"), time_limit_s=4)
-    finished = run(config, tmp_path)
+    with load_lasts_until(lambda session: len(session.cluster.upgraded) == len(NODES)):
+        finished = run(config, tmp_path)
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     changes = finished.verdict.figures["upgrade"]["changes"]
     assert sorted(change["node"] for change in changes if change["landed"]) == list(NODES)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import socketserver
 import threading
 from collections.abc import Iterator
@@ -12,25 +13,35 @@ import pytest
 
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.protocols.stream import Stream
 from capsize.history.operation import Invocation, Reply
 from capsize.run.clients.hidden_retries import retries_writes
 
+WAIT_S = 60.0
+"""Only against a hang."""
+
 
 class Acknowledges(socketserver.StreamRequestHandler):
+    answered = threading.Semaphore(0)
+
     def handle(self) -> None:
         for _ in self.rfile:
             self.wfile.write(b"ok\n")
+            self.answered.release()
 
 
 class Once(Client):
+    """Waits long for the two answers that are passed on. Later ones get 0.5 s from when the server has sent them."""
+
     def __init__(self, node: Any) -> None:
-        self.address = node.reach("client")
+        self.address, self.sent = node.reach("client"), 0
 
     def invoke(self, op: Invocation) -> Reply:
-        stream = Stream(self.address, self.timeout_s / 2)
-        stream.send(b"write this value\n")
-        stream.line()
+        self.sent += 1
+        with socket.create_connection(self.address, WAIT_S) as connection:
+            connection.sendall(b"write this value\n")
+            assert Acknowledges.answered.acquire(timeout=WAIT_S)
+            connection.settimeout(WAIT_S if self.sent <= 2 else 0.5)
+            connection.recv(16)
         return Reply(None)
 
 
@@ -58,8 +69,9 @@ def address() -> Iterator[tuple[str, int]]:
 
 @pytest.mark.parametrize(("client", "retries"), [(Once, False), (Twice, True), (Refused, False)])
 def test_a_write_that_is_sent_again_without_an_answer_is_noticed(
-    client: type[Once], retries: bool, address: tuple[str, int]
+    client: type[Once], retries: bool, address: tuple[str, int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("capsize.run.clients.hidden_retries.CLIENT_TIMEOUT_S", WAIT_S)
     node = SimpleNamespace(name="n1", reach=lambda port, frm=None: address)
     system = SimpleNamespace(client=lambda node, process: client(node))
     assert retries_writes(cast(Cluster, SimpleNamespace(nodes=[node], system=system))) is retries

@@ -157,7 +157,7 @@ def test_a_client_that_never_lets_go_is_left_behind_and_its_answer_stands(tmp_pa
     bench = Bench(tmp_path, make, timeout_s=0.0)
     thread = threading.Thread(target=bench.worker.perform, args=(WRITE,), daemon=True)
     thread.start()
-    for _ in range(300):
+    for _ in range(3000):
         if bench.worker.abandon_if_stuck():
             break
         thread.join(0.02)

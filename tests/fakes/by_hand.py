@@ -1,0 +1,66 @@
+"""Faults and loads that last until a test has seen what it waits for, however slow the machine is."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Generator, Mapping
+from typing import Any
+from unittest.mock import patch
+
+from capsize.cluster.agent.polling import attempts, wait_until
+from capsize.nemesis.executor import Nemesis
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.schedule import Step
+from capsize.run.session import ClusterSession
+
+WAIT_S = 60.0
+"""Only against a hang."""
+
+
+class ByHand:
+    """A fault that begins now. Unless `duration_s` is given, it lasts until `heal`, or until the nemesis stops."""
+
+    def __init__(self, nemesis: Nemesis, fault: Fault, *, nth: int = 0, duration_s: float = 600.0) -> None:
+        self._nemesis, self._ending = nemesis, threading.Event()
+        self._phases: list[str] = []
+        self._thread = nemesis.begin(Step(0.0, duration_s, fault.word, nth, fault), self._ending, self._record)
+
+    def _record(self, word: str, value: Mapping[str, Any]) -> None:
+        self._nemesis._shared.record(word, value)
+        self._phases.append(value["phase"])
+
+    def until(self, phase: str) -> ByHand:
+        """Wait until this phase is recorded."""
+        wait_until(lambda: phase in self._phases or not self._thread.is_alive(), WAIT_S, 0.01)
+        assert phase in self._phases
+        return self
+
+    def until_it_waits(self) -> ByHand:
+        """Wait until it has found its target taken. Only the first fault of a kind shows that."""
+        wait_until(lambda: self._nemesis.late or self._phases, WAIT_S, 0.01)
+        assert not self._phases
+        assert self._nemesis.late
+        return self
+
+    def heal(self) -> None:
+        """End the fault, and wait until it is healed."""
+        self._ending.set()
+        self._thread.join(WAIT_S)
+        assert not self._thread.is_alive(), self._phases
+
+
+@contextlib.contextmanager
+def load_lasts_until(holds: Callable[[ClusterSession], object]) -> Generator[None, None, None]:
+    """Let the load and the faults of a run in this block go on after the time limit, until the condition holds."""
+    quiesce = ClusterSession.quiesce
+
+    def quiesce_later(session: ClusterSession) -> None:
+        for _ in attempts(WAIT_S):
+            if session._is_quiesced or session.interruption.is_set() or holds(session):
+                break
+            session.show("load")
+        quiesce(session)
+
+    with patch.object(ClusterSession, "quiesce", quiesce_later):
+        yield
