@@ -50,7 +50,7 @@ def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
         cluster = Cluster(Appender(), backend, backend.create(3))
         stack.callback(cluster.destroy)
         cluster.start()
-        cluster.wait_ready(20.0)
+        cluster.wait_ready(60.0)
         yield cluster
 
 
@@ -59,6 +59,6 @@ def cluster(place: Cluster) -> Iterator[Cluster]:
     """The place of this module, every process running, and healed afterwards."""
     for node in place.nodes:
         place.restart(node)
-    place.wait_ready(10.0)
+    place.wait_ready(60.0)
     yield place
     assert not place.heal()

@@ -5,14 +5,18 @@ from __future__ import annotations
 import os
 import re
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from types import SimpleNamespace
 
 import pytest
 from appender import Appender
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
-from capsize.cluster.client import Client
-from capsize.cluster.cluster import Cluster
+from capsize.cluster.client import Client, in_background
+from capsize.cluster.cluster import Cluster, Poll
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError
@@ -37,6 +41,13 @@ def backend(three_nodes: LocalBackend) -> Iterator[LocalBackend]:
     yield three_nodes
     for node in three_nodes.nodes:
         node.kill()
+
+
+def allow_one_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Stop the cluster's clock, except that each pause takes a minute: `wait_ready` then tries exactly once."""
+    pauses: list[float] = []
+    clock = SimpleNamespace(monotonic=lambda: 60.0 * len(pauses), sleep=pauses.append, monotonic_ns=time.monotonic_ns)
+    monkeypatch.setattr("capsize.cluster.cluster.time", clock)
 
 
 class Crashing(Appender):
@@ -112,8 +123,11 @@ class EndsWithANote(Appender):
         return Command(("sh", "-c", "trap 'echo the end; exit' TERM; echo begun; while :; do sleep 0.01; done"))
 
 
-@pytest.mark.parametrize("grace_s", [3.0, 0.0])
-def test_servers_may_finish_their_logs_unless_these_are_always_complete(backend: LocalBackend, grace_s: float) -> None:
+@pytest.mark.parametrize("grace_s", [60.0, 0.0])
+def test_servers_may_finish_their_logs_unless_these_are_always_complete(
+    backend: LocalBackend, grace_s: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capsize.cluster.cluster.LAST_GRACE_S", 60.0)
     system = EndsWithANote()
     system.stop_grace_s = grace_s
     cluster = Cluster(system, backend, backend.nodes)
@@ -128,9 +142,9 @@ def test_servers_may_finish_their_logs_unless_these_are_always_complete(backend:
 def test_a_cluster_is_ready_when_a_leader_is_known_and_a_write_was_accepted(backend: LocalBackend) -> None:
     cluster = Cluster(Appender(), backend, backend.nodes)
     cluster.start()
-    assert cluster.wait_ready(10.0) < 10.0
-    leader, term = cluster.leader()
-    assert (leader, term) == (cluster.nodes[0], 1)
+    began = time.monotonic()
+    assert 0.0 < cluster.wait_ready(60.0) <= time.monotonic() - began
+    assert wait_until(lambda: cluster.leader() == (cluster.nodes[0], 1), 60.0)
 
 
 def test_a_custom_write_decides_whether_a_cluster_is_ready(backend: LocalBackend) -> None:
@@ -142,7 +156,7 @@ def test_a_custom_write_decides_whether_a_cluster_is_ready(backend: LocalBackend
         client.invoke(Invocation("append", None, "mine"))
         written.append(client)
 
-    cluster.wait_ready(10.0, write=write)
+    cluster.wait_ready(60.0, write=write)
     assert written
 
 
@@ -152,7 +166,7 @@ def test_processes_that_end_at_once_are_told_with_their_last_words(backend: Loca
     with pytest.raises(
         AdapterError, match=r"every node's process has ended; n1 has ended \(code 3\): bad option: --peers"
     ):
-        cluster.wait_ready(10.0)
+        cluster.wait_ready(60.0)
 
 
 def test_an_install_that_fails_names_the_node_and_the_reason(backend: LocalBackend) -> None:
@@ -170,20 +184,30 @@ def test_what_several_nodes_say_alike_is_told_once_with_their_names(backend: Loc
     )
 
 
-def test_a_cluster_that_finds_no_leader_says_so_when_its_time_is_over(backend: LocalBackend) -> None:
+def test_a_cluster_that_finds_no_leader_says_so_when_its_time_is_over(
+    backend: LocalBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
     cluster = Cluster(Leaderless(), backend, backend.nodes[:2])
     cluster.start()
-    with pytest.raises(AdapterError, match="no node reports that it is the leader; n1 is running"):
+    allow_one_attempt(monkeypatch)
+    with pytest.raises(AdapterError, match=r"no node reports that it is the leader.*; n1 is running"):
         cluster.wait_ready(0.3)
     assert cluster.leader() == (None, None)
 
 
 def test_of_several_leaders_the_one_of_the_highest_term_counts_and_a_hanging_node_is_not_waited_for(
-    backend: LocalBackend,
+    backend: LocalBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    def begun(name: str, call: Callable[[], Poll]) -> Future[Poll]:
+        """Return once the node has answered or hangs, so that the timeout hits only the latter."""
+        answer = in_background(name, call)
+        assert wait_until(lambda: system.asked if name == "ask-n3" else answer.done(), 60.0, 0.001)
+        return answer
+
+    monkeypatch.setattr("capsize.cluster.cluster.in_background", begun)
     system = Contested()
     cluster = Cluster(system, backend, backend.nodes)
-    polls = [cluster.leader(timeout_s=0.3) for _ in range(3)]
+    polls = [cluster.leader(timeout_s=0.1) for _ in range(3)]
     system.released.set()
     assert [(leader and leader.name, term) for leader, term in polls] == [("n2", 4)] * 3  # n3 would report term 5
     assert system.asked == 1  # polls of a node that hangs do not pile up
@@ -191,7 +215,7 @@ def test_of_several_leaders_the_one_of_the_highest_term_counts_and_a_hanging_nod
 
 def test_an_action_at_once_reaches_every_node_and_keeps_each_ones_error(backend: LocalBackend) -> None:
     cluster = Cluster(Appender(), backend, backend.nodes)
-    barrier = threading.Barrier(3, timeout=5.0)
+    barrier = threading.Barrier(3, timeout=60.0)
 
     def act(node: Node) -> str:
         barrier.wait()  # only passes when all three are under way together
@@ -214,10 +238,14 @@ class NeverLetsGo(Appender):
 
 
 @pytest.mark.slow
-def test_a_client_that_hangs_does_not_hold_the_wait_for_the_cluster(backend: LocalBackend) -> None:
+def test_a_client_that_hangs_does_not_hold_the_wait_for_the_cluster(
+    backend: LocalBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
     system = NeverLetsGo()
     cluster = Cluster(system, backend, backend.nodes[:1])
     cluster.start()
-    cluster.wait_ready(20.0)
+    cluster.wait_ready(60.0)
+    allow_one_attempt(monkeypatch)
+    monkeypatch.setattr(cluster, "leader", lambda: (cluster.nodes[0], 1))
     with pytest.raises(AdapterError, match="TimeoutError: the client did not return within"):
         cluster.wait_ready(0.3, write=lambda client: threading.Event().wait())

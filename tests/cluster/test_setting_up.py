@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import socket
 import sys
 from collections.abc import Generator
@@ -80,7 +81,7 @@ def description(folder: Path, setup: str = SETUP) -> str:
 
 @contextlib.contextmanager
 def started(path: str) -> Generator[Cluster, None, None]:
-    backend = LocalBackend("setting-up", disk="plain")
+    backend = LocalBackend(f"setting-up-{os.getpid()}", disk="plain")
     cluster = Cluster(make(path, {}), backend, backend.create(2))
     try:
         cluster.start()

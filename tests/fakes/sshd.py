@@ -67,7 +67,8 @@ def sshd_hosts(label: str, count: int, folder: Path, *, disk: str = "auto") -> H
             for home in ("/root", "/home/plain"):
                 node.upload(allowed, f"{home}/.ssh/authorized_keys", mode=0o600)
             script = "chown -R plain /home/plain/.ssh; chmod 755 /home/plain/.ssh; mkdir -p /run/sshd; /usr/sbin/sshd"
-            started = node.run(["sh", "-c", script])
+            listens = "until [ -s /run/sshd.pid ]; do sleep 0.01; done"  # sshd detaches before it listens
+            started = node.run(["sh", "-c", f"{script} && {listens}"], timeout_s=60.0)
             assert started.code == 0, started
             public = node.run(["cat", "/etc/ssh/ssh_host_ed25519_key.pub"]).out.split()
             lines.append(f"{node.listen('ssh')[0]} {public[0]} {public[1]}\n")

@@ -112,7 +112,7 @@ def test_an_agent_starts_from_its_archive_alone_whatever_is_in_the_working_direc
     (tmp_path / "agent.zip").write_bytes(agent_archive())
     argv = command("agent.server", json.dumps({"label": "t", "node": "n1", "root": str(tmp_path), "ends": True}),
                    path=str(tmp_path / "agent.zip"))  # fmt: skip
-    request = b'{"id": 1, "do": "run", "args": [["echo", "here"]], "kwargs": {"timeout_s": 5}}\n'
+    request = b'{"id": 1, "do": "run", "args": [["echo", "here"]], "kwargs": {"timeout_s": 40}}\n'
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=tmp_path) as agent:
         assert agent.stdin is not None
         assert agent.stdout is not None
@@ -161,15 +161,19 @@ def test_a_process_whose_main_thread_ended_first_is_alive_and_its_exit_code_is_k
         assert time.monotonic() < deadline
         time.sleep(0.01)
     state = child.agent.process.probe()
-    assert (state.alive, state.pid, state.state) == (True, pid, "S")
+    assert (state.alive, state.pid) == (True, pid)
+    wait_until(lambda: child.agent.process.probe().state == "S")
     assert child.agent.kill(wait_s=WAIT_S)
     state = child.agent.process.probe()
     assert (state.alive, state.code) == (False, -signal.SIGKILL)
 
 
 def test_an_agent_that_hears_nothing_for_too_long_ends_its_process_and_removes_its_folder(tmp_path: Path) -> None:
+    earlier = Child(tmp_path / "root", ends=False)  # an impatient agent may end before its first request
+    pid = start(earlier, "sleep", "60")
+    earlier.end()
+    assert not gone(pid, 0.0)
     child = Child(tmp_path / "root", removes=True, deadman_s=0.3)
-    pid = start(child, "sleep", "60")
     assert child.process.wait(WAIT_S) == 0
     assert gone(pid)
     assert not (tmp_path / "root").exists()
@@ -209,6 +213,7 @@ def those_that_left(child: Child, tmp_path: Path, main_lasts_s: float) -> list[i
     while len(pids := (tmp_path / "log" / "node.log").read_text().splitlines()) < 3:
         assert time.monotonic() < deadline
         time.sleep(0.01)
+    wait_until(lambda: all((stat_of(int(pid)) or "-")[0] == "S" for pid in pids))  # amid exec, they have no environment
     return [int(pid) for pid in pids]
 
 
@@ -220,7 +225,7 @@ def test_a_pause_and_a_kill_reach_what_left_the_process_group(child: Child, tmp_
     while not all((stat_of(pid) or "-")[0] == "T" for pid in pids):  # the kernel stops them at their next step
         assert time.monotonic() < deadline
         time.sleep(0.01)
-    assert child.agent.process.probe().state == "T"
+    wait_until(lambda: child.agent.process.probe().state == "T")
     os.kill(pids[1], signal.SIGCONT)
     assert child.agent.process.probe().state != "T"
     child.agent.process.signal(signal.SIGCONT)
@@ -238,6 +243,13 @@ def test_what_outlived_the_main_process_is_ended_before_the_next_start(child: Ch
     assert all(gone(pid) for pid in pids[:2])  # nothing tells whose the last one is: it has no environment
 
 
+@pytest.fixture
+def patient_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A disk of this process waits for the system to stop, however late that is."""
+    monkeypatch.setattr("capsize.cluster.agent.disks.base.STOPPED_WITHIN_S", WAIT_S)
+
+
+@pytest.mark.usefixtures("patient_disk")
 def test_a_process_that_is_paused_while_its_disk_dies_stays_so(tmp_path: Path) -> None:
     agent = Agent({"label": "t", "node": "n1", "root": str(tmp_path)})
     agent.start(["sleep", "60"], {}, None, "node.log")
@@ -249,6 +261,7 @@ def test_a_process_that_is_paused_while_its_disk_dies_stays_so(tmp_path: Path) -
         agent.kill(wait_s=WAIT_S)
 
 
+@pytest.mark.usefixtures("patient_disk")
 def test_a_plug_is_pulled_only_when_the_process_stands_still(tmp_path: Path) -> None:
     """On a busy machine a signal takes its time, and threads go on: they would answer clients without a disk."""
     agent = Agent({"label": "t", "node": "n1", "root": str(tmp_path)})
@@ -290,6 +303,7 @@ def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child
     child.agent.ping()
     stranger = subprocess.Popen(["sh", "-c", "sleep 60; true"], start_new_session=True)
     try:
+        wait_until(psutil.Process(stranger.pid).children)
         (tmp_path / "run" / "system.json").write_text(json.dumps([stranger.pid, "1"]))
         assert not child.agent.process.probe().alive
         child.agent.kill(wait_s=WAIT_S)

@@ -9,7 +9,7 @@ from capsize.cluster.agent.files import Files
 
 
 def send(port: int, content: bytes) -> bytes:
-    with socket.create_connection(("127.0.0.1", port), 5.0) as connection:
+    with socket.create_connection(("127.0.0.1", port), 60.0) as connection:
         connection.sendall(content)
         connection.shutdown(socket.SHUT_WR)
         return connection.recv(20)

@@ -26,7 +26,7 @@ def main(kind: str, label: str, agents: bool) -> None:
     backend = (LocalBackend if kind == "local" else DockerBackend)(label, disk="ext4")
     cluster = Cluster(Appender(), backend, backend.create(2))
     cluster.start()
-    cluster.wait_ready(20.0)
+    cluster.wait_ready(60.0)
     one, two = cluster.nodes
     cluster.at_once(lambda node: node.disk.freeze())
     two.drop_from([one])

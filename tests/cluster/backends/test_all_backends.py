@@ -10,9 +10,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import appender
 import pytest
-from appender import ask, ask_through
 
+from capsize.cluster.agent.polling import attempts
+from capsize.cluster.agent.results import ClockReading
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.cluster.node import Command, Node
@@ -20,6 +22,8 @@ from capsize.errors import BackendError, Refused
 
 pytestmark = pytest.mark.realtime
 LONG = pytest.mark.long
+WAIT_S = 60.0
+"""Only against a hang."""
 
 STATIC = (
     b"\x7fELF\x02\x01\x01" + bytes(9)
@@ -39,11 +43,36 @@ on_any_disk = pytest.mark.parametrize(
 """The places of `conftest.py`, for what does not depend on the disk: before a commit, one local place is enough."""
 
 
-def eventually(holds: Callable[[], bool], what: str, within_s: float = 10.0) -> None:
+def eventually(holds: Callable[[], bool], what: str, within_s: float = WAIT_S) -> None:
     deadline = time.monotonic() + within_s
     while not holds():
         assert time.monotonic() < deadline, f"{what} did not come true within {within_s} s"
         time.sleep(0.01)
+
+
+def ask(address: tuple[str, int], request: str, timeout_s: float = WAIT_S) -> str:
+    return appender.ask(address, request, timeout_s)
+
+
+def ask_through(frm: Node, to: Node, request: str) -> str:
+    """Have the server on `frm` ask the one on `to`. It answers "error" after a second, also if that is only late."""
+    host, port = to.reach("peer", frm=frm)
+    return ask(frm.reach("peer"), f"ask {host} {port} {request}")
+
+
+def series(node: Node, peer: Node, *, count: int, may_lose: int, wait_ms: float) -> Arrivals:
+    """Return the first series of which enough arrives: a packet that is later than `wait_ms` counts as lost."""
+    for _ in attempts(WAIT_S):
+        met = node.arrivals_from(peer, count=count, wait_ms=wait_ms)
+        if met.lost <= may_lose:
+            return met
+    raise AssertionError(f"every series lost more than {may_lose} packets: {met}")
+
+
+def is_unshaped(node: Node, peer: Node) -> bool:
+    """Return whether a series arrives whole and at once. A busy machine can spoil one, but a shape spoils all."""
+    met = node.arrivals_from(peer, count=30, gap_ms=0.5, wait_ms=50.0)
+    return met.lost == 0 and min(met.delays_ms) < 20.0
 
 
 def appended(node: Node) -> list[str]:
@@ -57,7 +86,7 @@ def restart(cluster: Cluster, node: Node) -> None:
 
 def answers(node: Node) -> str:
     try:
-        return ask(node.reach("peer"), "status")
+        return appender.ask(node.reach("peer"), "status")
     except OSError:
         return ""
 
@@ -70,7 +99,7 @@ def test_a_killed_process_is_gone_and_comes_back_with_its_data(cluster: Cluster)
     ask(node.reach("peer"), "append kept")
     before = node.process()
     assert before.alive
-    assert node.kill()
+    assert node.kill(wait_s=WAIT_S)
     after = node.process()
     assert (after.alive, after.pid, after.code) == (False, before.pid, -signal.SIGKILL)
     restart(cluster, node)
@@ -97,7 +126,7 @@ def test_a_stopped_process_is_seen_as_stopped_and_goes_on_when_healed(cluster: C
 @on_any_disk
 def test_a_signal_to_a_process_that_has_ended_hits_nobody(cluster: Cluster) -> None:
     node = cluster.nodes[0]
-    node.kill()
+    node.kill(wait_s=WAIT_S)
     node.signal(signal.SIGKILL)
     assert not node.process().alive
 
@@ -105,7 +134,7 @@ def test_a_signal_to_a_process_that_has_ended_hits_nobody(cluster: Cluster) -> N
 @on_any_disk
 def test_a_server_that_ends_as_it_starts_is_started_again_as_by_a_service_manager(cluster: Cluster) -> None:
     node = cluster.nodes[0]
-    node.kill()
+    node.kill(wait_s=WAIT_S)
     tries = f"{node.install_dir}/tries"
     gives_up_once = f"echo tried >>{tries}; [ $(wc -l <{tries}) = 2 ] && exec sleep 60; exit 3"
     node.start(Command(("sh", "-c", gives_up_once)).as_service())
@@ -125,7 +154,7 @@ def test_a_cut_drops_packets_of_that_direction_only_and_clients_stay_connected(c
     assert not one.blocked_from(two)
     assert not two.blocked_from(three)
     assert ask_through(one, two, "status").startswith("error")
-    assert ask_through(three, two, "status") == "follower 1"
+    eventually(lambda: ask_through(three, two, "status") == "follower 1", "an answer to the third node")
     assert ask(two.reach("peer"), "status") == "follower 1"
 
 
@@ -157,7 +186,7 @@ def test_what_is_sent_over_a_severed_link_never_arrives(cluster: Cluster) -> Non
     held.start()  # over a link that is only cut this would arrive after the heal
     assert two.blocked_from(one)
     two.drop_from([one], severed=[one])
-    held.join(10.0)
+    held.join(WAIT_S)
     two.drop_from([])
     eventually(lambda: ask_through(one, two, "status") == "follower 1", "an answer after the heal")
     assert "never" not in appended(two)
@@ -190,15 +219,11 @@ def test_shaped_packets_show_it_on_that_link_only_and_heal(
     one, two, three = cluster.nodes
     assert "shape" in cluster.backend.capabilities()
     two.shape_from([(one, shape)], seed=3)
-    met = two.arrivals_from(one, wait_ms=700.0)
+    met = series(two, one, count=50, may_lose=50 if shape.loss or shape.corrupt else 1, wait_ms=700.0)
     assert shows(met), f"{met.lost} lost, {min(met.delays_ms):.1f} to {max(met.delays_ms):.1f} ms: {met}"
-    other = two.arrivals_from(three, count=10, wait_ms=50.0)
-    assert other.lost == 0
-    assert min(other.delays_ms) < 20.0
+    eventually(lambda: is_unshaped(two, three), "an unshaped link from the third node")
     assert not cluster.heal()
-    healed = two.arrivals_from(one, count=10, wait_ms=50.0)
-    assert healed.lost == 0
-    assert min(healed.delays_ms) < 20.0
+    eventually(lambda: is_unshaped(two, one), "an unshaped link after the heal")
 
 
 @on_any_disk
@@ -207,7 +232,7 @@ def test_a_cut_and_a_shape_on_one_node_do_not_undo_each_other(cluster: Cluster) 
     two.shape_from([(one, LinkQuality(delay_ms=40.0))])
     two.drop_from([three])
     assert two.blocked_from(three)
-    assert min(two.arrivals_from(one, count=5, wait_ms=150.0).delays_ms) >= 40.0
+    assert min(series(two, one, count=5, may_lose=4, wait_ms=150.0).delays_ms) >= 40.0
     two.shape_from([])
     assert two.blocked_from(three)
 
@@ -220,11 +245,11 @@ def test_clients_are_shut_out_of_a_node_that_its_peers_still_hear(cluster: Clust
     two.drop_from([])  # another order on the same chain leaves it as it is
     assert two.clients_shut_out()
     assert not one.clients_shut_out()
-    assert ask_through(one, two, "status") == "follower 1"
+    eventually(lambda: ask_through(one, two, "status") == "follower 1", "an answer to a peer")
     assert answers(two) == ""
     assert not cluster.heal()
     assert not two.clients_shut_out()
-    assert answers(two) == "follower 1"
+    assert ask(two.reach("peer"), "status") == "follower 1"
 
 
 # -- clocks and limits -------------------------------------------------------------------------------------------
@@ -237,25 +262,27 @@ def test_a_clock_is_set_without_a_restart_read_back_and_right_again_after_the_he
             node.prepare(frozenset({"clock"}))
         return
     node.prepare(frozenset({"clock"}))
-    node.kill()
+    node.kill(wait_s=WAIT_S)
     node.upload(STATIC, f"{node.install_dir}/etcd", mode=0o755)
     with pytest.raises(BackendError, match=r"etcd is linked statically"):
         node.start(Command((f"{node.install_dir}/etcd",)))
     restart(cluster, node)
     pid = node.process().pid
+
+    def reads(what: str, watch_s: float, holds: Callable[[ClockReading], bool]) -> None:
+        """A reading is off by as much as its reader was delayed, so a later one may show it."""
+        eventually(lambda: holds(node.agent.read_clock(watch_s=watch_s)), what)
+
     for offset_s in (3600.0, -5.0):
         node.agent.clock.set(offset_s=offset_s)
-        seen = node.agent.read_clock(watch_s=0.1)
-        assert abs(seen.offset_s - offset_s) < 0.1
-        assert seen.preloaded
+        reads("the offset", 0.1, lambda seen, offset_s=offset_s: seen.preloaded and abs(seen.offset_s - offset_s) < 0.1)
     node.agent.clock.set(rate=3.0)
-    assert 2.5 < node.agent.read_clock(watch_s=0.3).rate < 3.5
+    reads("the rate", 0.3, lambda seen: 2.5 < seen.rate < 3.5)
     node.agent.clock.strobe(10.0, 0.04)
-    assert node.agent.read_clock(watch_s=0.5).steps >= 2
+    reads("the jumps", 0.5, lambda seen: seen.steps >= 2)
     assert not cluster.heal()
-    healed = node.agent.read_clock(watch_s=0.3)
-    assert abs(healed.offset_s) < 0.1
-    assert abs(healed.rate - 1.0) < 0.1  # libfaketime keeps a rate until it is told another one
+    # libfaketime keeps a rate until it is told another one.
+    reads("the right time", 0.3, lambda seen: abs(seen.offset_s) < 0.1 and abs(seen.rate - 1.0) < 0.1)
     assert node.process().pid == pid
 
 
@@ -282,7 +309,7 @@ def test_a_file_is_damaged_only_while_the_process_is_down_and_repaired_exactly(
     node = cluster.nodes[0]
     with pytest.raises(BackendError, match=r"n1: the process still runs"):
         node.agent.damage("flip", pattern="file")
-    node.kill()
+    node.kill(wait_s=WAIT_S)
     contents = bytes(range(1, 251)) * 20
     node.upload(contents, f"{node.data_dir}/file")
     for how in ("flip", "torn", "cut"):
@@ -305,7 +332,7 @@ def test_a_frozen_disk_blocks_an_fsync_until_it_is_thawed(cluster: Cluster) -> N
     done = threading.Event()
 
     def append() -> None:
-        if ask(node.reach("peer"), "append late", timeout_s=20.0).startswith("ok"):
+        if ask(node.reach("peer"), "append late").startswith("ok"):
             done.set()
 
     node.disk.freeze()
@@ -317,21 +344,21 @@ def test_a_frozen_disk_blocks_an_fsync_until_it_is_thawed(cluster: Cluster) -> N
     assert "late" not in appended(node)  # reads go on
     node.disk.thaw()
     node.disk.thaw()
-    writer.join(10.0)
+    writer.join(WAIT_S)
     assert done.is_set()
-    assert node.disk.probe(wait_s=5.0).outcome != "stalled"
+    assert node.disk.probe(wait_s=WAIT_S).outcome != "stalled"
 
 
 def test_a_process_that_hangs_on_a_frozen_disk_dies_with_the_thaw(cluster: Cluster) -> None:
     node = cluster.nodes[1]
     node.disk.freeze()
-    writer = threading.Thread(target=lambda: swallow(lambda: ask(node.reach("peer"), "append x", 20.0)))
+    writer = threading.Thread(target=lambda: swallow(lambda: ask(node.reach("peer"), "append x")))
     writer.start()
     assert node.disk.probe(wait_s=0.2).outcome == "stalled"
     node.kill(wait_s=0.2)
     node.disk.thaw()
-    assert node.kill()
-    writer.join(10.0)
+    assert node.kill(wait_s=WAIT_S)
+    writer.join(WAIT_S)
 
 
 def swallow(action: Callable[[], object]) -> None:
@@ -362,7 +389,7 @@ def test_a_power_loss_on_a_frozen_disk_goes_through(cluster: Cluster) -> None:
     assert node.disk.power_off().steps[-1] == "unmounted"
     node.disk.mount()
     restart(cluster, node)
-    assert node.disk.probe(wait_s=5.0).outcome != "stalled"
+    assert node.disk.probe(wait_s=WAIT_S).outcome != "stalled"
 
 
 def test_the_methods_of_earlier_releases_still_reach_the_disk(cluster: Cluster) -> None:
@@ -378,33 +405,36 @@ def test_the_methods_of_earlier_releases_still_reach_the_disk(cluster: Cluster) 
 def test_a_full_disk_says_enospc_and_a_drained_one_takes_writes(cluster: Cluster) -> None:
     node = cluster.nodes[2]
     assert node.disk.fill() > 100 << 20
-    met = node.disk.probe(wait_s=5.0)
+    met = node.disk.probe(wait_s=WAIT_S)
     assert met.outcome == "failed"
     assert "No space left" in met.error
     node.disk.drain()
     node.disk.drain()
-    assert node.disk.probe(wait_s=5.0).outcome == "done"
+    assert node.disk.probe(wait_s=WAIT_S).outcome == "done"
 
 
 def test_a_broken_disk_fails_writes_until_the_heal_mounts_it_anew(cluster: Cluster) -> None:
     node = cluster.nodes[2]
     node.disk.fail()
-    met = node.disk.probe(wait_s=5.0)
+    met = node.disk.probe(wait_s=WAIT_S)
     assert met.outcome == "failed"
     assert "Input/output error" in met.error
     assert not node.heal()
-    assert node.disk.probe(wait_s=5.0).outcome == "done"
+    assert node.disk.probe(wait_s=WAIT_S).outcome == "done"
     assert not node.process().alive  # a disk cannot be mounted anew beneath a running process
 
 
 def test_a_slow_disk_lets_every_write_through_after_a_while(cluster: Cluster) -> None:
     node = cluster.nodes[2]
     node.disk.slow(stall_ms=150.0, run_ms=5.0)
-    met = [node.disk.probe(wait_s=10.0) for _ in range(3)]
-    assert {probe.outcome for probe in met} == {"done"}
+    for _ in attempts(10.0, 2.0):  # the disk runs freely while the thread that stalls it is delayed
+        met = [node.disk.probe(wait_s=WAIT_S) for _ in range(3)]
+        assert {probe.outcome for probe in met} == {"done"}
+        if max(probe.elapsed_ms for probe in met) > 50.0:
+            break
     assert max(probe.elapsed_ms for probe in met) > 50.0
     node.disk.thaw()
-    assert node.disk.probe(wait_s=5.0).outcome != "stalled"
+    assert node.disk.probe(wait_s=WAIT_S).outcome != "stalled"
 
 
 def test_a_wipe_empties_the_data_and_refuses_a_running_process(cluster: Cluster) -> None:
@@ -412,7 +442,7 @@ def test_a_wipe_empties_the_data_and_refuses_a_running_process(cluster: Cluster)
     ask(node.reach("peer"), "append gone")
     with pytest.raises(BackendError, match=r"n1: the process still runs; stop it"):
         node.wipe()
-    node.kill()
+    node.kill(wait_s=WAIT_S)
     node.wipe()
     restart(cluster, node)
     assert appended(node) == []
@@ -456,8 +486,8 @@ def test_what_cannot_be_done_names_the_node_and_the_reason(cluster: Cluster, tmp
         node.download("/nowhere", tmp_path / "x")
     with pytest.raises(BackendError, match=r"n2: cannot run no-such-tool"):
         node.run(["no-such-tool"])
-    with pytest.raises(BackendError, match=r"n2: sleep 5 did not end within 0.1 s"):
-        node.run(["sleep", "5"], timeout_s=0.1)
+    with pytest.raises(BackendError, match=r"n2: sleep 60 did not end within 0.1 s"):
+        node.run(["sleep", "60"], timeout_s=0.1)
     with pytest.raises(BackendError, match=r"n2: cannot upload .*there is no such file"):
         node.upload(tmp_path / "missing", "/x")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -19,6 +20,7 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.cluster.agent.launch import command
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.sweep import runs as is_running
 from capsize.cluster.backends.cleanup import Cleaned, Sweep, cleanup
 from capsize.cluster.backends.docker import DockerBackend
@@ -47,8 +49,9 @@ def left(label: str) -> list[str]:
     """Return everything on this machine that carries the label."""
     found = [str(path) for path in Path("/tmp").glob(f"capsize-{label}-*")]
     for backing in Path("/sys/block").glob("loop*/loop/backing_file"):
-        if f"capsize-{label}-" in backing.read_text():
-            found.append(str(backing))
+        with contextlib.suppress(OSError):  # another test has just detached its device
+            if f"capsize-{label}-" in backing.read_text():
+                found.append(str(backing))
     for process in psutil.process_iter():
         try:
             if process.environ().get("CAPSIZE_RUN") == label and process.status() != psutil.STATUS_ZOMBIE:
@@ -69,7 +72,7 @@ def left_in_engine(label: str) -> list[str]:
 
 
 def leave(kind: str, label: str, *more: str) -> None:
-    done = subprocess.run([sys.executable, str(HERE / "leave.py"), kind, label, *more], timeout=60, check=False)
+    done = subprocess.run([sys.executable, str(HERE / "leave.py"), kind, label, *more], timeout=240, check=False)
     assert done.returncode == -signal.SIGKILL
 
 
@@ -133,7 +136,8 @@ def test_a_disk_process_that_is_killed_lets_go_of_whoever_hangs_in_it_and_the_sy
         agent = psutil.Process(int(backend.nodes[0].run(["sh", "-c", "echo $PPID"]).out))
         (disk,) = (child for child in agent.children() if "cluster.disk.mount" in str(child.cmdline()))
         disk.kill()
-        assert node.kill(wait_s=5.0)
+        assert node.kill(wait_s=60.0)
+        assert wait_until(lambda: not is_running(disk.pid), 60.0)
         with pytest.raises(BackendError, match="the process that serves the data disk has ended"):
             node.start(Command(("true",)))
     finally:
@@ -272,6 +276,7 @@ def test_what_a_run_of_another_machine_has_here_is_left_alone_and_named(
     environment = {"CAPSIZE_RUN": label, "CAPSIZE_OWNER": "4711/99/another-boot/1"}
     guest = subprocess.Popen(["sleep", "600"], env={**os.environ, **environment})
     try:
+        assert wait_until(psutil.Process(guest.pid).environ, 60.0)  # amid exec, it has none
         assert invoke(["cleanup", "--label", label]) == 255
         shown = re.escape(label.replace("\x1b", "\\u001b"))
         command = "capsize cleanup" if os.geteuid() == 0 else "sudo capsize cleanup"

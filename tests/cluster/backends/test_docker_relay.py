@@ -57,8 +57,13 @@ class Server:
 
     def __init__(self, handle: Callable[[socket.socket], object]) -> None:
         self.handle = handle
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.address: Address = free.getsockname()
+        self.reserved = socket.socket()
+        """Keeps other tests from getting the port while the server is down."""
+        self.reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.reserved.bind(("127.0.0.1", 0))
+        self.address: Address = self.reserved.getsockname()
+        if sys.platform != "linux":  # other kernels cannot reserve a port that refuses
+            self.reserved.close()
         self.sockets: list[socket.socket] = []
 
     def start(self) -> Server:
@@ -131,6 +136,7 @@ def serve() -> Iterator[Serve]:
 
         def make(handle: Callable[[socket.socket], object]) -> Server:
             server = Server(handle)
+            stack.enter_context(server.reserved)
             stack.callback(server.stop)
             return server
 

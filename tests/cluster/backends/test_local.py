@@ -7,8 +7,9 @@ import socket
 from pathlib import Path
 
 import pytest
-from appender import Appender, ask, ask_through
+from appender import Appender, ask
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import HOST, LocalBackend, LocalNode
 from capsize.cluster.cluster import Cluster
 from capsize.errors import BackendError, Refused
@@ -32,18 +33,19 @@ def test_without_disks_nodes_run_are_cut_and_killed_and_disk_faults_are_refused(
     cluster = Cluster(Appender(), backend, backend.create(2))
     try:
         cluster.start()
-        cluster.wait_ready(10.0)
+        cluster.wait_ready(60.0)
         one, two = cluster.nodes
         two.drop_from([one])
         assert two.blocked_from(one)
         backend.heal()
-        assert ask_through(one, two, "status") == "follower 1"
+        status = "ask {} {} status".format(*two.reach("peer", frm=one))  # the server waits only a second for its peer
+        assert wait_until(lambda: ask(one.reach("peer"), status, 60.0) == "follower 1", 60.0)
         with pytest.raises(Refused, match="n1: disks were switched off"):
             one.disk.freeze()
-        assert one.kill()
+        assert one.kill(wait_s=60.0)
         cluster.restart(one)
-        cluster.wait_ready(10.0)
-        assert ask(one.reach("peer"), "status") == "leader 1"
+        cluster.wait_ready(60.0)
+        assert ask(one.reach("peer"), "status", 60.0) == "leader 1"
     finally:
         cluster.destroy()
     cluster.destroy()

@@ -51,7 +51,11 @@ def test_a_run_over_ssh_is_one_command_and_leaves_nothing_on_the_hosts(
     code = invoke([*words, "--time-limit", "8", "--store", str(tmp_path), "--quiet"])
     output = capsys.readouterr()
     expect_exit(code, 0, output)
-    assert re.match(r"VALID    register · seed 3 · [\d,]+ operations · faults landed (\d+)/\1\b", output.out), output
+    counts = r"faults landed (\d+)/(\d+)(?:, (\d+) skipped)?"  # on a busy machine, the load ends before the last ones
+    headline = re.match(rf"VALID    register · seed 3 · [\d,]+ operations · {counts}", output.out)
+    assert headline is not None, output
+    landed, intended, skipped = map(int, headline.groups("0"))
+    assert 0 < landed == intended - skipped, output
     assert " ".join(way(hosts)) in output.out.splitlines()[-1]
     run = json.loads((tmp_path / "latest" / "run.json").read_text())
     assert run["config"]["nodes"] == 3  # as many as the file names

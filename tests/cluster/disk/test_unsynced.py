@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import stat
-import time
 from pathlib import Path
 from typing import Any
 
@@ -27,7 +26,7 @@ class Files:
 
     def write(self) -> None:
         self.volume.write(self.file, memoryview(b"term 7"), 0)
-        self.written_ns = time.monotonic_ns()
+        self.written_ns = self.file.changes[-1].at_ns
 
     def poll(self, after: float, *, went_on: bool = True, stalled: bool = False) -> list[dict[str, Any]]:
         """Look again, `after` so many times the patience; return all lines of the log."""

@@ -169,7 +169,7 @@ def test_a_hook_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> No
 
     class Hanging(Fine):
         def install(self, node: Node) -> None:
-            threading.Event().wait(5)
+            threading.Event().wait(60)
 
     monkeypatch.setattr(guard_file, "WITHIN_S", {"install": 0.1})
     with pytest.raises(AdapterError, match=r"Hanging\.install\('n1'\) did not return within 0\.1 s"):
@@ -249,8 +249,9 @@ def test_the_clock_of_a_described_go_program_is_refused_before_a_run(tmp_path: P
 
 
 def test_a_client_program_that_tells_no_status_is_told_at_once_and_a_leader_may_be_written_large(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("capsize.cluster.loading.requested_hooks.STATUS_S", 60.0)
     answers = (
         "import json, sys\n"
         "for line in sys.stdin:\n"

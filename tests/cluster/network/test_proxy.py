@@ -75,7 +75,7 @@ def link(proxy: Proxy, server: socket.socket) -> tuple[str, int]:
 
 
 def connected(proxy: Proxy, server: socket.socket) -> tuple[socket.socket, socket.socket]:
-    caller = socket.create_connection(link(proxy, server), timeout=5.0)
+    caller = socket.create_connection(link(proxy, server), timeout=60.0)
     callee, _ = server.accept()
     callee.settimeout(60.0)
     return caller, callee
@@ -183,7 +183,7 @@ def test_the_end_of_a_node_is_not_learnt_through_a_cut(proxy: Proxy, server: soc
 def test_a_connection_opened_during_a_cut_waits_for_its_end(proxy: Proxy, server: socket.socket) -> None:
     for cut in ({"to": "n2", "frm": ["n1"]}, {"to": "n1", "frm": ["n2"]}):  # a handshake needs both ways
         proxy.cut(**cut)
-        with socket.create_connection(link(proxy, server), timeout=5.0) as caller:
+        with socket.create_connection(link(proxy, server), timeout=60.0) as caller:
             caller.sendall(b"early")
             server.settimeout(SHORT_S)
             with pytest.raises(TimeoutError):
@@ -209,7 +209,7 @@ def test_a_link_to_a_port_where_nobody_listens_ends_the_connection(proxy: Proxy)
     with socket.create_server(("127.0.0.1", 0)) as gone:
         target = gone.getsockname()
     host, port = proxy.open(to="n2", target=target)
-    caller = socket.create_connection((host, port), timeout=5.0)
+    caller = socket.create_connection((host, port), timeout=60.0)
     with caller, contextlib.suppress(ConnectionResetError):
         assert caller.recv(100) == b""
 
@@ -265,14 +265,27 @@ def test_a_shaped_stream_is_late_and_keeps_its_bytes_and_their_order(proxy: Prox
     assert time.monotonic() - began > 0.05
 
 
-def test_a_cut_holds_what_is_under_way_in_a_shaped_stream(proxy: Proxy, server: socket.socket) -> None:
-    caller, callee = connected(proxy, server)
-    proxy.shape(to="n2", shapes={"n1": {"delay_ms": 80}}, seed=1)
-    caller.sendall(b"slow")
-    proxy.cut(to="n2", frm=["n1"])
-    assert silent(callee)
-    proxy.heal()
-    assert callee.recv(100) == b"slow"
+def shaped_side(quality: dict[str, float]) -> tuple[Side, Mock]:
+    """Return a sender's side in the test's own event loop, which orders all events, and the receiver's `write`."""
+    side, far = Side(Flow("n1", "n2")), Side(Flow("n2", "n1"))
+    side.other, far.transport = far, Mock()
+    side.flow.sides.add(side)
+    side.flow.set_quality(quality)
+    return side, far.transport.write
+
+
+def test_a_cut_holds_what_is_under_way_in_a_shaped_stream() -> None:
+    async def cut_at_once() -> None:
+        side, write = shaped_side({"delay_ms": 80})
+        side.data_received(b"slow")
+        side.flow.set_cut(True)
+        await asyncio.sleep(SHORT_S)
+        write.assert_not_called()
+        side.flow.set_quality(None)
+        side.flow.set_cut(False)
+        write.assert_called_once_with(b"slow")
+
+    asyncio.run(cut_at_once())
 
 
 def test_a_slow_line_takes_as_long_as_its_rate_says(proxy: Proxy, server: socket.socket) -> None:
@@ -286,11 +299,16 @@ def test_a_slow_line_takes_as_long_as_its_rate_says(proxy: Proxy, server: socket
     assert time.monotonic() - began > 0.19
 
 
-def test_a_slow_line_lets_a_stream_through_bit_by_bit(proxy: Proxy, server: socket.socket) -> None:
-    caller, callee = connected(proxy, server)
-    proxy.shape(to="n2", shapes={"n1": {"rate_kbit": 80}}, seed=1)  # 10,000 bytes a second
-    caller.sendall(bytes(100_000))
-    assert len(callee.recv(65536)) < 50_000
+def test_a_slow_line_lets_a_stream_through_bit_by_bit() -> None:
+    async def first_part() -> bytes:
+        side, write = shaped_side({"rate_kbit": 80})  # 10,000 bytes a second
+        written = asyncio.Event()
+        write.side_effect = lambda _: written.set()
+        side.data_received(bytes(100_000))
+        await asyncio.wait_for(written.wait(), 60.0)
+        return write.call_args_list[0].args[0]
+
+    assert len(asyncio.run(first_part())) < 50_000
 
 
 @pytest.mark.parametrize("cut", [False, True])
@@ -303,7 +321,7 @@ def test_what_a_slow_line_still_held_arrives_once_it_is_healed(proxy: Proxy, ser
     if cut:
         proxy.cut(to="n2", frm=["n1"])
         proxy.shape(to="n2", shapes={}, seed=1)
-        got += callee.recv(65536)
+        got += callee.recv(len(sent))
         assert silent(callee)
     proxy.heal()
     assert got + callee.makefile("rb").read() == sent

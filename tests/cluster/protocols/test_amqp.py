@@ -46,19 +46,22 @@ def connected(server: socket.socket, *answers: bytes) -> AmqpConnection:
                 pass
 
     threading.Thread(target=answer, daemon=True).start()
-    return AmqpConnection(server.getsockname(), 0.5)
+    return AmqpConnection(server.getsockname(), 60.0)
 
 
 def test_a_message_is_published_when_it_is_confirmed(server: socket.socket) -> None:
     connection = connected(server, method(amqp.ACK, struct.pack(">QB", 1, 0)))
     connection.publish("q", b"7")
+    connection._stream.timeout_s = 0.2
     with pytest.raises(TimeoutError):  # one confirmation is for one message
         connection.publish("q", b"8")
 
 
 def test_a_message_without_a_confirmation_is_not_known_to_be_there(server: socket.socket) -> None:
+    connection = connected(server)
+    connection._stream.timeout_s = 0.2
     with pytest.raises(TimeoutError):
-        connected(server).publish("q", b"7")
+        connection.publish("q", b"7")
 
 
 def test_a_message_that_is_refused_is_not_known_to_be_lost(server: socket.socket) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import socket
+import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
@@ -14,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from capsize.cluster.client import Client
 from capsize.cluster.fetch import packages
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.cluster.protocols.json_lines import JsonLinesClient, NotKnown, ProgramClient, parse_answer
@@ -28,6 +30,12 @@ from capsize.history.operation import Invocation, Value
 pytestmark = pytest.mark.realtime
 
 WRITE = Invocation("write", "x", 1)
+
+
+@pytest.fixture(autouse=True)
+def patient_clients(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only a request that is to get no answer has a short timeout."""
+    monkeypatch.setattr(Client, "timeout_s", 60.0)
 
 
 class OnlyAddress:
@@ -105,7 +113,7 @@ def http_server(status: int, body: object, **headers: str) -> Iterator[tuple[str
 def test_a_login_goes_with_each_request() -> None:
     with http_server(200, None) as address:
         for login, words in ((("guest", "se:cret"), "Basic Z3Vlc3Q6c2U6Y3JldA=="), (None, None)):
-            assert HttpClient(address, login=login).post("/", {}) == words
+            assert HttpClient(address, timeout_s=60.0, login=login).post("/", {}) == words
 
 
 @pytest.mark.parametrize("make", [lambda a: EtcdClient(node(a)), JsonLinesClient,
@@ -145,14 +153,14 @@ def test_a_redirection_is_followed_to_the_node_that_it_names_unless_told_not_to(
     with http_server(200, {"done": 1}) as leader:
         place = "http://{}:{}/there".format(*leader)
         with http_server(307, {}, Location=place) as follower:
-            assert HttpClient(follower).post("/", {}) == {"done": 1}
+            assert HttpClient(follower, timeout_s=60.0).post("/", {}) == {"done": 1}
             with pytest.raises(HttpStatusError, match="307"):
-                HttpClient(follower, redirects=0).post("/", {})
+                HttpClient(follower, timeout_s=60.0, redirects=0).post("/", {})
     with http_server(307, {}, Location="/") as circle, pytest.raises(HttpStatusError, match="307"):
-        HttpClient(circle).post("/", {})
+        HttpClient(circle, timeout_s=60.0).post("/", {})
     place = "http://{}:{}/".format(*nobody())
     with http_server(307, {}, Location=place) as follower, pytest.raises(DefiniteError, match="cannot connect"):
-        HttpClient(follower).post("/", {})
+        HttpClient(follower, timeout_s=60.0).post("/", {})
 
 
 def test_an_http_server_that_is_silent_leaves_it_unknown() -> None:
@@ -205,14 +213,14 @@ def test_json_lines_answers_mean_what_they_say() -> None:
             parse_answer(line, 2)
 
 
-def test_a_program_that_ends_or_is_silent_leaves_it_unknown(tmp_path: Path) -> None:
+def test_a_program_that_ends_or_is_silent_leaves_it_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     script = tmp_path / "client.py"
     script.write_text(
         "import json, sys, time\n"
         "for line in sys.stdin:\n"
         "    asked = json.loads(line)\n"
         "    if asked['f'] == 'write': sys.exit('no more')\n"
-        "    if asked['f'] == 'read': time.sleep(9)\n"
+        "    if asked['f'] == 'read': time.sleep(60)\n"
         "    print(json.dumps({'id': asked['id'], 'type': 'ok', 'result': asked['value']}), flush=True)\n"
     )
     client = ProgramClient([sys.executable, str(script)])
@@ -222,8 +230,10 @@ def test_a_program_that_ends_or_is_silent_leaves_it_unknown(tmp_path: Path) -> N
     with pytest.raises(TimeoutError):
         client.invoke(Invocation("read", "x"))
     client.close()
-    client.timeout_s = 5.0
+    client.timeout_s = 60.0
     client.open()
+    process = client._process  # the client waits only briefly for its exit code
+    monkeypatch.setattr(process, "wait", lambda _: subprocess.Popen.wait(process, 60.0))
     with pytest.raises(ConnectionResetError, match=r"code 1: no more"):
         client.invoke(WRITE)
     with pytest.raises(DefiniteError, match="has ended"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
 
 import psutil
 import pytest
@@ -28,9 +29,14 @@ for line in sys.stdin:
 """
 
 
-@pytest.fixture(autouse=True)
-def short_lives(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(program_pool, "IDLE_S", 5.0)
+@pytest.fixture
+def pool() -> Iterator[ProgramPool]:
+    """A pool whose idle programs end with the test."""
+    made = ProgramPool()
+    yield made
+    for key, _ in list(made._idle.values()):
+        if (program := made.take(key)) is not None:
+            program.close()
 
 
 def opened(pool: ProgramPool, timeout_s: float = 60.0) -> PooledClient:
@@ -41,8 +47,9 @@ def opened(pool: ProgramPool, timeout_s: float = 60.0) -> PooledClient:
 
 
 @pytest.mark.parametrize(("request_sent", "error"), [("unknown", NotKnown), ("late", TimeoutError)])
-def test_the_next_client_gets_the_program_after_an_unknown_outcome(request_sent: str, error: type[Exception]) -> None:
-    pool = ProgramPool()
+def test_the_next_client_gets_the_program_after_an_unknown_outcome(
+    pool: ProgramPool, request_sent: str, error: type[Exception]
+) -> None:
     first = opened(pool)
     pid = first.request("pid")
     if error is TimeoutError:
@@ -55,8 +62,7 @@ def test_the_next_client_gets_the_program_after_an_unknown_outcome(request_sent:
     second.close()
 
 
-def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout() -> None:
-    pool = ProgramPool()
+def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout(pool: ProgramPool) -> None:
     first, second = opened(pool), opened(pool)
     pids = {first.request("pid"), second.request("pid")}
     first.close()
@@ -66,8 +72,9 @@ def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout() -
     patient.close()
 
 
-def test_a_program_that_has_ended_is_replaced_and_an_idle_one_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
-    pool = ProgramPool()
+def test_a_program_that_has_ended_is_replaced_and_an_idle_one_is_ended(
+    pool: ProgramPool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     first = opened(pool)
     with pytest.raises(ConnectionResetError):
         first.request("exit")

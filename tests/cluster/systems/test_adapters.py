@@ -9,7 +9,7 @@ import itertools
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from http.client import HTTPException
 from typing import Any
 
@@ -19,24 +19,39 @@ import pytest
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.node import Node
 from capsize.cluster.protocols.amqp import AmqpConnection
 from capsize.cluster.protocols.http_client import HttpStatusError
+from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.cluster.system import System
 from capsize.cluster.systems.antietcd import Antietcd
 from capsize.cluster.systems.dqlite import Dqlite
 from capsize.cluster.systems.etcd import Etcd
 from capsize.cluster.systems.nats import Nats
-from capsize.cluster.systems.nats.client import STREAM, JetStreamClient
+from capsize.cluster.systems.nats.client import STREAM, JetStreamClient, JetStreamError
 from capsize.cluster.systems.openbao import OpenBao
 from capsize.cluster.systems.ovsdb import Ovsdb
 from capsize.cluster.systems.pysyncobj import PySyncObj
 from capsize.cluster.systems.rabbitmq import RabbitMQ
 from capsize.cluster.systems.zookeeper import ZooKeeper
+from capsize.cluster.systems.zookeeper_client import ZooKeeperError
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Value
 from capsize.workloads import WORKLOADS
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
+
+NO_ANSWER = (
+    OSError,
+    DefiniteError,
+    LookupError,
+    HttpStatusError,
+    HTTPException,
+    JetStreamError,
+    NotKnown,
+    ZooKeeperError,
+)
+"""How requests end while a server is late or its cluster elects a leader."""
 
 
 @contextmanager
@@ -70,7 +85,7 @@ def nats() -> Iterator[Cluster]:
         yield cluster
 
 
-def eventually(what: str, holds: Callable[[], Any], within_s: float = 20.0) -> Any:
+def eventually(what: str, holds: Callable[[], Any], within_s: float = 60.0) -> Any:
     deadline = time.monotonic() + within_s
     last: object = None
     while time.monotonic() < deadline:
@@ -78,10 +93,19 @@ def eventually(what: str, holds: Callable[[], Any], within_s: float = 20.0) -> A
             last = holds()
             if last:
                 return last
-        except (OSError, DefiniteError, LookupError, HttpStatusError) as error:
+        except NO_ANSWER as error:
             last = error
         time.sleep(0.1)
     raise AssertionError(f"{what} did not come within {within_s:g} s: {last!r}")
+
+
+def answered(requests: Callable[[int], None]) -> int:
+    """Call `requests` with a number for new keys until each request gets an answer; return that number.
+
+    On a busy machine a cluster may lose its leader at any time. A wrong answer fails at once.
+    """
+    numbers = itertools.count(1)
+    return eventually("an answer to each request", lambda: requests(number := next(numbers)) or number)
 
 
 def opened(client: Client | None, timeout_s: float = 5.0) -> Client:
@@ -191,18 +215,18 @@ def test_a_member_of_etcd_is_removed_wiped_and_taken_back(etcd: Cluster) -> None
     system = etcd.system
     leader = eventually("a leader", lambda: etcd.leader()[0])
     leaving = next(node for node in etcd.nodes if node is not leader)
-    assert sorted(system.members(leader)) == ["n1", "n2", "n3"]
+    eventually("three members", lambda: sorted(system.members(leader)) == ["n1", "n2", "n3"])
     eventually("the removal", lambda: system.remove_member(leader, leaving) is None)
-    assert leaving.name not in system.members(leader)
+    eventually("two members", lambda: leaving.name not in system.members(leader))
     leaving.kill()
     leaving.wipe()
     eventually("the request", lambda: system.add_member(leader, leaving) is None)
-    assert leaving.name not in system.members(leader)  # it is a learner until it has the data
+    assert leaving.name not in eventually("the members", lambda: system.members(leader))  # a learner, without data
     etcd.restart(leaving)
     eventually("the promotion", lambda: system.add_member(leader, leaving) is None)
-    assert leaving.name in system.members(leader)
-    at, _ = system.replica(leader, None)
-    same = system.replica(leader, at)
+    eventually("its vote", lambda: leaving.name in system.members(leader))
+    at, _ = eventually("a revision", lambda: system.replica(leader, None))
+    same = eventually("its hash", lambda: system.replica(leader, at))
     eventually("the new member's catching up", lambda: system.replica(leaving, at) == same)
 
 
@@ -218,18 +242,24 @@ def added(client: Client, value: int) -> bool:
 
 
 def test_a_stream_is_a_set_and_its_raft_group_is_the_one_that_is_polled(nats: Cluster) -> None:
-    client = opened(nats.system.client(nats.nodes[0], 1))
-    eventually("the stream to have a leader", lambda: added(client, 1))
-    for value in (2, 3):
-        assert ask(client, "add", "s", value) is None
-    assert ask(client, "read", "s") == (1, 2, 3)
-    assert ask(client, "read", "another") == ()
-    leader = eventually("a leader", lambda: nats.leader()[0])
-    eventually("everybody follows it", lambda: {s.leader for s in nats.statuses().values() if s} == {leader.name})
-    at, _ = nats.system.replica(leader, None)
+    def requests(number: int) -> None:
+        client, key = opened(nats.system.client(nats.nodes[0], 1)), f"s{number}"
+        for value in (1, 2, 3):
+            assert ask(client, "add", key, value) is None
+        assert ask(client, "read", key) == (1, 2, 3)
+        assert ask(client, "read", "another") == ()
+
+    def followed() -> Node | None:
+        leader, _ = nats.leader()
+        named = {status.leader for status in nats.statuses().values() if status}
+        return leader if leader is not None and named == {leader.name} else None
+
+    answered(requests)
+    leader = eventually("a leader that everybody follows", followed)
+    at, _ = eventually("its replica", lambda: nats.system.replica(leader, None))
     assert eventually("equal replicas", lambda: len({nats.system.replica(node, at) for node in nats.nodes}) == 1)
     heir = next(node for node in nats.nodes if node is not leader)
-    nats.system.transfer_leadership(leader, heir)
+    eventually("the request", lambda: nats.system.transfer_leadership(leader, heir) is None)
     eventually("the handover", lambda: nats.leader()[0] is heir)
 
 
@@ -320,9 +350,10 @@ def test_pysyncobj_compacts_its_log_and_starts_from_a_snapshot() -> None:
         client = opened(cluster.system.client(cluster.nodes[0], 1))
         for number in range(60):
             eventually("a write", lambda number=number: ask(client, "write", "x", number) is None)
+        for node in cluster.nodes:  # each compacts in its own time
+            eventually("a compacted log", lambda node=node: cluster.system.dump_log(node)[0]["index"] > 1)
         for node in cluster.nodes:
             node.kill()
-        assert all(cluster.system.dump_log(node)[0]["index"] > 1 for node in cluster.nodes)
         for node in cluster.nodes:
             cluster.restart(node)
         assert eventually("a read", lambda: ask(opened(cluster.system.client(cluster.nodes[0], 2)), "read", "x")) == 59
@@ -334,23 +365,23 @@ def test_pysyncobj_compacts_its_log_and_starts_from_a_snapshot() -> None:
 def test_antietcd_compares_revisions_and_keeps_equal_replicas() -> None:
     with running(Antietcd()) as cluster:
         system = cluster.system
-        one, other = (opened(system.client(node, 1)) for node in cluster.nodes[:2])
-        fresh = itertools.count()
 
-        def answers() -> bool:
-            x, words = (f"{name}{next(fresh)}" for name in ("x", "words"))
+        def requests(number: int) -> None:
+            one, other = (opened(system.client(node, 1)) for node in cluster.nodes[:2])
+            x, words = f"x{number}", f"words{number}"
             assert ask(one, "cas", x, (None, 1)) is True
             assert [ask(other, "cas", x, pair) for pair in ((1, 2), (1, 3))] == [True, False]
             ask(one, "append", words, "1;")
             ask(other, "append", words, "2;")
             assert (ask(one, "read", x), ask(one, "read", words)) == (2, "1;2;")
-            return True
 
-        eventually("answers while the leader stays", answers)  # its first one may change, and refuses requests then
+        def has_its_term() -> bool:
+            leader, term = cluster.leader()
+            return leader is not None and system.status(leader).term == term
+
+        answered(requests)
         eventually("equal replicas", lambda: len({system.replica(node, None) for node in cluster.nodes}) == 1)
-        leader, term = cluster.leader()
-        assert leader is not None
-        assert system.status(leader).term == term
+        eventually("a leader with its term", has_its_term)
 
 
 # --- OpenBao --------------------------------------------------------------------------------------------------------
@@ -358,13 +389,17 @@ def test_antietcd_compares_revisions_and_keeps_equal_replicas() -> None:
 
 def test_openbao_compares_versions_on_whatever_node_is_asked() -> None:
     with running(OpenBao()) as cluster:
-        one, other = (opened(cluster.system.client(node, 1)) for node in cluster.nodes[:2])
-        assert ask(one, "read", "x") is None
-        assert ask(one, "cas", "x", (None, 1)) is True
-        assert [ask(other, "cas", "x", pair) for pair in ((1, 2), (1, 3))] == [True, False]
-        assert ask(one, "read", "x") == 2
-        assert sorted(cluster.system.members(cluster.nodes[0])) == ["n1", "n2", "n3"]
-        said = cluster.system.status(cluster.nodes[0])
+
+        def requests(number: int) -> None:
+            one, other = (opened(cluster.system.client(node, 1)) for node in cluster.nodes[:2])
+            assert ask(one, "read", f"x{number}") is None
+            assert ask(one, "cas", f"x{number}", (None, 1)) is True
+            assert [ask(other, "cas", f"x{number}", pair) for pair in ((1, 2), (1, 3))] == [True, False]
+            assert ask(one, "read", f"x{number}") == 2
+
+        answered(requests)
+        eventually("three voters", lambda: sorted(cluster.system.members(cluster.nodes[0])) == ["n1", "n2", "n3"])
+        said = eventually("a status", lambda: cluster.system.status(cluster.nodes[0]))
         assert said.commit_index is None  # what it calls so is the end of its log, which may be cut back
         assert (said.last_index or 0) >= (said.applied_index or 0) > 0
 
@@ -375,20 +410,25 @@ def test_openbao_compares_versions_on_whatever_node_is_asked() -> None:
 def test_a_server_of_ovsdb_leaves_and_joins_anew_while_transactions_go_on() -> None:
     with running(Ovsdb()) as cluster:
         system = cluster.system
-        one, other = (opened(system.client(node, 1)) for node in cluster.nodes[:2])
-        assert ask(one, "cas", "x", (None, 1)) is True
-        assert [ask(other, "cas", "x", pair) for pair in ((1, 2), (1, 3))] == [True, False]
-        moved = ask(one, "txn", None, (("r", "x", None), ("append", "l", 3), ("r", "l", None)))
-        assert moved == (("r", "x", 2), ("append", "l", 3), ("r", "l", (3,)))
+
+        def requests(number: int) -> None:
+            x, items = f"x{number}", f"l{number}"
+            one, other = (opened(system.client(node, 1)) for node in cluster.nodes[:2])
+            assert ask(one, "cas", x, (None, 1)) is True
+            assert [ask(other, "cas", x, pair) for pair in ((1, 2), (1, 3))] == [True, False]
+            moved = ask(one, "txn", None, (("r", x, None), ("append", items, 3), ("r", items, None)))
+            assert moved == (("r", x, 2), ("append", items, 3), ("r", items, (3,)))
+
+        written = f"x{answered(requests)}"
         first, second, third = cluster.nodes
-        system.remove_member(second, first)  # the one that made the cluster
-        assert sorted(system.members(eventually("a leader", lambda: cluster.leader()[0]))) == ["n2", "n3"]
+        eventually("the removal", lambda: system.remove_member(second, first) is None)  # it made the cluster
+        eventually("two members", lambda: (at := cluster.leader()[0]) and sorted(system.members(at)) == ["n2", "n3"])
         with pytest.raises(DefiniteError, match="unknown database"):
-            ask(opened(system.client(first, 1)), "read", "x")
+            ask(opened(system.client(first, 1), 60.0), "read", written)
         system.add_member(second, first)
         eventually("its vote", lambda: sorted(system.members(third)) == ["n1", "n2", "n3"])
         eventually("equal replicas", lambda: len({system.replica(node, None) for node in cluster.nodes}) == 1)
-        eventually("its answer", lambda: ask(opened(system.client(first, 2), 2.0), "read", "x") == 2)
+        eventually("its answer", lambda: ask(opened(system.client(first, 2), 2.0), "read", written) == 2)
 
 
 # --- ZooKeeper ------------------------------------------------------------------------------------------------------
@@ -397,29 +437,35 @@ def test_a_server_of_ovsdb_leaves_and_joins_anew_while_transactions_go_on() -> N
 def test_zookeeper_compares_versions_commits_transactions_and_keeps_each_element_of_a_set() -> None:
     with running(ZooKeeper(properties="snapshotSizeFactor=-1,commitLogCount=600")) as cluster:
         system, nodes = cluster.system, cluster.nodes
+        for node in nodes:  # a server that comes late to the election may take clients only long after the others
+            eventually("a session", lambda node=node: opened(system.client(node, 1))).close()
         log, _ = nodes[0].read_tail(f"{nodes[0].log_dir}/node.log", 0)
         assert b"zookeeper.snapshotSizeFactor = -1.0" in log
         assert b"zookeeper.commitLogCount=600" in log
-        one, other = (  # a server that comes late to the election may take clients only long after the others
-            eventually("a session", lambda node=node: opened(system.client(node, 1)), 60.0) for node in nodes[:2]
-        )
-        assert ask(one, "read", "x") is None
-        assert ask(one, "cas", "x", (None, 1)) is True
-        assert [ask(other, "cas", "x", pair) for pair in ((1, 2), (1, 3))] == [True, False]
-        assert ask(one, "txn", None, (("append", "l", 1), ("r", "x", None))) == (("append", "l", 1), ("r", "x", 2))
-        assert ask(other, "txn", None, (("r", "l", None), ("r", "none", None))) == (
-            ("r", "l", (1,)),
-            ("r", "none", None),
-        )
-        ask(other, "delete", "x")
-        assert [ask(one, "read", key) for key in ("x", "l")] == [None, (1,)]
-        adding, reading = (opened(system.own_client("set", node, 2)) for node in nodes[1:])
-        assert ask(reading, "read", 7) == ()
-        for element in (5, 6):
-            ask(adding, "add", 7, element)
-        assert sorted(ask(reading, "read", 7)) == [5, 6]
+
+        def requests(number: int) -> None:
+            x, items = f"x{number}", f"l{number}"
+            one, other = (opened(system.client(node, 1)) for node in nodes[:2])
+            assert ask(one, "read", x) is None
+            assert ask(one, "cas", x, (None, 1)) is True
+            assert [ask(other, "cas", x, pair) for pair in ((1, 2), (1, 3))] == [True, False]
+            assert ask(one, "txn", None, (("append", items, 1), ("r", x, None))) == (("append", items, 1), ("r", x, 2))
+            assert ask(other, "txn", None, (("r", items, None), ("r", "none", None))) == (
+                ("r", items, (1,)),
+                ("r", "none", None),
+            )
+            ask(other, "delete", x)
+            assert [ask(one, "read", key) for key in (x, items)] == [None, (1,)]
+            adding, reading = (opened(system.own_client("set", node, 2)) for node in nodes[1:])
+            assert ask(reading, "read", number) == ()
+            for element in (5, 6):
+                ask(adding, "add", number, element)
+            assert sorted(ask(reading, "read", number)) == [5, 6]
+
+        answered(requests)
         eventually("equal replicas", lambda: len({system.replica(node, None) for node in nodes}) == 1)
-        assert sorted(system.status(node).role for node in nodes) == ["follower", "follower", "leader"]
+        roles = ["follower", "follower", "leader"]
+        eventually("one leader", lambda: sorted(str(system.status(node).role) for node in nodes) == roles)
 
 
 # --- dqlite ---------------------------------------------------------------------------------------------------------
@@ -440,17 +486,25 @@ def test_clients_can_be_shut_out_of_a_server_that_the_proxy_stands_before() -> N
 
 def test_only_dqlites_leader_answers_and_two_clients_write_in_turn() -> None:
     with running(Dqlite()) as cluster:
-        leader = eventually("a leader", lambda: cluster.leader()[0])
-        one, other = (opened(cluster.system.client(leader, number)) for number in (1, 2))
-        assert ask(one, "read", "it's") is None
-        assert ask(one, "cas", "it's", (None, "a'b")) is True
-        assert [ask(other, "cas", "it's", ("a'b", number)) for number in (2, 3)] == [True, False]
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda client: [ask(client, "incr", "n", 1) for _ in range(20)], (one, other)))
-        assert [ask(one, "read", key) for key in ("it's", "n")] == [2, 40]
-        follower = next(node for node in cluster.nodes if node is not leader)
-        with pytest.raises(DefiniteError, match="not leader"):
-            ask(opened(cluster.system.client(follower, 3)), "read", "n")
+
+        def requests(number: int) -> None:
+            leader = eventually("a leader", lambda: cluster.leader()[0])
+            text, count = f"it's {number}", f"n{number}"
+            with (
+                closing(opened(cluster.system.client(leader, 1))) as one,
+                closing(opened(cluster.system.client(leader, 2))) as other,
+            ):
+                assert ask(one, "read", text) is None
+                assert ask(one, "cas", text, (None, "a'b")) is True
+                assert [ask(other, "cas", text, ("a'b", new)) for new in (2, 3)] == [True, False]
+                with ThreadPoolExecutor() as pool:
+                    list(pool.map(lambda client: [ask(client, "incr", count, 1) for _ in range(20)], (one, other)))
+                assert [ask(one, "read", key) for key in (text, count)] == [2, 40]
+            follower = next(node for node in cluster.nodes if node is not leader)
+            with pytest.raises(DefiniteError, match="not leader"):
+                ask(opened(cluster.system.client(follower, 3), 60.0), "read", count)
+
+        answered(requests)
 
 
 # --- RabbitMQ -------------------------------------------------------------------------------------------------------
@@ -458,7 +512,7 @@ def test_only_dqlites_leader_answers_and_two_clients_write_in_turn() -> None:
 
 HELPER = """
 {{ok, Pid, _}} = peer:start(#{{name => peer:random_name("{name}"), host => "127.0.0.1", longnames => true,
-  args => ["-setcookie", "capsize", "-boot", "start_sasl", "-hidden"], connection => standard_io, wait_boot => 10000}}),
+  args => ["-setcookie", "capsize", "-boot", "start_sasl", "-hidden"], connection => standard_io, wait_boot => 50000}}),
 There = peer:call(Pid, erpc, call, ['{other}@127.0.0.1', erlang, node, []]), peer:stop(Pid), There.
 """
 """What RabbitMQ does since 3.13 before it joins a cluster: it has a hidden node ask the others."""
@@ -466,14 +520,14 @@ There = peer:call(Pid, erpc, call, ['{other}@127.0.0.1', erlang, node, []]), pee
 
 def test_a_quorum_queue_is_read_on_every_node_and_keeps_what_is_handed_out_and_not_acknowledged() -> None:
     with running(RabbitMQ(), ready_s=180) as cluster:
-        one, other = (opened(cluster.system.own_client("queue", node, 1)) for node in cluster.nodes[:2])
+        one, other = (opened(cluster.system.own_client("queue", node, 1), 60.0) for node in cluster.nodes[:2])
         for value in (7, 8, 9):
             ask(one, "enqueue", 0, value)
         assert ask(other, "dequeue", 0) == 7
         assert ask(other, "dequeue", 1) is None
-        readers = [opened(cluster.system.own_client("queue", node, 2)) for node in cluster.nodes]
+        readers = [opened(cluster.system.own_client("queue", node, 2), 20.0) for node in cluster.nodes]
         eventually("equal queues", lambda: [ask(reader, "read", 0) for reader in readers] == [(8, 9)] * 3)
-        connection = AmqpConnection(cluster.nodes[2].reach("client"), 5.0)
+        connection = AmqpConnection(cluster.nodes[2].reach("client"), 60.0)
         assert connection.get("0") is not None
         with pytest.raises(OSError, match="badmatch"):
             ask(one, "read", 0)
@@ -481,6 +535,6 @@ def test_a_quorum_queue_is_read_on_every_node_and_keeps_what_is_handed_out_and_n
         first, second, _ = cluster.nodes
         assert isinstance(cluster.system, RabbitMQ)
         asked = HELPER.format(name=first.name, other=second.name)
-        assert cluster.system.evaluate(first, asked, timeout_s=20) == f"'{second.name}@127.0.0.1'"
+        assert cluster.system.evaluate(first, asked, timeout_s=60) == f"'{second.name}@127.0.0.1'"
         one.timeout_s = 0.3  # the tool that asks knows whole seconds only
         eventually("its return", lambda: ask(one, "read", 0) == (8, 9))

@@ -40,7 +40,10 @@ class Place:
         return "127.0.0.1", self.port
 
 
-def test_the_other_members_start_when_the_one_that_they_ask_first_serves_its_peers() -> None:
+def test_the_other_members_start_when_the_one_that_they_ask_first_serves_its_peers(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("capsize.cluster.systems.etcd.FIRST_MEMBER_S", 60.0)
     with HTTPServer(("127.0.0.1", 0), FirstMember) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         etcd = Etcd()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import struct
 from collections.abc import Sequence
@@ -15,7 +16,8 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.systems.etcd import Etcd, wal
 from capsize.cluster.systems.etcd.wal import CRC, ENTRY, SNAPSHOT, STATE, Damaged, crc32c, read_log, written
 from capsize.errors import AdapterError
-from capsize.history.operation import Invocation
+
+from .test_adapters import ask, eventually, opened
 
 SEGMENT = "0000000000000000-0000000000000000.wal"
 
@@ -157,16 +159,18 @@ def test_the_logs_of_real_members_are_read_and_match(version: str) -> None:
         system.prepare()
     except AdapterError as error:
         pytest.skip(str(error))
-    backend = LocalBackend(f"test-etcd-wal-{version}")
+    backend = LocalBackend(f"test-etcd-wal-{version}-{os.getpid()}")
     try:
         cluster = Cluster(system, backend, backend.create(3))
         cluster.start()
         cluster.wait_ready(60)
-        client = system.client(cluster.nodes[0], 1)
-        client.timeout_s = 5.0
-        client.open()
-        for number in range(60):
-            client.invoke(Invocation("write", "x", number))
+
+        def writes() -> bool:
+            with contextlib.closing(opened(system.client(cluster.nodes[0], 1))) as client:
+                return all(ask(client, "write", "x", number) is None for number in range(60))
+
+        eventually("60 writes", writes)
+        eventually("equal replicas", lambda: len({system.replica(node, None) for node in cluster.nodes}) == 1)
         for node in cluster.nodes:
             node.kill()
         logs = {node.name: system.dump_log(node) for node in cluster.nodes}

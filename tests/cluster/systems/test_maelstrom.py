@@ -20,6 +20,7 @@ from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cli.options import run_config
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import READY_KEY, Cluster
@@ -138,6 +139,12 @@ for line in sys.stdin:
     say(message["src"], {**answer, "in_reply_to": body["msg_id"]})
 """
 )
+
+
+@pytest.fixture(autouse=True)
+def patient_clients(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only a request that is to get no answer has a short timeout."""
+    monkeypatch.setattr(Client, "timeout_s", 60.0)
 
 
 @contextlib.contextmanager
@@ -293,8 +300,9 @@ def test_messages_of_one_type_are_lost_while_others_pass(tmp_path: Path) -> None
         client.timeout_s = 0.3
         with pytest.raises(TimeoutError):
             client.invoke(Invocation("write", "x", 2))
+        assert wait_until(lambda: "write" in cluster.system.shape_messages(), 60.0)
         assert cluster.system.shape_messages({}) == {"read": [1, 0], "write": [1, 1]}
-        client.timeout_s = 5.0
+        client.timeout_s = 60.0
         client.invoke(Invocation("write", "x", 3))
 
 
@@ -328,7 +336,8 @@ def test_a_killed_node_refuses_and_comes_back_as_a_new_program(tmp_path: Path) -
         first, second = cluster.nodes
         client_of(cluster, first).invoke(Invocation("write", "x", 1))
         pid = first.process().pid
-        assert first.kill()
+        assert first.kill(wait_s=60.0)
+        assert wait_until(lambda: "n0" not in Maelstrom._states(first), 60.0)  # the router has seen its end
         with pytest.raises(DefiniteError, match="n0 is not running"):
             client_of(cluster, first).invoke(Invocation("read", "x"))
         waiting = client_of(cluster, second)
@@ -336,7 +345,8 @@ def test_a_killed_node_refuses_and_comes_back_as_a_new_program(tmp_path: Path) -
         with pytest.raises(TimeoutError):
             waiting.invoke(Invocation("read", "x"))
         assert cluster.restart(first) != pid
-        cluster.wait_ready(20)
+        assert wait_until(lambda: "n0" in Maelstrom._states(first), 60.0)
+        cluster.wait_ready(60)
         assert client_of(cluster, second).invoke(Invocation("read", "x")).result is None  # it kept nothing
 
 
@@ -383,6 +393,7 @@ def test_the_store_of_the_page_is_invalid_as_the_page_says(tmp_path: Path) -> No
     subprocess.run(shlex.split(make_executable), cwd=tmp_path, check=True)
     words = [sys.executable, "-m", "capsize", *shlex.split(run)[1:], "--seed", "1"]
     done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=False)
+    expect_exit(done.returncode, 1, done.stdout + done.stderr)
     assert done.stdout.startswith("INVALID"), done.stdout + done.stderr
 
 

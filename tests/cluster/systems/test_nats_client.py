@@ -46,7 +46,12 @@ class Answering(JetStreamClient):
 
 
 def read(*answers: Any) -> Reply:
-    return Answering(*answers).invoke(Invocation("read", 1))
+    """Read on a clock that moves only while the client sleeps."""
+    slept: list[float] = []
+    with pytest.MonkeyPatch.context() as patch:
+        clock = SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append)
+        patch.setattr("capsize.cluster.systems.nats.client.time", clock)
+        return Answering(*answers).invoke(Invocation("read", 1))
 
 
 GONE = JetStreamError(NO_STREAM, "stream not found")
