@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, TypeVar
 
+from capsize.cluster.agent.results import PowerCut
 from capsize.cluster.node import Node
 from capsize.errors import in_words
 from capsize.history.clock import Clock, MonotonicClock
@@ -59,6 +60,8 @@ class ActiveFaults(Holds):
         self._launch = launch
         self._admin = admin
         self._notes: dict[type, object] = {}
+        self._starting = {name: threading.RLock() for name in self._nodes}
+        self._without_power: set[str] = set()
         self.links = Links(self._nodes, self.on_each)
         self.quorum = Quorum(self.names, self.links, self.impaired)
         self.clock: Clock = MonotonicClock()
@@ -179,11 +182,29 @@ class ActiveFaults(Holds):
             self.restart(node)
 
     def restart(self, node: Node) -> None:
-        """Start the process of `node` unless it runs. The new process is not paused."""
+        """Start the process of `node` unless it runs, or has no power. The new process is not paused."""
         if self.held("paused", node.name) and not node.process().alive:
             with self._lock:
                 self._holders("paused", node.name).clear()
-        self._launch(node)
+        with self._starting[node.name]:
+            if node.name not in self._without_power:
+                self._launch(node)
+
+    def power_off(self, node: Node, mode: str = "strict", seed: int = 0) -> PowerCut:
+        """Cut the power of `node`, after a start that is in progress.
+
+        No fault can start it until `power_on`. Without its disk, it would run with an empty directory, and the system
+        would be blamed for the lost data.
+        """
+        with self._starting[node.name]:
+            self._without_power.add(node.name)
+        return node.disk.power_off(mode, seed)
+
+    def power_on(self, node: Node) -> None:
+        """Mount the disk of `node`, and start its process unless a fault keeps it down."""
+        node.disk.mount()
+        self._without_power.discard(node.name)
+        self.start(node)
 
     def bounce(self, fault: int, names: Iterable[str]) -> Errors:
         """Start the nodes that only `fault` keeps down. The fault still holds them, and will kill them again."""

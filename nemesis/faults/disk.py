@@ -43,17 +43,12 @@ def _drain(active: ActiveFaults, node: Node) -> None:
 
 
 def _remount(active: ActiveFaults, node: Node) -> None:
-    node.disk.power_off()
-    _boot(active, node)
-
-
-def _boot(active: ActiveFaults, node: Node) -> None:
-    node.disk.mount()
-    active.start(node)
+    active.power_off(node)
+    active.power_on(node)
 
 
 def _pull_the_plug(active: ActiveFaults, node: Node) -> None:
-    active.notes(PowerNotes).cuts[node.name] = node.disk.power_off()
+    active.notes(PowerNotes).cuts[node.name] = active.power_off(node)
 
 
 def _end_failing(active: ActiveFaults, node: Node) -> None:
@@ -68,7 +63,7 @@ STATES["slow"] = State(undo=lambda _, node: node.disk.thaw(), disk=True)
 STATES["full"] = State(do=lambda _, node: node.disk.fill(), undo=_drain, disk=True, gone=True)
 STATES["unsynced"] = State(do=lambda _, node: node.disk.fail_fsyncs(1), undo=_end_failing, disk=True, gone=True)
 STATES["dead"] = State(do=lambda _, node: node.disk.fail(), undo=_remount, disk=True, gone=True)
-STATES["off"] = State(do=_pull_the_plug, undo=_boot, disk=True, gone=True)
+STATES["off"] = State(do=_pull_the_plug, undo=ActiveFaults.power_on, disk=True, gone=True)
 
 
 @dataclass(frozen=True)
@@ -294,7 +289,7 @@ class ReorderedPowerLoss(PowerLoss):
             time.sleep(works_s)
             node.disk.slow(HANGING_FSYNC_MS, 0.0, "fsync")
             time.sleep(2 * UNSYNCED_S - works_s)
-            active.notes(PowerNotes).cuts[node.name] = node.disk.power_off(self.mode, seed)
+            active.notes(PowerNotes).cuts[node.name] = active.power_off(node, self.mode, seed)
 
         return active.hold(self.state, number, plan.targets, pull_the_plug)
 

@@ -25,7 +25,7 @@ def _resume(active: ActiveFaults, node: Node) -> None:
 
 
 def _restart(active: ActiveFaults, node: Node) -> None:
-    if not active.held("off", node.name):  # without its disk, the node would start with an empty directory
+    if not active.held("off", node.name):  # the end of the power loss starts it
         active.restart(node)
         if active.wanted("down", node.name):  # another fault killed it while it was about to start
             node.kill(wait_s=2.0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import threading
 import time
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
@@ -411,6 +412,39 @@ def test_a_node_starts_again_if_a_kill_and_a_power_loss_end_at_the_same_time(fir
     assert not active.release(first, number[first], ["n1"])
     assert stage.world.alive["n1"]
     assert not active.excused("n1")
+
+
+def test_a_kill_that_ends_while_a_dead_disk_is_unmounted_leaves_the_start_to_the_disk() -> None:
+    stage = OnFakes()
+    active = ActiveFaults(nodes_of(stage.world), stage.restart)
+    active.hold("down", 1, ["n1"])
+    active.hold("dead", 2, ["n1"])
+    disk = active.node("n1").disk
+    mount = disk.mount
+
+    def mount_after_the_kill() -> None:
+        assert not active.release("down", 1, ["n1"])
+        mount()
+
+    disk.mount = mount_after_the_kill
+    assert not active.release("dead", 2, ["n1"])
+    assert stage.world.orders[-3:] == ["power-off n1", "power-on n1", "start n1"]
+
+
+def test_a_power_loss_waits_for_a_start_in_progress() -> None:
+    stage = OnFakes()
+    power_loss = threading.Thread(target=lambda: active.hold("off", 2, ["n1"]))
+
+    def restart(node: Any) -> None:
+        power_loss.start()
+        power_loss.join(0.2)  # enough time to overtake the start
+        stage.restart(node)
+
+    active = ActiveFaults(nodes_of(stage.world), restart)
+    active.hold("down", 1, ["n1"])
+    active.bounce(1, ["n1"])
+    power_loss.join(60)
+    assert stage.world.orders == ["kill n1", "start n1", "power-off n1"]
 
 
 def test_a_kill_during_the_restart_after_another_kill_keeps_the_node_down() -> None:
