@@ -261,6 +261,7 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
     assert hunt(tmp_path, testbed).findings[0].sentence == finding.sentence
 
 
+@pytest.mark.slow
 def test_the_issue_of_a_finding_has_the_diagnosis_of_its_run(tmp_path: Path) -> None:
     trial = read_trial(Path(__file__).parents[1] / "golden" / "trials" / "vote.no_fsync.json")
     testbed = simulated_testbed("raft")
@@ -329,6 +330,7 @@ def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) ->
     assert "It has not been repeated yet" not in (finding.folder / "issue.md").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("comes_back", [False, True])
 def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Path, comes_back: bool) -> None:
     class Slow(Table):
@@ -364,6 +366,7 @@ def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> 
     assert testbed.tried == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ended_after", [5, 50])
 def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Path, ended_after: int) -> None:
     table = Table()

@@ -106,6 +106,7 @@ def test_settings_of_the_system_are_drawn_where_none_are_asked_for(tmp_path: Pat
     assert stores == {("register", None), ("register", "users"), ("kv", None)}
 
 
+@pytest.mark.slow
 def test_nobody_is_asked_for_what_its_clients_lack(tmp_path: Path) -> None:
     def workloads(system: str) -> set[str]:
         testbed, _ = real_nodes(RunConfig(seed=1, system=system, faults=("kill",), backend="local"), {}, tmp_path)
@@ -136,6 +137,7 @@ def test_a_hunt_draws_nothing_that_a_run_refuses(system: str, tmp_path: Path) ->
 IN_MEMORY = {"maelstrom": {"bin": "echo"}, "pysyncobj": {"journal": "off"}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("system", IN_MEMORY)
 def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that_is_named(
     system: str, tmp_path: Path
@@ -189,6 +191,7 @@ def test_a_cluster_of_containers_has_as_many_nodes_as_there_are_containers(conta
     assert (run.nodes, other.nodes) == (4, 5)
 
 
+@pytest.mark.slow
 @pytest.mark.docker
 def test_a_hunt_on_containers_draws_no_other_number_of_nodes(containers: RunConfig, tmp_path: Path) -> None:
     testbed, _ = real_nodes(containers, {}, tmp_path)

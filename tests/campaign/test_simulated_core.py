@@ -40,6 +40,7 @@ def test_a_seed_draws_the_same_trial_and_gives_the_same_result(testbed: Simulate
     assert (first.valid, first.alarms) == (second.valid, second.alarms)
 
 
+@pytest.mark.slow
 def test_finished_runs_do_not_stay_in_memory(testbed: SimulatedCore) -> None:
     testbed.execute_all([testbed.generate(7001), testbed.generate(7002)])
     assert not [run for run in gc.get_objects() if type(run) is Run and run.seed in (7001, 7002)]
@@ -102,6 +103,7 @@ def test_simulate_prints_a_failing_seed_and_the_command_that_repeats_it(
     assert "power-loss" in (tmp_path / "report.html").read_text()
 
 
+@pytest.mark.slow
 def test_what_the_driver_of_a_single_run_writes_to_stderr_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
     words = ["simulate", "--core", PROGRAM, "--opt", "mistake=exit", "--faults", "none", "--seed", "0"]
     assert invoke(words) == 1

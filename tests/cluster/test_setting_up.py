@@ -90,6 +90,7 @@ def started(path: str) -> Generator[Cluster, None, None]:
         cluster.destroy()
 
 
+@pytest.mark.slow
 def test_the_set_up_runs_after_the_start_and_again_only_if_all_nodes_are_empty(tmp_path: Path) -> None:
     with started(description(tmp_path)) as cluster:
         first, second = cluster.nodes

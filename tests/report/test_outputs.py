@@ -82,6 +82,7 @@ def test_hunt_and_bisect_print_what_the_schema_says(
     held(json.loads(json.dumps(told)), "bisect")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [
@@ -136,7 +137,7 @@ def test_run_replay_check_and_list_print_what_the_schema_says(
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "workload",
-    [name if name in ("register", "txn-append") else pytest.param(name, marks=pytest.mark.long) for name in WORKLOADS],
+    [name if name == "register" else pytest.param(name, marks=pytest.mark.long) for name in WORKLOADS],
 )
 def test_the_run_of_every_workload_is_kept_as_the_schema_says(
     workload: str, fake: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
@@ -177,6 +178,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     assert answer["files"][0]["model"] == "kv"
 
 
+@pytest.mark.slow
 def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not_run(
     fake: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

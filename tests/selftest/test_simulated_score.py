@@ -39,6 +39,7 @@ CAUGHT_ONLY_BY = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bug", "scenario", "check"), CAUGHT_ONLY_BY)
 def test_without_its_rule_the_score_falls(bug: str, scenario: str, check: str, monkeypatch: pytest.MonkeyPatch) -> None:
     before = score_mutant(bug, [], [scenario]).directed[scenario]
@@ -56,6 +57,7 @@ def test_a_rule_catches_a_wrong_vote_that_is_delivered_by_hand(bug: str, scenari
     assert check in play(SCENARIOS[scenario], [bug]).alarms
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("check", INVARIANTS)
 def test_every_rule_finds_something_that_falls_away_without_it(check: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """A bug that the rule reports, in a scenario or a run, is not reported under its name when it is satisfied."""

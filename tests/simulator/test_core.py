@@ -41,6 +41,7 @@ def test_a_program_that_dies_ends_only_the_run_that_killed_it() -> None:
     assert re.search(r"exit code 1\b.*the disk is full of bees", runs[1].anomalies[0].because[0])
 
 
+@pytest.mark.slow
 def test_a_core_that_reads_a_clock_is_refused_with_the_first_difference() -> None:
     assert execute_twice(partial(Driver, PROGRAM), starts(["", ""])) == ""
     difference = execute_twice(partial(Driver, PROGRAM), starts(["", "clock"]))

@@ -59,6 +59,7 @@ def test_it_survives_faults_and_all_of_rafts_invariants_are_checked() -> None:
     assert {"I1", "I2", "I7", "I13", "I14", "I17", "I19"} <= set(judged)
 
 
+@pytest.mark.slow
 def test_the_same_events_give_the_same_answers() -> None:
     faults = [{"at_s": 0.7, "duration_s": 0.3, "fault": LEADER_CUT}]
     assert execute_twice(ReferenceRaft, [start(faults), start([], seed=2)]) == ""
@@ -96,6 +97,7 @@ def test_a_client_that_asks_again_finds_a_write_that_is_applied_twice() -> None:
     assert execute([], "dedup.none", load=load)[1].valid is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", ["disk.no_folder_sync", "disk.rename_unsynced"])
 def test_files_that_were_not_synced_are_missed_after_a_power_failure(mutant: str) -> None:
     power = {"fault": "power-loss:reordered", "target": "all"}

@@ -153,6 +153,7 @@ snapshot_while_a_change_is_not_committed snapshot_at_the_conflict changes_by_two
 """The names that `--scenario` has always accepted."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCENARIOS.split())
 def test_each_scenario_can_be_traced(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     writes = any(action.key for line in all_scripts()[SCENARIO_NAMES.get(name, name)].lines for action in line.actions)

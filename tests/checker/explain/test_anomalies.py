@@ -415,6 +415,7 @@ def test_every_illegal_history_is_proven_by_few_operations_that_are_impossible_b
     assert illegal > 4
 
 
+@pytest.mark.slow
 def test_a_key_of_a_map_that_is_only_counted_is_told_as_a_counter_and_a_legal_one_not_at_all(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -15,6 +15,7 @@ from capsize.history.columns import History
 from tests.checker.random_histories import DRAW, draw, mutate
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DRAW)
 def test_orders_are_those_of_the_model_and_end_early_exactly_where_the_history_is_impossible(name: str) -> None:
     model = MODELS[name]()

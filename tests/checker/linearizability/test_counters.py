@@ -78,6 +78,7 @@ def judged(history: History, start: int = 0, budget: Budget | None = None) -> An
     return decide_counter(tuple(history), start, budget or Budget())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(4))
 def test_the_judge_agrees_with_every_order(part: int) -> None:
     seen = Tally[bool]()

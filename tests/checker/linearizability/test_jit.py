@@ -132,6 +132,7 @@ def test_machine_code_that_a_power_loss_damaged_is_compiled_anew(tmp_path: Path)
     assert done.stdout == "4 12 True True\n", done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("read", "verdict"), [(0, "VALID"), (-1, "INVALID")])
 def test_a_long_history_gets_its_verdict_without_numba(tmp_path: Path, read: int, verdict: str) -> None:
     history = tmp_path / "history.edn"

@@ -154,6 +154,7 @@ def disagreements(count: int, *, compiled: bool = False) -> int:
     return wrong
 
 
+@pytest.mark.slow
 def test_it_agrees_with_the_oracle() -> None:
     assert disagreements(600) == 0
 

@@ -103,6 +103,7 @@ def test_during_a_run_only_keys_of_the_new_era_are_checked(words: str, stops: bo
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_fuzzer_reaches_every_anomaly_of_a_rollback() -> None:
     seen = Counter(
         word for name in ROLLED_BACK for seed in range(80) for word in compare(f"{name}, rollbacks", str(seed))

@@ -12,6 +12,7 @@ import pytest
 from tests.checker.fuzz import compare
 
 
+@pytest.mark.slow
 def test_no_level_is_refuted_that_an_interpretation_has_and_none_holds_that_none_has() -> None:
     for number in range(200):
         compare("transactions", f"few/{number}")

@@ -22,6 +22,7 @@ STALE = "op,value,start,end\nwrite,1,1,2\nwrite,2,3,4\nread,1,5,6\n"
 Take = Callable[[Verdict], None]
 
 
+@pytest.mark.slow
 def test_stdin_is_read_like_a_file(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "capsize", "check", "-", "--report", str(tmp_path / "page.html")]
     done = subprocess.run(command, input=STALE, capture_output=True, text=True, timeout=100, check=False)

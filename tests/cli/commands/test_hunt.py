@@ -20,6 +20,7 @@ from capsize.errors import UsageError
 SIMULATED = ["hunt", "--backend", "simulator", "--seed", "5"]
 
 
+@pytest.mark.slow
 def test_a_hunt_without_findings_ends_with_the_command_that_repeats_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -32,6 +33,7 @@ def test_a_hunt_without_findings_ends_with_the_command_that_repeats_it(
     assert last == f"  repeat  {shlex.join(['capsize', *words])}"
 
 
+@pytest.mark.slow
 def test_a_continued_hunt_removes_what_a_killed_worker_left(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # The hunt cleans up after every dead process that has a manifest; tests in other workers need theirs.
     monkeypatch.setattr("capsize.cluster.backends.run_manifest._manifest_folders", lambda: [tmp_path / "manifests"])

@@ -45,6 +45,7 @@ def image() -> Iterator[Callable[..., str]]:
         subprocess.run(["docker", "rmi", *made], capture_output=True, check=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "changes"),
     [

@@ -44,6 +44,7 @@ KNOWN = known()
 pytestmark = pytest.mark.skipif(not KNOWN, reason=f"no histories of known verdict in {DATA}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(KNOWN) or ["none"])
 def test_the_general_engine_gives_the_known_verdict(name: str) -> None:
     history = read_history(DATA / name)

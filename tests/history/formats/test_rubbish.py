@@ -123,6 +123,7 @@ def test_monsters_are_refused_in_a_moment(data: bytes, says: str, tmp_path: Path
     assert time.process_time() - began < 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "rest"), [*((head, "zeros") for head in (JSONL, EDN, ETCD, BENCH)), (EDN, "one line")]
 )

@@ -245,6 +245,7 @@ def test_after_a_failed_restore_no_node_starts_empty(system: Recoverable) -> Non
     assert "no such tool" in lines["error"]["detail"]["error"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [(Kill("n3"), FORCED), (Restore(age_s=0.1), Kill("n3")), (RESTORED, FORCED)])
 def test_no_other_fault_runs_beside_a_recovery(system: Recoverable, faults: tuple[Fault, ...]) -> None:
     system.play(*faults)

@@ -131,6 +131,7 @@ def test_a_forwarded_write_goes_to_the_leader_and_its_outcome_back() -> None:
     assert rows["check"] == "n2, n3"  # the leader, which counts, is no follower
 
 
+@pytest.mark.slow
 def test_a_follower_that_missed_entries_gets_them_batch_after_batch() -> None:
     events = events_of("follower_500_entries_behind")
     traced = trace_entry(events, 501, 1)

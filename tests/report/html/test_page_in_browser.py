@@ -27,7 +27,9 @@ VERDICTS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", VERDICTS)
+@pytest.mark.parametrize(
+    "kind", [kind if kind in ("valid", "invalid") else pytest.param(kind, marks=pytest.mark.long) for kind in VERDICTS]
+)
 def test_each_verdict_is_seen_without_scrolling_at_every_width(
     reports: dict[str, Path], open_page: OpenPage, kind: str
 ) -> None:

@@ -33,6 +33,7 @@ def prove(folder: Path) -> dict[str, Any]:
     return verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "broken", ["partial_linearizations", "shortest_cycle", "cycle_svg", "around_operations", "as_svg"]
 )

@@ -121,8 +121,11 @@ def test_what_is_told_of_a_scenario_is_small_proven_and_true(bug: str, tmp_path:
     check(played(bug, tmp_path))
 
 
+COSTLY = ("disk.same_term_rewrite", "log.truncate_always", "leader.append_after_stepdown", "log.no_prev_check")
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", DRAWN)
+@pytest.mark.parametrize("bug", [pytest.param(bug, marks=pytest.mark.long) if bug in COSTLY else bug for bug in DRAWN])
 def test_what_is_told_of_a_random_run_is_small_proven_and_true(bug: str, tmp_path: Path) -> None:
     check(drawn(bug, tmp_path))
 
@@ -249,6 +252,7 @@ def test_an_entry_of_another_leader_of_the_same_term_is_another_entry(tmp_path: 
     assert any("applied a different entry" in line for one in verdict["anomalies"] for line in one["because"])
 
 
+@pytest.mark.slow
 def test_a_write_that_was_deleted_from_every_log_is_lost_and_the_read_is_right(tmp_path: Path) -> None:
     anomalies = keep(stored_run("reply.before_commit", "lost-write"), tmp_path)["anomalies"]
     assert [one["name"] for one in anomalies if one["operations"]] == ["lost-write"]

@@ -154,6 +154,7 @@ def test_a_run_goes_on_as_long_as_its_owner_lives(build: Callable[..., Path], tm
         assert [row.state for row in Catalogue(Confined(tmp_path)).rows()] == [state]
 
 
+@pytest.mark.slow
 def test_a_run_that_could_not_start_names_the_reason(tmp_path: Path) -> None:
     folder = tmp_path / "store" / "register" / "a-s1"
     folder.mkdir(parents=True)

@@ -131,6 +131,7 @@ def test_most_trials_of_a_hunt_change_the_cluster_before_the_upgrade_and_after_i
     assert beside == {"kill", "snapshot"}  # a change of members beside the queue would hold it up
 
 
+@pytest.mark.slow
 def test_stages_keep_the_users_time_limit(tmp_path: Path) -> None:
     assert staged_hunt(tmp_path, {}, time_limit_s=8.0) == []
     trials = staged_hunt(tmp_path, {}, time_limit_s=60.0)

@@ -61,6 +61,7 @@ def test_a_simulated_run_opens_with_the_finding_that_the_terminal_names_and_then
     assert "0x" not in cause
 
 
+@pytest.mark.slow
 def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> None:
     result = TrialResult(Trial(1, {}, Schedule((), 1)), False, ("I14",))
     finding = HuntFinding(tmp_path / "findings" / "promised-before-durable", result)
@@ -131,11 +132,13 @@ def test_a_counter_that_is_too_high_is_shown_with_the_failed_increment_that_was_
     assert re.search(r"would fit[^.<]*failed[^.<]*took effect", page)
 
 
+@pytest.mark.slow
 def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:
     keep(stored_run("commit.regress", "no-client-impact"), tmp_path)
     assert diagnosis(tmp_path)[0]["kind"] == "no-client-impact"
 
 
+@pytest.mark.slow
 def test_the_page_diagnoses_only_a_verdict_that_has_no_diagnosis(lost: Path, tmp_path: Path) -> None:
     folder = Path(shutil.copytree(lost.parent, tmp_path / "run"))
     verdict = read_json(folder / "verdict.json")

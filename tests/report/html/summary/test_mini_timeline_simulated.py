@@ -90,6 +90,7 @@ def test_the_first_screen_shows_the_cause_and_nothing_untrue(bug: str, tmp_path:
     assert ("two leaders of one term.</strong>" in page) == ("leader rival" in page) == (bug == "quorum.minority")
 
 
+@pytest.mark.slow
 def test_a_page_that_is_too_large_loses_folded_proofs_only(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = page_of("commit.regress", tmp_path)
     monkeypatch.setattr("capsize.report.html.page.LARGEST_SIMULATED", len(whole.encode()) - 1)
