@@ -24,7 +24,7 @@ from capsize.errors import AdapterError, BackendError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 
 LOSSY_WRITES = 50
-"""After so many writes, clients have seen that the bug "lossy" drops every tenth."""
+"""Enough writes for a history to show the bug "lossy", which drops every tenth write."""
 
 
 class World:

@@ -143,8 +143,8 @@ def test_a_load_under_a_schedule(capsize):
     line = block(text, "test_a_fault_that_is_none").splitlines()[0]
     lines = (repository.path / "test_own.py").read_text().splitlines()
     number = lines.index('    capsize.nemesis.strike("kill-leadr")') + 1
-    told = f"test_own.py:{number}: capsize: unknown fault 'kill-leadr'; did you mean 'kill-leader'?"
-    assert line.startswith(told), line
+    message = f"test_own.py:{number}: capsize: unknown fault 'kill-leadr'; did you mean 'kill-leader'?"
+    assert line.startswith(message), line
     assert "NotDone: write of 'x' on n1: cannot connect" in block(text, "test_a_client_of_a_dead_node")
 
     kept = repository.path / "store" / "test_a_replaced_leader_answers_no_reads" / "latest"
@@ -212,15 +212,15 @@ import pytest
 @pytest.mark.capsize(system="hanging:Hangs", backend="local", timeout=0.3, unknown="pass")
 def test_it_is_not_known(capsize):
     client = capsize.client()
-    told = client.invoke("write", "x", 1)
-    assert told.outcome == "info", told
-    assert "did not come back within" in told.error
+    operation = client.invoke("write", "x", 1)
+    assert operation.outcome == "info", operation
+    assert "did not come back within" in operation.error
     for _ in range(3):  # a busy machine can hold up this client, too
-        told = client.invoke("cas", "x", [1, 2])
-        if "did not come back" not in told.error:
+        operation = client.invoke("cas", "x", [1, 2])
+        if "did not come back" not in operation.error:
             break
-    assert told.outcome == "info", told
-    assert "returned 'done' from invoke('cas'); expected a Reply" in told.error
+    assert operation.outcome == "info", operation
+    assert "returned 'done' from invoke('cas'); expected a Reply" in operation.error
     with pytest.raises(Exception, match="unknown operation of the workload register 'put'"):
         client.invoke("put", "x", 1)
 
@@ -263,7 +263,7 @@ def test_nothing_to_test(capsize): ...
     result = repository.runpytest_inprocess()
     text = said(result)
     result.assert_outcomes(errors=6)
-    for test, told in {
+    for test, message in {
         "test_a_mistyped_setting": "unknown setting of @pytest.mark.capsize 'sytem'; did you mean 'system'?",
         "test_a_setting_without_its_name": "takes only named settings, e.g. system='raft'",
         "test_a_system_that_is_not_there": "unknown module 'pebble_systm'",
@@ -272,7 +272,7 @@ def test_nothing_to_test(capsize): ...
         "test_nothing_to_test": "the fixture capsize needs a system under test: mark the test",
     }.items():
         lines = block(text, test).splitlines()
-        assert told in lines[0], lines
+        assert message in lines[0], lines
         assert len(lines) == 1, lines
 
 
@@ -281,7 +281,7 @@ def test_hosts_and_ini_settings_are_read_and_mistakes_in_them_are_told(repositor
     repository.makeini("[pytest]\ncapsize_system = pebble_system:PebbleSystem\ncapsize_backend = ssh\n")
     (repository.path / "hosts").write_text("127.0.0.1:1\n")
     hosts = ["--capsize-nodes-file", "hosts", "--capsize-ssh"]
-    for given, told in (
+    for given, message in (
         ([], "--nodes-file is missing"),
         ([*hosts, "usr=root"], "unknown ssh option 'usr'; did you mean 'user'?"),
         ([*hosts, "port=ssh"], "--capsize-ssh: port is 'ssh'; expected a number"),
@@ -290,7 +290,7 @@ def test_hosts_and_ini_settings_are_read_and_mistakes_in_them_are_told(repositor
     ):
         result = repository.runpytest_inprocess(*given)
         result.assert_outcomes(errors=1)
-        assert told in block(said(result), "test_it").splitlines()[0]
+        assert message in block(said(result), "test_it").splitlines()[0]
 
 
 @pytest.mark.slow
@@ -351,18 +351,18 @@ def test_that_takes_long(capsize):
         deadline = time.monotonic() + 240  # only against a hang
         while not (repository.path / "label").exists() and time.monotonic() < deadline:
             if process.poll() is not None:
-                expect_started(told := process.communicate()[0])
-                pytest.fail(told)
+                expect_started(output := process.communicate()[0])
+                pytest.fail(output)
             time.sleep(0.05)
         label = (repository.path / "label").read_text()
         assert running(label)
         os.kill(process.pid, signal.SIGINT)
-        told, _ = process.communicate(timeout=120)
+        output, _ = process.communicate(timeout=120)
     finally:
         process.kill()
-    assert process.returncode == 2, told
-    assert "KeyboardInterrupt" in told
-    assert "not checked test_long.py::test_that_takes_long" in told
+    assert process.returncode == 2, output
+    assert "KeyboardInterrupt" in output
+    assert "not checked test_long.py::test_that_takes_long" in output
     assert running(label) == []
     kept = repository.path / "store" / "test_that_takes_long" / "latest"
     assert '"f":"pause-process"' in (kept / "history.jsonl").read_text()

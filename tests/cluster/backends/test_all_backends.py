@@ -6,14 +6,13 @@ import os
 import signal
 import struct
 import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
 
 import appender
 import pytest
 
-from capsize.cluster.agent.polling import attempts
+from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.results import ClockReading
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.link_quality import Arrivals, LinkQuality
@@ -44,10 +43,7 @@ on_any_disk = pytest.mark.parametrize(
 
 
 def eventually(holds: Callable[[], bool], what: str, within_s: float = WAIT_S) -> None:
-    deadline = time.monotonic() + within_s
-    while not holds():
-        assert time.monotonic() < deadline, f"{what} did not come true within {within_s} s"
-        time.sleep(0.01)
+    assert wait_until(holds, within_s, 0.01), f"{what} did not come true within {within_s} s"
 
 
 def ask(address: tuple[str, int], request: str, timeout_s: float = WAIT_S) -> str:
@@ -281,7 +277,7 @@ def test_a_clock_is_set_without_a_restart_read_back_and_right_again_after_the_he
     node.agent.clock.strobe(10.0, 0.04)
     reads("the jumps", 0.5, lambda seen: seen.steps >= 2)
     assert not cluster.heal()
-    # libfaketime keeps a rate until it is told another one.
+    # libfaketime keeps a rate until another one is set.
     reads("the right time", 0.3, lambda seen: abs(seen.offset_s) < 0.1 and abs(seen.rate - 1.0) < 0.1)
     assert node.process().pid == pid
 

@@ -175,13 +175,13 @@ def test_the_leader_crashes_right_after_appending_before_any_follower_responds(
     lines = play(cluster, ONE_LINE)
     assert_struck_and_healed(lines)
     (leader,) = line(lines, "probe")["targets"]
-    told = line(lines, "probe")["detail"]
-    assert told[leader]["alive"] is False
-    assert told["failpoint"]["code"] == -9
-    assert "failpoint after_append: kill" in told["failpoint"]["said"]
-    if f"{leader} is follower" in told["failpoint"]["said"]:
-        raise Inconclusive(f"{leader} was replaced while it was armed: {told['failpoint']['said']}")
-    assert f"{leader} is leader" in told["failpoint"]["said"]
+    detail = line(lines, "probe")["detail"]
+    assert detail[leader]["alive"] is False
+    assert detail["failpoint"]["code"] == -9
+    assert "failpoint after_append: kill" in detail["failpoint"]["said"]
+    if f"{leader} is follower" in detail["failpoint"]["said"]:
+        raise Inconclusive(f"{leader} was replaced while it was armed: {detail['failpoint']['said']}")
+    assert f"{leader} is leader" in detail["failpoint"]["said"]
 
     events = {name: found[before[name] :] for name, found in traces(cluster).items()}
     died_in = min(event["inc"] for event in events[leader])

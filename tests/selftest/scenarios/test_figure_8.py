@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,7 +9,7 @@ from pathlib import Path
 import pytest
 from retry import Inconclusive, expect_verdict
 
-from capsize.cluster.agent.polling import attempts
+from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.system import NodeStatus
 from capsize.config import RunConfig
 from capsize.history.verdict import Axis, Verdict
@@ -27,10 +26,7 @@ AS_IN_THE_FIGURES = {"pre_vote": "off", "protect_leader": "off", "check_quorum":
 
 def until(condition: Callable[[], object], what: str, within_s: float = 60.0) -> None:
     """Wait, bounded, until `condition` holds."""
-    deadline = time.monotonic() + within_s
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {within_s:g} s: {what}"
-        time.sleep(0.05)
+    assert wait_until(condition, within_s), f"not within {within_s:g} s: {what}"
 
 
 @contextmanager
