@@ -167,10 +167,10 @@ class Load:
             of_node = [worker for worker in self._workers if worker.node == node]
             shares |= {worker: deque(requests[index :: len(of_node)]) for index, worker in enumerate(of_node)}
         reading = {worker: launched(worker, left) for worker, left in shares.items()}
-        while any(thread.is_alive() for thread in reading.values()):
+        while alive := [thread for thread in reading.values() if thread.is_alive()]:
             if self._clock.now_ns() >= deadline_ns + int(self._join_s * 1e9):
                 break
-            next(thread for thread in reading.values() if thread.is_alive()).join(POLL_S)
+            alive[0].join(POLL_S)
             for worker in reading:
                 if worker.abandon_if_stuck():
                     reading[worker] = launched(worker, shares[worker])

@@ -256,6 +256,20 @@ def test_final_reads_go_on_with_a_new_client_when_one_never_lets_go(tmp_path: Pa
     assert load.read_finally([1, 2, 3], timeout_s=20.0, interrupted=threading.Event()) == 0
 
 
+def test_a_final_reader_may_end_at_any_moment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class EndsAfterEachLook(threading.Thread):
+        looks = 0
+
+        def is_alive(self) -> bool:
+            self.join()
+            self.looks += 1
+            return self.looks == 1
+
+    load = load_of(tmp_path, Finite(1, 1), lambda node, process: Scripted(None, Reply(1)))
+    monkeypatch.setattr(threading, "Thread", EndsAfterEachLook)
+    assert load.read_finally([1], timeout_s=20.0, interrupted=threading.Event()) == 0
+
+
 def test_the_first_of_three_clients_waits_longer_than_an_election(tmp_path: Path) -> None:
     workload, made = Finite(1, 3), dict[int, Client]()
     workload.clients_per_node = 3
