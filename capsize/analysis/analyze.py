@@ -1,16 +1,18 @@
-"""From a history, or from a run with everything in its folder, to a verdict: check, explain, diagnose.
+"""From a history, or from a run with everything in its folder, to a verdict.
 
-Both functions depend on files only, so `capsize check` can repeat them. `checkers.py` lists the checkers of a run.
+Both functions depend on files only, so `capsize check` can repeat them. `checkers.py` lists the checkers of a run,
+and `conclusion.py` turns their results into the final verdict.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.analysis.conclusion import CheckResults, OnVerdict, conclude
 from capsize.analysis.consistency_model import ConsistencyModel, also_possible, undecided
 from capsize.checker.budget import Budget
 from capsize.checker.checker import checked
@@ -24,11 +26,6 @@ from capsize.history.verdict import Axis, Finding, Verdict, merge
 if TYPE_CHECKING:
     from capsize.analysis.evidence import Evidence
     from capsize.workloads import Workload
-
-Merge = Callable[[Sequence[Verdict]], Verdict]
-"""Combines the verdicts on the operations with all others."""
-OnVerdict = Callable[[Verdict], object]
-"""Called with the verdict before its anomalies are explained."""
 
 
 def import_checkers() -> None:
@@ -58,20 +55,10 @@ def check_stored_run(
     If the history ends in an incomplete line because capsize was killed, the rest is checked.
     Raises StoreError or HistoryError if the files cannot be read.
     """
-    from capsize.analysis.checkers import WORKLOAD, run_checkers
-    from capsize.analysis.known_bugs import with_known_bugs
+    from capsize.analysis.checkers import run_checkers
 
     evidence = _load_evidence(folder, workload, checker, budget or Budget())
-    history = evidence.history  # here, so that an unreadable history is an error and not a broken checker
-    results = run_checkers(evidence)
-
-    def merge_with(of_workload: Sequence[Verdict]) -> Verdict:
-        by_checker = {**results, WORKLOAD: of_workload}
-        return merge("run", [verdict for verdicts in by_checker.values() for verdict in verdicts])
-
-    verdict = _explain(results[WORKLOAD], history, evidence.model, merge_with, on_verdict, evidence)
-    verdict = with_known_bugs(verdict, evidence.system.known_bugs, evidence.run, evidence.timeline, evidence.logs)
-    return _diagnose(verdict, history, evidence)
+    return conclude(run_checkers(evidence), on_verdict=on_verdict)
 
 
 def _load_evidence(folder: Path, workload: Workload | None, checker: str, budget: Budget) -> Evidence:
@@ -126,7 +113,7 @@ def analyze_history(
             if all(verdict.valid is True for verdict in of_other) and not lack:
                 raise undecided(history, consistency_models)
             unknown.append(other)
-    verdict = _diagnose(_explain(verdicts, history, consistency.model, merge_with, on_verdict), history)
+    verdict = conclude(CheckResults(verdicts, merge_with, history, consistency.model), on_verdict=on_verdict)
     if not unknown:
         return verdict
     return replace(verdict, figures={**verdict.figures, "also_possible": also_possible(history, consistency, unknown)})
@@ -143,57 +130,6 @@ def _check_history(history: History, consistency: ConsistencyModel, budget: Budg
         _refuse_some_without_key(history, consistency.model)
         consistency.model.refuse_unanswered(history)
     return history, [checked(each, history, budget, refuses=True) for each in consistency.checkers]
-
-
-def _explain(
-    verdicts: Sequence[Verdict],
-    history: History,
-    model: Model[Any] | None,
-    merge_with: Merge,
-    on_verdict: OnVerdict | None,
-    evidence: Evidence | None = None,
-) -> Verdict:
-    """Return the combined verdict, with its anomalies explained as far as possible."""
-    verdict = merge_with(verdicts)
-    if on_verdict is not None:
-        on_verdict(verdict)
-    if model is None or not any(verdict.anomalies for verdict in verdicts):
-        return verdict
-    try:
-        from capsize.checker.explain import explained
-        from capsize.diagnosis.catalog import most_severe_first
-
-        traces = [] if evidence is None else evidence.traces_on_one_clock()
-        origin_ns = None if evidence is None else evidence.origin_ns
-        with_reasons = merge_with(
-            [most_severe_first(explained(each, history, model, traces=traces, origin=origin_ns)) for each in verdicts]
-        )
-        if evidence is not None:
-            from capsize.diagnosis.root_cause.in_common import with_what_is_common
-
-            with_reasons = with_what_is_common(with_reasons, history, evidence.installed_snapshots())
-    except Exception:  # the verdict stands without an explanation
-        import logging
-
-        logging.getLogger(__name__).exception("the anomalies were not explained")
-        return verdict
-    assert with_reasons.valid == verdict.valid
-    return with_reasons
-
-
-def _diagnose(verdict: Verdict, history: History, evidence: Evidence | None = None) -> Verdict:
-    """Return `verdict` with its anomalies ordered by cause, and with its diagnosis."""
-    if verdict.valid is False or verdict.anomalies:
-        from capsize.diagnosis.root_cause import in_order
-
-        verdict = in_order(verdict)
-    if verdict.valid is True:
-        return verdict
-    from capsize.diagnosis.diagnose import with_diagnosis
-
-    if evidence is None:
-        return with_diagnosis(verdict, history)
-    return with_diagnosis(verdict, history, evidence.folder, evidence.run)
 
 
 def write_verdict(folder: Path, verdict: Verdict) -> None:

@@ -6,9 +6,10 @@ files; the functions here only hand them their input.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 from capsize.analysis import coverage_gaps, library_verdict, raft_checks
+from capsize.analysis.conclusion import CheckResults
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.upgrades import describe_upgrade
 from capsize.checker.checker import broken, checked
@@ -27,7 +28,7 @@ from capsize.checker.liveness.progress import check_progress
 from capsize.checker.workloads.revisions import check_revisions
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Finding, Verdict
+from capsize.history.verdict import Axis, Finding, Verdict, merge
 
 RunChecker = Callable[[Evidence], list[Verdict]]
 WORKLOAD = "workload"
@@ -148,12 +149,13 @@ CHECKERS: Mapping[str, RunChecker] = {
 """No checker depends on another. Their order is that of the reasons in a verdict."""
 
 
-def run_checkers(evidence: Evidence) -> dict[str, list[Verdict]]:
-    """Return the verdicts of each checker by its name. A checker that breaks answers "unknown", never valid.
+def run_checkers(evidence: Evidence) -> CheckResults:
+    """Run all checkers. One that breaks answers "unknown", never valid.
 
-    Raises StoreError if a file of the run is unusable.
+    Raises StoreError or HistoryError if a file of the run is unusable.
     """
-    results: dict[str, list[Verdict]] = {}
+    history = evidence.history  # here, so that an unreadable history is an error and not a broken checker
+    results: dict[str, Sequence[Verdict]] = {}
     for name, check in CHECKERS.items():
         try:
             results[name] = check(evidence)
@@ -161,4 +163,9 @@ def run_checkers(evidence: Evidence) -> dict[str, list[Verdict]]:
             raise
         except Exception as error:
             results[name] = [broken(name, error)]
-    return results
+
+    def merge_with(of_workload: Sequence[Verdict]) -> Verdict:
+        by_checker = {**results, WORKLOAD: of_workload}
+        return merge("run", [verdict for verdicts in by_checker.values() for verdict in verdicts])
+
+    return CheckResults(results[WORKLOAD], merge_with, history, evidence.model, evidence)

@@ -1,0 +1,96 @@
+"""From the results of the checkers to the final verdict: explain, match known bugs, order by cause, diagnose.
+
+Real runs, simulated runs and bare histories all take this path. No step here changes whether a verdict is valid.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from capsize.checker.models import Model
+from capsize.history.columns import History
+from capsize.history.verdict import Verdict
+
+if TYPE_CHECKING:
+    from capsize.analysis.evidence import Evidence
+
+OnVerdict = Callable[[Verdict], object]
+"""Called with the verdict before its anomalies are explained."""
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResults:
+    """What the checkers found, and what they checked."""
+
+    of_operations: Sequence[Verdict]
+    """The verdicts on the clients' operations. Only their anomalies need an explanation."""
+    merge_with: Callable[[Sequence[Verdict]], Verdict]
+    """Combines verdicts on the operations with those of all other checkers."""
+    history: History
+    model: Model[Any] | None
+    evidence: Evidence | None = None
+    """None for a bare history."""
+
+    def merged(self) -> Verdict:
+        """Return the verdict without explanations."""
+        return self.merge_with(self.of_operations)
+
+
+def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None) -> Verdict:
+    """Return the final verdict, as verdict.json has it."""
+    if on_verdict is not None:
+        on_verdict(results.merged())
+    verdict, evidence = explain(results), results.evidence
+    if evidence is not None:
+        from capsize.analysis.known_bugs import with_known_bugs
+
+        verdict = with_known_bugs(verdict, evidence.system.known_bugs, evidence.run, evidence.timeline, evidence.logs)
+    return _diagnose(verdict, results.history, evidence)
+
+
+def explain(results: CheckResults) -> Verdict:
+    """Return the verdict with its anomalies explained and named, as far as possible. A hunt needs no more."""
+    verdict = results.merged()
+    history, model, evidence = results.history, results.model, results.evidence
+    if model is None or not any(each.anomalies for each in results.of_operations):
+        return verdict
+    try:
+        from capsize.checker.explain import explained
+        from capsize.diagnosis.catalog import most_severe_first
+
+        traces = [] if evidence is None else evidence.traces_on_one_clock()
+        origin_ns = None if evidence is None else evidence.origin_ns
+        with_reasons = results.merge_with(
+            [
+                most_severe_first(explained(each, history, model, traces=traces, origin=origin_ns))
+                for each in results.of_operations
+            ]
+        )
+        if evidence is not None:
+            from capsize.diagnosis.root_cause.in_common import with_what_is_common
+
+            with_reasons = with_what_is_common(with_reasons, history, evidence.installed_snapshots())
+    except Exception:  # the verdict stands without an explanation
+        import logging
+
+        logging.getLogger(__name__).exception("the anomalies were not explained")
+        return verdict
+    assert with_reasons.valid == verdict.valid
+    return with_reasons
+
+
+def _diagnose(verdict: Verdict, history: History, evidence: Evidence | None) -> Verdict:
+    """Return `verdict` with its anomalies ordered by cause, and with its diagnosis."""
+    if verdict.valid is False or verdict.anomalies:
+        from capsize.diagnosis.root_cause import in_order
+
+        verdict = in_order(verdict)
+    if verdict.valid is True:
+        return verdict
+    from capsize.diagnosis.diagnose import with_diagnosis
+
+    if evidence is None:
+        return with_diagnosis(verdict, history)
+    return with_diagnosis(verdict, history, evidence.folder, evidence.run)
