@@ -41,9 +41,8 @@ def default_runs(server: str, bug: str, seeds: Sequence[int] = SEEDS) -> list[Ru
 def campaign_runs(server: str, bug: str) -> list[RunConfig]:
     """Return the runs of `capsize campaign --seed 1`."""
     base = default_runs(server, bug)[0]
-    free = {name for run in DEFAULT_RUNS.values() for name in run.load}
     runs = len(DEFAULT_RUNS)
-    return matrix(base, systems=[base.system], workloads=[base.workload], faults=[(DEFAULT,)], runs=runs, free=free)
+    return matrix(base, systems=[base.system], workloads=[base.workload], faults=[(DEFAULT,)], runs=runs)
 
 
 class Figures:

@@ -210,11 +210,8 @@ def excluded(server: Server, control: Mapping[str, Any]) -> tuple[list[str], lis
 
 def campaign_of(system: str) -> list[RunConfig]:
     """Return the runs of a default campaign."""
-    free = ("nodes", "workload", "concurrency", "rate")
     base = RunConfig(seed=SEEDS[0], system=system)
-    return matrix(
-        base, systems=[system], workloads=[base.workload], faults=[base.faults], runs=len(DEFAULT_RUNS), free=free
-    )
+    return matrix(base, systems=[system], workloads=[base.workload], faults=[base.faults], runs=len(DEFAULT_RUNS))
 
 
 def smoke(server: Server, program: Path, name: str, store: Path) -> dict[str, Any]:

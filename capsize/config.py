@@ -30,6 +30,9 @@ USUAL_RATE = 300.0
 MAELSTROM = "maelstrom"
 """The system that runs the program of --bin."""
 
+GIVEN = "given"
+"""The field of a config that names the options that the user gave. Their values may equal the defaults."""
+
 
 # -- fields that are options ---------------------------------------------------------------------------------------
 @dataclass(frozen=True, slots=True)
@@ -63,8 +66,17 @@ def flag_of(name: str, about: Option) -> str:
     return about.flag or "--" + name.removesuffix("_s").replace("_", "-")
 
 
+def is_given(config: Any, name: str) -> bool:
+    """Return whether the field `name` of `config` was chosen: its option was given, or its value is not the default.
+
+    >>> is_given(SchedulePattern(), "mix"), is_given(SchedulePattern(given=("mix",)), "mix")
+    (False, True)
+    """
+    return name in getattr(config, GIVEN, ()) or getattr(config, name) != config.__dataclass_fields__[name].default
+
+
 def words_of(config: Any, *, without: Collection[str] = ()) -> list[str]:
-    """Return the command-line words for `config`, without defaults.
+    """Return the command-line words for the fields of `config` that were chosen.
 
     >>> words_of(Ssh("hosts", user="root", sudo=True))
     ['--nodes-file', 'hosts', '--user', 'root', '--sudo']
@@ -72,7 +84,7 @@ def words_of(config: Any, *, without: Collection[str] = ()) -> list[str]:
     words: list[str] = []
     for item in fields(config):
         value = getattr(config, item.name)
-        if item.name in without or value == item.default:
+        if item.name in (*without, GIVEN) or not is_given(config, item.name) or value is False or value == "":
             continue
         if is_dataclass(value):
             words += words_of(value)
@@ -148,6 +160,8 @@ class SchedulePattern:
     quorum: str = option(
         "any", "keep: faults always leave a quorum; lose: they never do; any.", words=("any", "keep", "lose")
     )
+    given: tuple[str, ...] = field(default=(), repr=False)
+    """The fields whose options the user gave; see `is_given`."""
 
     def __post_init__(self) -> None:
         check_fields(self)
@@ -359,6 +373,8 @@ class RunConfig:
     pattern: SchedulePattern = SchedulePattern()
     stop_at_anomaly: bool = option(False, "End load and faults at the first anomaly.")
     ssh: Ssh = Ssh()
+    given: tuple[str, ...] = ()
+    """The fields whose options the user gave; see `is_given`."""
 
     def __post_init__(self) -> None:
         check_fields(self)
@@ -378,7 +394,13 @@ class RunConfig:
 
     def to_json(self) -> dict[str, Any]:
         """Return the config as JSON values."""
-        return asdict(self) | {"faults": list(self.faults), "options": dict(self.options), "then": dict(self.then)}
+        return asdict(self) | {
+            "faults": list(self.faults),
+            "options": dict(self.options),
+            "then": dict(self.then),
+            "pattern": asdict(self.pattern) | {GIVEN: list(self.pattern.given)},
+            GIVEN: list(self.given),
+        }
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> RunConfig:
@@ -391,7 +413,7 @@ class RunConfig:
         return config
 
     def command(self) -> str:
-        """Return the exact command that repeats this run, without defaults.
+        """Return the exact command that repeats this run, without the defaults that the user left open.
 
         >>> RunConfig(seed=7, time_limit_s=20, faults=("kill",), options={"fsync": "off"}).command()
         'capsize run --system raft --workload register --faults kill --opt fsync=off --time-limit 20 --seed 7'
@@ -414,6 +436,8 @@ def _read(config: Any, data: Mapping[str, Any]) -> Any:
     for item in fields(config):
         if is_dataclass(item.default) and item.name in known:
             known[item.name] = _read(type(item.default), known[item.name] or {})
+    if GIVEN in known:
+        known[GIVEN] = tuple(known[GIVEN])
     return config(**known)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
-from capsize.config import SchedulePattern
+from capsize.config import SchedulePattern, is_given
 from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.store import VERSION, check_version
 from capsize.nemesis import brisk
@@ -123,17 +123,13 @@ class _Rounds:
 def _bounds(time_limit_s: float, pattern: SchedulePattern) -> tuple[float, float, float]:
     """Return the factor that compresses a short run, the earliest start of a fault, and the latest end."""
     scale = min(1.0, time_limit_s / FULL_LENGTH_S)
-    start_s = pattern.quiet_start * (scale if pattern.quiet_start == USUAL.quiet_start else 1.0)
+    start_s = pattern.quiet_start * (1.0 if is_given(pattern, "quiet_start") else scale)
     return scale, min(start_s, time_limit_s / 2), time_limit_s - QUIET_END_S * scale
 
 
 def _length_s(kind: type[Fault], rng: random.Random, scale: float, pattern: SchedulePattern) -> float:
     shortest, longest = pattern.durations()
-    return (
-        kind.stretch
-        * (scale if pattern.fault_duration == USUAL.fault_duration else 1.0)
-        * rng.uniform(shortest, longest)
-    )
+    return kind.stretch * (1.0 if is_given(pattern, "fault_duration") else scale) * rng.uniform(shortest, longest)
 
 
 def _overlap(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
@@ -195,7 +191,7 @@ def _turns(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
 def _brisk(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
     """Put the faults into queues; see `brisk`."""
     _, start_s, end_s = _bounds(time_limit_s, pattern)
-    durations_s = brisk.DURATIONS_S if pattern.fault_duration == USUAL.fault_duration else pattern.durations()
+    durations_s = pattern.durations() if is_given(pattern, "fault_duration") else brisk.DURATIONS_S
     return brisk.generate_queues(seed, kinds, (start_s, end_s), interval_s, durations_s)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import logging
 import traceback
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -16,10 +16,11 @@ from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
-from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
+from capsize.config import DEFAULT, RunConfig
 from capsize.errors import CapsizeError, UsageError, in_words
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, interruptible
+from capsize.run.plan.defaults import choose_for_campaign
 from capsize.run.plan.planner import (
     ClusterFactory,
     check_backend,
@@ -68,13 +69,11 @@ def matrix(
     workloads: Sequence[str],
     faults: Sequence[tuple[str, ...]],
     runs: int,
-    free: Collection[str] = (),
 ) -> list[RunConfig]:
     """Return every combination with `runs` seeds each, counted up from the seed of `base`.
 
     Runs with default faults take turns with the sets of them: power loss belongs to the second set, for example.
-    `free` are the fields that the user did not choose: a system that defines its number of nodes gets that number, and
-    runs with default faults have different loads.
+    Unless the user chose them, such runs also differ in their loads, and a system with a fixed number of nodes gets it.
     Raises UsageError for an unknown name.
     """
     configs: list[RunConfig] = []
@@ -82,26 +81,16 @@ def matrix(
         for system, workload, chosen in itertools.product(systems, workloads, faults):
             seed = base.seed + number
             options = options_of(system, systems, base.options)
-            nodes = ("nodes" in free and load(system).node_count) or base.nodes
-            injected = (tuple(DEFAULT_RUNS)[number % len(DEFAULT_RUNS)],) if chosen == (DEFAULT,) else chosen
+            nodes = ("nodes" not in base.given and load(system).node_count) or base.nodes
             config = replace(
-                base, system=system, workload=workload, faults=injected, seed=seed, options=options, nodes=nodes
+                base, system=system, workload=workload, faults=chosen, seed=seed, options=options, nodes=nodes
             )
             config = replace(config, then=options_of(system, systems, base.then, flag="--then"))
-            configs.append(_with_load(config, free) if chosen == (DEFAULT,) else config)
+            configs.append(choose_for_campaign(config, number, supports_workload) if chosen == (DEFAULT,) else config)
     for config in configs[: len(systems) * len(workloads) * len(faults)]:
         plan_run(config)
         require_upgrade_fault(config)
     return configs
-
-
-def _with_load(config: RunConfig, free: Collection[str]) -> RunConfig:
-    """Return the config with the load that belongs to its default faults, as far as the user left it open."""
-    fields = {name: value for name, value in DEFAULT_RUNS[config.faults[0]].load.items() if name in free}
-    workloads = fields.pop("workload", ())
-    usual = load(config.system).workloads or workloads
-    possible = (name for name in workloads if name in usual and supports_workload(replace(config, workload=name)))
-    return replace(config, workload=next(possible, config.workload), **fields)
 
 
 def options_of(system: str, systems: Sequence[str], options: Mapping[str, str], flag: str = "--opt") -> dict[str, str]:

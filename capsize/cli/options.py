@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
+from click.core import ParameterSource
 
 from capsize.errors import UsageError
 
@@ -113,7 +114,7 @@ def of(
 ) -> Decorator:
     """Add an option to a command for each field of `config` and of the configs in it; `defaults` replace some.
 
-    The help says "generated" as the default of `generated` fields. They are None if the user does not give them.
+    The help says "generated" as the default of `generated` fields.
     """
 
     def decorate(command: Command) -> Command:
@@ -131,7 +132,7 @@ def _fields(config: Any) -> Iterator[Field[Any]]:
     for item in fields(config):
         if is_dataclass(item.default):
             yield from _fields(item.default)
-        else:
+        elif "option" in item.metadata:
             yield item
 
 
@@ -142,7 +143,7 @@ def _option(item: Field[Any], default: Any, *, generated: bool = False) -> Decor
     names = [flag_of(item.name, about), *([about.short] if about.short else []), item.name]
     shown: Any = "generated" if generated else about.left_out or default not in ("", MISSING)
     if (about.left_out and default == item.default) or generated:
-        default = None  # tells that the user did not give it
+        default = None
     return click.option(
         *names,
         help=about.help,
@@ -153,37 +154,53 @@ def _option(item: Field[Any], default: Any, *, generated: bool = False) -> Decor
     )
 
 
-def config_from(config: type[T], given: Mapping[str, Any]) -> T:
-    """Return a `config` from the values of its fields; missing and None values keep their defaults."""
+def only_given(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those of the running command's `settings` that the user gave, also if they equal their defaults."""
+    source = click.get_current_context().get_parameter_source
+    return {name: value for name, value in settings.items() if source(name) is not ParameterSource.DEFAULT}
+
+
+def config_from(config: type[T], given: Mapping[str, Any], derived: Mapping[str, Any] | None = None) -> T:
+    """Return a `config` from the values of its fields; missing and None values keep their defaults.
+
+    `derived` values replace those of `given`, and do not make a field count as given.
+    """
+    from capsize.config import GIVEN
+
+    known = {**given, **(derived or {})}
     values: dict[str, Any] = {}
     for item in fields(cast(Any, config)):
         if is_dataclass(item.default):
             values[item.name] = config_from(type(item.default), given)
-        elif given.get(item.name) is not None:
-            values[item.name] = given[item.name]
+        elif item.name == GIVEN:
+            values[GIVEN] = tuple(each.name for each in fields(cast(Any, config)) if given.get(each.name) is not None)
+        elif known.get(item.name) is not None:
+            values[item.name] = known[item.name]
     return config(**values)
 
 
 def run_config(**given: Any) -> RunConfig:
-    """Return the config for the options that `of(RunConfig)` added. Raises UsageError, which names the wrong flag."""
+    """Return the config for those options of `of(RunConfig)` that the user gave (`only_given`).
+
+    Raises UsageError, which names the wrong flag.
+    """
     from capsize.config import RunConfig, Ssh, parse_options
 
-    text: str | None = given.get("faults")
-    given |= system_and_options(given["system"], given.get("program"), given["options"])
-    nodes = given["nodes"]
+    system = given.get("system", RunConfig.__dataclass_fields__["system"].default)
+    tested = system_and_options(system, given.get("program"), given.get("options", ()))
+    faults: str | None = given.get("faults")
+    nodes: int | None = given.get("nodes")
     if nodes is None:
-        nodes = hosts_in(config_from(Ssh, given)) or node_count(given["system"])
-    return config_from(
-        RunConfig,
-        given
-        | {
-            "seed": seed_or_random(given["seed"]),
-            "faults": None if text is None else parse_faults(text),
-            "options": parse_options(given["options"]),
-            "then": parse_options(given.get("then", ()), flag="--then"),
-            "nodes": nodes,
-        },
-    )
+        nodes = hosts_in(config_from(Ssh, given)) or node_count(tested["system"])
+    derived = {
+        "system": tested["system"],
+        "seed": seed_or_random(given.get("seed")),
+        "faults": None if faults is None else parse_faults(faults),
+        "options": parse_options(tested["options"]),
+        "then": parse_options(given.get("then", ()), flag="--then"),
+        "nodes": nodes,
+    }
+    return config_from(RunConfig, given, derived)
 
 
 def system_and_options(system: str, program: str | None, pairs: Sequence[str]) -> dict[str, Any]:

@@ -112,7 +112,7 @@ def render(
         *skip_reasons(verdict),
         *missed_faults(verdict),
         suspect_client(verdict, run or {}),
-        low_rate(verdict),
+        low_rate(verdict, run or {}),
         few_succeeded(verdict),
         long_gap(verdict, repeat),
         longest_stall(verdict),
@@ -306,16 +306,17 @@ def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
     )
 
 
-def low_rate(verdict: Verdict) -> str:
+def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:
     """Return a note if clients sent far fewer operations than the user asked for, or hardly any, else ""."""
     rate, failures = map(health_of(verdict).child, ("rate", "failures"))
     wanted, asked = rate.get("wanted"), rate.get("asked")
     if wanted is None or asked is None:
         return ""
     from capsize.checker.failure_reasons import NO_ANSWER
-    from capsize.config import USUAL_RATE
+    from capsize.config import GIVEN, USUAL_RATE
 
-    if asked >= (HARDLY_ANY if wanted in (USUAL_RATE, FORMER_RATE) else LOW_RATE) * wanted:
+    is_chosen = wanted not in (USUAL_RATE, FORMER_RATE) or "rate" in JsonObject.of(run.get("config")).get(GIVEN, ())
+    if asked >= (LOW_RATE if is_chosen else HARDLY_ANY) * wanted:
         return ""
     waits = f" ({failures[NO_ANSWER]:,} operations got none in time)" if NO_ANSWER in failures else ""
     shorter = " and shorter timeouts in your client" if waits else ""

@@ -75,11 +75,11 @@ def run(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
             ) from None
         try:
-            if config.has_default_faults and library_module is not None:
+            if plan.default_faults is not None and library_module is not None:
                 session.simulate_library(library_module)
             with session.advise_on_errors():
                 _follow_schedule(session)
-                if config.has_default_faults:
+                if plan.default_faults is not None:
                     _excuse_faults_without_turn(session)
             session.finish(remove=True)
             verdict = check_run(record.folder, plan.workload, session.log)

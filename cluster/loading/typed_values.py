@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence, Set
 from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
-from capsize.config import FaultProfile, SchedulePattern
+from capsize.config import GIVEN, FaultProfile, SchedulePattern
 from capsize.errors import UsageError
 
 SCALARS: Mapping[type, str] = {
@@ -85,7 +85,7 @@ def expected(kind: Any) -> str:
     if origin in LISTS:
         return "a list"
     if dataclasses.is_dataclass(kind):
-        return f"a table with {', '.join(field.name for field in dataclasses.fields(kind))}"
+        return f"a table with {', '.join(field.name for field in _keys(kind))}"
     return SCALARS.get(kind, "a table")
 
 
@@ -94,7 +94,7 @@ def plain(value: Any) -> Any:
     if isinstance(value, FaultProfile):
         return plain(_ProfileTable(tuple(value), value.pattern))
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {field.name: plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
+        return {field.name: plain(getattr(value, field.name)) for field in _keys(value)}
     if isinstance(value, Mapping):
         return {str(name): plain(item) for name, item in value.items()}
     if isinstance(value, Set):
@@ -102,6 +102,11 @@ def plain(value: Any) -> Any:
     if isinstance(value, list | tuple):
         return [plain(item) for item in value]
     return value
+
+
+def _keys(kind: Any) -> list[dataclasses.Field[Any]]:
+    """Return the fields of a dataclass that are keys of its table. Only the command line fills `GIVEN`."""
+    return [field for field in dataclasses.fields(kind) if field.name != GIVEN]
 
 
 def _has_fixed_length(kind: Any) -> bool:
@@ -127,7 +132,7 @@ def _first_that_fits(value: Any, union: Any, where: str) -> Any:
 
 def _dataclass(table: Mapping[str, Any], kind: Any, where: str) -> Any:
     hints = get_type_hints(kind)
-    fields = {field.name: field for field in dataclasses.fields(kind)}
+    fields = {field.name: field for field in _keys(kind)}
     for name in table:
         if name not in fields:
             raise WrongValueError(f"unknown key {where}.{name}; expected {', '.join(fields)}")

@@ -186,7 +186,6 @@ def test_a_cluster_of_containers_has_as_many_nodes_as_there_are_containers(conta
         plan_run(replace(base, nodes=5))
     (run, other) = matrix(
         replace(base, nodes=5), systems=(described, "raft"), workloads=("register",), faults=((),), runs=1,
-        free=("nodes",),
     )  # fmt: skip
     assert (run.nodes, other.nodes) == (4, 5)
 

@@ -79,16 +79,15 @@ def campaign(
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them; the same holds for --then.
     """
-    base = options.run_config(**settings)
+    base = options.run_config(**options.only_given(settings))
     configs = matrix(
         base,
         systems=base.system.split(","),
         workloads=base.workload.split(","),
         runs=runs,
         faults=[options.parse_faults(text) for text in fault_sets],
-        free=[name for name in ("nodes", *VARIED) if settings[name] is None],
     )
-    argv = sys.argv if settings["seed"] is not None else [*sys.argv, "--seed", str(base.seed)]
+    argv = sys.argv if "seed" in base.given else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
     with Progress(quiet=quiet) as progress, open_workers(workers, progress.log) as pool:
         progress.log(f"backend   {where(configs)}")

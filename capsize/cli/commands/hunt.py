@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import click
-from click.core import ParameterSource
 
 from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.issue import preemptions_of
@@ -120,10 +119,9 @@ def hunt(
 
     The same command continues an unfinished hunt.
     """
-    source = click.get_current_context().get_parameter_source
-    given = {name: value for name, value in settings.items() if source(name) is not ParameterSource.DEFAULT}
+    given = options.only_given(settings)
     simulated = settings["backend"] == SIMULATOR or core is not None
-    config = options.run_config(**settings | ({"backend": "auto"} if simulated else {}))
+    config = options.run_config(**given | ({"backend": None} if simulated else {}))
     asked = {name: value for name, value in given.items() if name != "name"} | ({"core": core} if core else {})
     name = config.name or f"hunt-{_short_name(config.system, core, simulated=simulated)}"
     with Progress(quiet=quiet) as progress, open_workers(workers, progress.log) as pool:

@@ -47,7 +47,7 @@ def run(
     """
     from capsize.run.plan.upgrade import require_upgrade_fault
 
-    config = options.run_config(**settings)
+    config = options.run_config(**options.only_given(settings))
     require_upgrade_fault(config)
     began = time.monotonic()
 

@@ -23,7 +23,7 @@ from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, DEFAULT_RUNS, FaultProfile, RunConfig
+from capsize.config import DEFAULT, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
@@ -37,7 +37,7 @@ from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, s
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
-from capsize.run.plan.settings import generate_default_settings
+from capsize.run.plan.defaults import DefaultFaults, resolve_defaults
 from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
@@ -66,6 +66,9 @@ class RunPlan:
     """The default faults that are impossible here, each with the reason."""
     upgraded: System | None = None
     """The adapter with the options of `--then`."""
+    default_faults: DefaultFaults | None = None
+    """None if the user named the faults. Otherwise the run also simulates the system's Raft library, and needs only
+    those faults to land for which a slow cluster left time."""
 
     @property
     def resolved_config(self) -> RunConfig:
@@ -84,52 +87,49 @@ def plan_run(config: RunConfig) -> RunPlan:
 
     Default faults are chosen later, by `plan_for_backend`: they depend on the backend.
     """
-    if config.has_default_faults:
-        config = generate_default_settings(config, supports_workload)
+    config, default_faults = resolve_defaults(config, supports_workload)
     system = make(config.system, config.options)
     upgraded = make_upgraded(config, system)
     config = replace(config, backend=backend_for(system, config.backend))
     workload = loading.make(config.workload, config.seed, config.nodes * config.concurrency)
     workload.clients_per_node = config.concurrency
     requirements.check_system(config, system, workload)
-    plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults, upgraded=upgraded)
+    plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
+    plan = replace(plan, upgraded=upgraded, default_faults=default_faults)
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
         plan = _validate(replace(plan, schedule=parse(text, where=config.schedule, nodes=_node_names(plan))))
-    elif not config.has_default_faults:
+    elif default_faults is None:
         plan = _generate_schedule(plan, config.faults)
     if config.disk == "auto" and "fuse" in plan.needs:  # only capsize's own file system can do these faults
         return replace(plan, config=replace(plan.config, disk="fuse"))
     return plan
 
 
-def check_backend(plan: RunPlan, backend: Backend) -> None:
-    """Raise Refused if the backend cannot inject a fault that the user named, or none of the default faults."""
-    if plan.config.has_default_faults:
-        names, _ = _choose_default_faults(plan, backend)
-        requirements.check_pattern(plan.config, choose(names))
-    else:
-        requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
-
-
 def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
-    """Return the plan with those default faults that are possible on `backend`. Raises as `check_backend`."""
-    if not plan.config.has_default_faults:
-        check_backend(plan, backend)
+    """Return the plan with those default faults that are possible on `backend`.
+
+    Raises Refused if the backend cannot inject a fault that the user named, or none of the default faults.
+    """
+    if plan.default_faults is None:
+        requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
         return plan
-    names, left_out = _choose_default_faults(plan, backend)
+    names, left_out = _choose_default_faults(plan.default_faults, plan, backend)
     return replace(_generate_schedule(plan, names), left_out=left_out)
 
 
-def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def check_backend(plan: RunPlan, backend: Backend) -> None:
+    """Raise as `plan_for_backend`, before the system is downloaded or a host is made."""
+    plan_for_backend(plan, backend)
+
+
+def _choose_default_faults(
+    faults: DefaultFaults, plan: RunPlan, backend: Backend
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
-    run_name, profile = plan.config.faults[0], plan.system.default_faults
-    groups = profile if run_name == DEFAULT else DEFAULT_RUNS[run_name].faults
-    if plan.config.pattern.mix == "brisk" and isinstance(profile, FaultProfile) and profile.pattern is None:
-        groups = (*groups, *DEFAULT_RUNS[run_name].brisk_groups(plan.config.seed))
-    chosen, left_out = _choose_possible(groups, plan, backend)
-    if not chosen and run_name != DEFAULT:
-        chosen, left_out = _choose_possible(profile, plan, backend)
+    chosen, left_out = _choose_possible(faults.groups, plan, backend)
+    if not chosen:
+        chosen, left_out = _choose_possible(faults.fallback, plan, backend)
     if plan.upgraded is not None:
         if reason := explain_impossible(Upgrade.word, plan, backend):
             raise Refused(f"--then: {reason}")
@@ -275,6 +275,8 @@ def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why a fault is no default fault here: it is impossible or unfair; "" if it can be one."""
     (kind,) = choose((name,))
     reasons = [explain_unfair(fault, plan.system) for fault in kind.examples()]
+    if requirements.contradicts_quorum(plan.config.pattern, kind):
+        return f"{name}: it always takes the quorum, and --quorum is keep"
     is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
     return f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend)
 

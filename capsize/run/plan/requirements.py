@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.system import OPTIONAL, System, why_without
-from capsize.config import RunConfig, SchedulePattern
+from capsize.config import RunConfig, SchedulePattern, is_given
 from capsize.errors import BackendError, Refused, UsageError, no_such
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
@@ -43,12 +43,17 @@ def check_system(config: RunConfig, system: System, workload: Workload) -> None:
 def check_pattern(config: RunConfig, faults: Sequence[type[Fault]]) -> None:
     """Raise UsageError if settings of the schedule contradict each other."""
     pattern = config.pattern
-    if faults and pattern.quiet_start >= config.time_limit_s and pattern.quiet_start != SchedulePattern().quiet_start:
+    if faults and pattern.quiet_start >= config.time_limit_s and is_given(pattern, "quiet_start"):
         quiet_s, all_s = pattern.quiet_start, config.time_limit_s
         raise UsageError(f"--quiet-start: {quiet_s:g} s leaves no time for faults; --time-limit is {all_s:g}")
     for fault in faults:
-        if pattern.quorum == "keep" and all(_takes_quorum(example) for example in fault.examples()):
+        if contradicts_quorum(pattern, fault):
             raise UsageError(f"--quorum: keep and --faults {fault.word} exclude each other: it always takes the quorum")
+
+
+def contradicts_quorum(pattern: SchedulePattern, fault: type[Fault]) -> bool:
+    """Return whether `pattern` keeps the quorum, but each variant of `fault` takes it."""
+    return pattern.quorum == "keep" and all(_takes_quorum(example) for example in fault.examples())
 
 
 def _takes_quorum(fault: Fault) -> bool:

@@ -10,14 +10,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from capsize.cluster.loading.find import load
-from capsize.cluster.system import System
-from capsize.config import DEFAULT_RUNS, FaultProfile, RunConfig, SchedulePattern
+from capsize.config import RunConfig
 from capsize.errors import UsageError
 from capsize.seed import stream
 
 Possible = Callable[[RunConfig], bool]
-BRISK_ELECTIONS = 6
-"""A default run uses the mix `brisk` if it has time for this many of the system's longest elections."""
 USUAL_SIZES_EVERY = 3
 """Every third seed keeps the defaults of the settings that force rare states, because these hide the usual states: with
 a snapshot every 20 entries, no follower ever repairs its log."""
@@ -35,15 +32,12 @@ def generate_settings(config: RunConfig, possible: Possible) -> RunConfig:
 
 
 def generate_default_settings(config: RunConfig, possible: Possible) -> RunConfig:
-    """Return `config` with the settings of a run whose faults the user did not name.
+    """Return `config` with the system's settings for a run whose faults the user did not name.
 
     Sizes and times differ from their defaults, with which a short run reaches no snapshot and few elections. Only hunts
-    change switches: they find bugs that many releases have. A second call changes nothing, so the command of the result
-    repeats the run.
+    change switches: they find bugs that many releases have. A second call changes nothing.
     """
     system = load(config.system)
-    if config.pattern == SchedulePattern():
-        config = replace(config, pattern=_choose_pattern(config, system))
     kept = {*config.options, *config.then}
     if config.seed % USUAL_SIZES_EVERY == 0:
         kept.update(name for state in system.states.values() for name in state.options)
@@ -51,18 +45,6 @@ def generate_default_settings(config: RunConfig, possible: Possible) -> RunConfi
         if name not in kept and len(values) > 1 and _is_size_or_time(values):
             config = _try_option(config, name, stream(config.seed, "option", name).choice(values[1:]), possible)
     return config
-
-
-def _choose_pattern(config: RunConfig, system: type[System]) -> SchedulePattern:
-    """Return the pattern that belongs to the system's default faults."""
-    profile = system.default_faults
-    if not isinstance(profile, FaultProfile):
-        return SchedulePattern()
-    if profile.pattern is not None:
-        return profile.pattern
-    run = DEFAULT_RUNS[config.faults[0]]
-    has_time = config.time_limit_s >= BRISK_ELECTIONS * system.election_s > 0
-    return run.brisk if run.brisk is not None and has_time else run.pattern
 
 
 def _is_size_or_time(values: Sequence[str]) -> bool:

@@ -1,0 +1,90 @@
+"""A run without --faults fills in only what the user left open, and its command repeats it."""
+
+import shlex
+from dataclasses import replace
+
+import pytest
+from fake_cluster import World, cluster_of
+
+from capsize.campaign.matrix import matrix
+from capsize.cli import options
+from capsize.cli.commands.run import run
+from capsize.config import DEFAULT, INFREQUENT_FAULTS, SLOW_FAULTS, RunConfig, SchedulePattern
+from capsize.errors import UsageError
+from capsize.run.plan.planner import RunPlan, plan_for_backend, plan_run
+
+ETCD = RunConfig(seed=1, system="etcd")
+VARIED = ("workload", "concurrency", "rate")
+
+
+def parse(words: str) -> RunConfig:
+    with run.make_context("run", shlex.split(words)) as context:
+        return options.run_config(**options.only_given(context.params))
+
+
+def planned(words: str) -> RunPlan:
+    plan = plan_run(parse(f"--system etcd --seed 1 {words}"))
+    able = ("processes", "network")
+    return plan_for_backend(plan, cluster_of(World(), plan.system, able).backend)
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("", {"mix": "brisk", "quiet_start": 0.5}),
+        ("--quiet-start 1.5", {"mix": "brisk"}),
+        ("--quiet-start 1", {"mix": "brisk", "quiet_start": 1}),
+        ("--mix brisk", {"mix": "brisk", "quiet_start": 0.5}),
+        ("--mix overlap", {}),
+        ("--quiet-period 5", {"quiet_period": 5}),
+        ("--time-limit 10", {"mix": "turns", "fault_interval": 3.5}),
+        ("--time-limit 10 --fault-interval 0", {"mix": "turns"}),
+        ("--time-limit 10 --mix storm", {"mix": "storm"}),
+    ],
+)
+def test_an_option_changes_only_its_own_field_and_is_repeated(words: str, expected: dict) -> None:
+    config = planned(words).config
+    assert replace(config.pattern, given=()) == SchedulePattern(**expected)
+    assert RunConfig.from_json(config.to_json()) == config
+    again = plan_run(parse(config.command().removeprefix("capsize run"))).config
+    assert again.command() == config.command()
+    assert replace(again.pattern, given=()) == SchedulePattern(**expected)
+
+
+def test_given_times_that_equal_the_defaults_are_not_shortened_in_a_short_run() -> None:
+    def steps(words: str) -> list[tuple[float, float]]:
+        plan = planned(f"--faults kill --time-limit 8 {words}")
+        return [(step.at_s, step.duration_s) for step in plan.generated.steps]
+
+    assert steps("--quiet-start 1.5 --fault-duration 2-4") == steps("--quiet-start 1.5000001 --fault-duration 2.0-4")
+    assert steps("--quiet-start 1.5 --fault-duration 2-4") != steps("")
+    with pytest.raises(UsageError, match="--quiet-start"):
+        planned("--faults kill --time-limit 1 --quiet-start 1.5")
+
+
+def test_default_faults_that_take_the_quorum_are_skipped_if_it_shall_stay() -> None:
+    assert "kill-all" in planned("--faults default-2").fault_names
+    plan = planned("--faults default-2 --quorum keep")
+    assert "kill-all" not in plan.fault_names
+    assert any(reason.startswith("power-loss:all") and "--quorum" in reason for reason in plan.left_out)
+
+
+def test_the_runs_of_a_default_campaign_differ_in_workload_and_load() -> None:
+    free = matrix(ETCD, systems=["etcd"], workloads=["register"], faults=[(DEFAULT,)], runs=5)
+    assert {"register", "lock", "append", "watch"} == {config.workload for config in free}
+    assert len({(config.concurrency, config.rate) for config in free}) > 2
+    chosen = matrix(replace(ETCD, given=VARIED), systems=["etcd"], workloads=["kv"], faults=[(DEFAULT,)], runs=3)
+    load = {(config.workload, config.concurrency, config.rate) for config in chosen}
+    assert load == {("kv", ETCD.concurrency, ETCD.rate)}
+    own_faults = matrix(ETCD, systems=["etcd"], workloads=["register"], faults=[("kill",)], runs=3)
+    assert {config.workload for config in own_faults} == {"register"}
+
+
+def test_default_faults_bring_their_own_pattern() -> None:
+    def pattern(system: str, **options: str) -> SchedulePattern:
+        return plan_run(RunConfig(seed=1, system=system, options=options)).config.pattern
+
+    assert pattern("etcd").mix == "brisk"
+    assert pattern("dqlite") == INFREQUENT_FAULTS.pattern
+    assert pattern("nats") == SLOW_FAULTS.pattern
+    assert pattern("maelstrom", bin="cat") == SchedulePattern(), "plain groups of faults have no pattern"
