@@ -14,8 +14,9 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar
 
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.state.connectivity import Cuts
 from capsize.nemesis.target import QUORUMS, Target, asks_for_status, no_match, resolve
@@ -23,15 +24,6 @@ from capsize.nemesis.trigger import Trigger
 from capsize.seed import stream
 
 log = logging.getLogger(__name__)
-Harm = Literal["restarts", "ends", "forgets", "damages"]
-"""The lasting harm that a fault may do to a node. It is recorded in the history.
-
-restarts  the process is restarted, and loses what was only in memory
-ends      the process may exit by itself, perhaps later, e.g. because of a full disk or its removal
-forgets   the node may return without its data, as a new member
-damages   synced data is destroyed, so the node may vote twice
-"""
-
 Wait = Callable[[float | None], bool]
 """Waits for some seconds, or until the fault's time is over (None); returns whether the fault must end now."""
 
@@ -124,8 +116,10 @@ class Fault(ABC):
     """Capabilities that the backend must have."""
     hooks: ClassVar[frozenset[str]] = frozenset()
     """Optional hooks that the adapter must have."""
-    does: ClassVar[frozenset[Harm] | None] = None
-    """The lasting harm to its targets. None: unknown, so a crash during the fault makes the verdict unknown."""
+    does: ClassVar[frozenset[str] | None] = None
+    """The lasting `Harm` to its targets. None: unknown, so a crash during the fault makes the verdict unknown.
+
+    For a fault of this package it comes from the table of faults. For a user's fault, it is that fault's row."""
     impairs: ClassVar[bool] = True
     """Whether its targets do not count towards a quorum during the fault. For partitions, the cut links decide."""
     claims: ClassVar[str] = ""
@@ -159,8 +153,10 @@ class Fault(ABC):
     def __init_subclass__(cls) -> None:
         if not cls.__module__.startswith("capsize."):
             cls.word = f"{cls.__module__}:{cls.__qualname__}"
-        elif "word" in vars(cls) and cls.listed:
-            Fault.known[cls.word] = cls
+        elif "word" in vars(cls):
+            cls.does = fault_facts(cls.word).does
+            if cls.listed:
+                Fault.known[cls.word] = cls
         if "phase" not in vars(cls):
             cls.phase = round(stream(0, "phase", cls.word).random(), 2)
 

@@ -138,7 +138,7 @@ def has_unverified_snapshots(faults: Iterable[RecordedFault]) -> bool:
 
 def power_loss_hit_majority(faults: Iterable[ActiveFault], nodes: int) -> bool:
     """Return whether one power loss hit a majority of the nodes."""
-    return any("power" in traits_of(fault.name) and 2 * len(fault.targets) > nodes for fault in faults)
+    return any(fault.facts.loses_unsynced and 2 * len(fault.targets) > nodes for fault in faults)
 
 
 def find_common_gaps(verdicts: Sequence[Verdict], config: RunConfig) -> Note | None:

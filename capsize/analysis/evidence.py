@@ -169,7 +169,7 @@ class Evidence:
         offsets: list[int] = self.run.get("wall_offsets_ns") or []
         if len(offsets) < 2 or max(offsets) - min(offsets) > SET_NS or not one_clock(self.run):
             return None
-        if any(fault.name.startswith(("clock", "time")) for fault in self.timeline.intended()):
+        if any(fault.facts.layer == "clock" for fault in self.timeline.intended()):
             return None
         return offsets[0]
 

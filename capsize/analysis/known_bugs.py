@@ -75,7 +75,7 @@ def _output(anomaly: Anomaly) -> str:
 
 
 def _may_cause(fault: RecordedFault, anomaly: Anomaly, bug: KnownBug) -> bool:
-    traits = {*traits_of(fault.name), str(fault.plan.get("fault", "")), *(fault.does or ())}
+    traits = {*traits_of(fault.name), str(fault.plan.get("fault", "")), *(fault.facts.does or ())}
     if not fault.landed or traits.isdisjoint(bug.faults):
         return False
     times_ns = _times_ns(anomaly)

@@ -71,11 +71,11 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
     lines_by_node, faults = evidence.election_logs(), evidence.timeline.intended()
     if not lines_by_node:
         return []
-    if any(fault.may("damages") for fault in faults):
+    if any(fault.facts.may("damages") for fault in faults):
         return [_skip_elections("a fault damaged a disk, which may then forget a vote")]
     offset_ns, origin_ns = evidence.wall_offset_ns(), evidence.origin_ns
     logs = [read_log(node, lines) for node, lines in lines_by_node.items()]
-    wiped = {node for fault in faults if fault.may("forgets") for node in fault.targets}
+    wiped = {node for fault in faults if fault.facts.may("forgets") for node in fault.targets}
     logs_by_era = [logs]
     if rollbacks := rollbacks_of(evidence.timeline):
         if offset_ns is None or origin_ns is None or not all(line.wall for log in logs for line in log):

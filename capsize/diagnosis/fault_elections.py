@@ -11,13 +11,11 @@ from capsize.text.formatting import visible
 
 MAX_AFTER_HEAL_NS = 3_000_000_000
 """An election that comes later than this after a heal is not due to that fault."""
-HARMLESS = frozenset({"snapshot"})
-"""Faults that ask a node for normal work, which ends no leadership."""
 
 
 def elections_by_fault(history: History) -> dict[LandedFault, int]:
     """Return for each fault that led to an election when the new leader was first seen."""
-    faults = [fault for fault in landed_faults(history) if fault.name not in HARMLESS]
+    faults = [fault for fault in landed_faults(history) if not fault.facts.is_harmless]
     elections: dict[LandedFault, int] = {}
     previous = None
     for leader in Timeline.of(history).leaders:

@@ -19,7 +19,9 @@ MAX_FRAMES = 3
 def describe_preemptions(history: History) -> Iterator[Diagnosis]:
     """Yield a line for each preemption, or one for all if there are many."""
     faults = Timeline.of(history).faults.values()
-    landed = [fault for fault in faults if fault.name == "preempt" and fault.landed and fault.plan.get("stack")]
+    landed = [
+        fault for fault in faults if fault.facts.layer == "goroutine" and fault.landed and fault.plan.get("stack")
+    ]
     if len(landed) > MAX_NAMED:
         yield line(PREEMPTED, f"{len(landed)} times; the report lists them. A hunt removes those that are not needed.")
         return

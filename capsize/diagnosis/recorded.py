@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -19,12 +20,15 @@ class LandedFault(NamedTuple):
     targets: tuple[str, ...]
     start_ns: int
     healed_ns: int | None
+    facts: FaultFacts
 
 
 def landed_faults(history: History) -> list[LandedFault]:
     """Return the faults that a probe saw or another tool recorded, in order of their start."""
     faults = (
-        LandedFault(visible(fault.name), tuple(map(visible, fault.targets)), fault.start_ns, fault.time_ns("heal"))
+        LandedFault(
+            visible(fault.name), tuple(map(visible, fault.targets)), fault.start_ns, fault.time_ns("heal"), fault.facts
+        )
         for fault in Timeline.of(history).faults.values()
         if fault.landed or fault.recorded
     )

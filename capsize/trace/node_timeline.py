@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from capsize.history.cluster.node_status import Status
 from capsize.history.cluster.timeline import Timeline
-from capsize.history.cluster.upgrades import UPGRADES, list_changes
+from capsize.history.cluster.upgrades import list_changes
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import count, visible
@@ -184,7 +184,7 @@ def _from_timeline(node: NodeTimeline, timeline: Timeline, last_us: int) -> None
             -1,
         )
         for fault in timeline.faults.values()
-        if ended_process(fault, node.name) and fault.plan.get("fault") not in UPGRADES
+        if ended_process(fault, node.name) and fault.facts.layer != "release"
     ]
     changes = [change for change in list_changes(timeline) if change.node == node.name]
     down += [Span(change.stopped_ns // 1000, change.time_ns // 1000, "down", -1) for change in changes]

@@ -20,9 +20,6 @@ from capsize.text.joining import joined
 
 Link = tuple[str, str]
 """(sender, receiver)"""
-PAUSES = frozenset({"pause-process", "pause-process:isolated"})
-CHANGING = ("flapping", "swizzle")
-"""Faults that open and close links while they last, at times that are not recorded."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,11 +60,11 @@ def unprobed_cuts(timeline: Timeline) -> Iterator[UnprobedCut]:
     if timeline.lines("outages"):
         return
     for fault in timeline.faults.values():
-        kind = str(fault.plan.get("fault") or fault.name)
-        cuts = "partition" in kind or kind in CHANGING or bool(fault.detail("intend").get("cuts"))
-        if not (fault.landed or fault.recorded) or not (cuts or kind in PAUSES):
+        facts = fault.facts
+        cuts = facts.layer == "links" or bool(fault.detail("intend").get("cuts"))
+        if not (fault.landed or fault.recorded) or not (cuts or facts.state == "paused"):
             continue
-        probed = bool(fault.landed) and kind not in CHANGING and (not cuts or "dropped" in fault.detail("probe"))
+        probed = bool(fault.landed) and not facts.cuts_vary and (not cuts or "dropped" in fault.detail("probe"))
         if probed and not cuts:
             continue
         end_ns = fault.time_ns("inject" if probed else "heal")
@@ -88,10 +85,10 @@ def _links(seen: JsonObject) -> frozenset[Link]:
 def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
     spans: list[tuple[Outage, int | None]] = []
     for fault in faults:
-        start_ns, kind = fault.time_ns("inject"), fault.plan.get("fault")
-        if fault.landed and start_ns is not None and kind not in CHANGING:
+        start_ns = fault.time_ns("inject")
+        if fault.landed and start_ns is not None and not fault.facts.cuts_vary:
             down = frozenset(node for node in fault.targets if ended_process(fault, node))
-            paused = frozenset(fault.targets if kind in PAUSES else ())
+            paused = frozenset(fault.targets if fault.facts.state == "paused" else ())
             if (cut := _links(JsonObject(fault.detail("probe")))) or down or paused:
                 spans.append((Outage(start_ns, cut, down, paused), fault.time_ns("heal")))
     for at_ns in sorted({one.since_ns for one, _ in spans} | {end for _, end in spans if end is not None}):
@@ -109,7 +106,7 @@ def ended_process(fault: RecordedFault, node: str) -> bool:
     if node not in fault.targets:
         return False
     if fault.recorded:
-        return "kill" in fault.name
+        return fault.facts.kills
     processes = fault.detail("probe").get("processes", fault.detail("probe"))
     state = processes.get(node) if fault.landed and isinstance(processes, dict) else None
     return isinstance(state, dict) and state.get("alive") is False

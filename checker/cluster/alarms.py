@@ -20,9 +20,6 @@ from capsize.history.verdict import Anomaly, Verdict
 from capsize.text.joining import joined
 
 NAME = "alarms"
-POWER_LOSS = "power-loss"
-FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
-CLOCK_FAULTS = ("clock", "time-rate")
 ROUNDING_NS = 1_000_000_000
 """Some logs have only whole seconds."""
 MAX_LINE = 300
@@ -41,7 +38,7 @@ def check_alarms(
     `syncs` is False for a system that may lose acknowledged entries with its power. Cost: linear in the logs.
     """
     faults = Timeline.of(history).intended()
-    has_true_times = not any(fault.name.startswith(CLOCK_FAULTS) or fault.does is None for fault in faults)
+    has_true_times = not any(fault.facts.layer == "clock" or fault.facts.does is None for fault in faults)
     patterns = {re.compile(pattern): message for pattern, message in alarms.items()}
     found: dict[str, dict[str, str]] = {}
     excused: dict[str, ActiveFault] = {}
@@ -64,9 +61,9 @@ def check_alarms(
 
 def _may_harm(fault: ActiveFault, node: str, *, syncs: bool) -> bool:
     """Return whether the fault may have left wrong data on the node, also by way of another node."""
-    if fault.may("damages") or fault.name.startswith(FAILING_DISKS):
+    if fault.facts.may("damages") or fault.facts.fails_writes:
         return True
-    return fault.name.startswith(POWER_LOSS) and (node in fault.targets or not fault.targets or not syncs)
+    return fault.facts.loses_unsynced and (node in fault.targets or not fault.targets or not syncs)
 
 
 def _anomaly(message: str, lines: Mapping[str, str]) -> Anomaly:

@@ -81,9 +81,9 @@ def _doubt(line: Line, faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None
     """Return why this end does not prove a crash, "" if a fault explains it; None if the server crashed."""
     when, _, crash = line
     node, code, words = str(crash.get("node")), crash.get("code"), str(crash.get("last_words", ""))
-    met = [fault for fault in faults if node in fault.targets and fault.start_ns <= when and fault.may("ends")]
+    met = [fault for fault in faults if node in fault.targets and fault.start_ns <= when and fault.facts.may("ends")]
     met = [fault for fault in met if not _over(fault, node, when, faults)]
-    if any(fault.does is not None for fault in met):
+    if any(fault.facts.does is not None for fault in met):
         return Axis.SAFETY, ""
     if met:
         return Axis.SAFETY, f"under {met[0].name}; it is not recorded whether that fault may end a process"
@@ -103,13 +103,13 @@ def _doubt(line: Line, faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None
 
 def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault]) -> bool:
     """Return whether a later fault replaced the process that `fault` had hit, on an undamaged disk."""
-    if fault.end_ns is None or fault.may("damages"):
+    if fault.end_ns is None or fault.facts.may("damages"):
         return False
     return any(
         node in later.targets
-        and later.does is not None
-        and "restarts" in later.does
-        and "ends" not in later.does
+        and later.facts.does is not None
+        and "restarts" in later.facts.does
+        and "ends" not in later.facts.does
         and later.start_ns > fault.end_ns
         and later.end_ns is not None
         and later.end_ns <= when
@@ -127,12 +127,15 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
     restarted = {
         fault.name: fault
         for fault in faults
-        if node in fault.targets and fault.start_ns <= when and fault.does is not None and "restarts" in fault.does
+        if node in fault.targets
+        and fault.start_ns <= when
+        and fault.facts.does is not None
+        and "restarts" in fault.facts.does
     }
     cut_files = _cut_files(node, when, Timeline.of(history))
     if restarted:
         because.append(f"Faults that had restarted {node} before: {'; '.join(map(str, restarted.values()))}.")
-        if any(name.startswith("power-loss") for name in restarted):
+        if any(fault.facts.loses_unsynced for fault in restarted.values()):
             because += _files_in_words(node, cut_files)
             because.append(
                 "A power loss takes away what a server had not synced, and nothing else (docs/explanation/disks.md)."
@@ -165,7 +168,7 @@ def _cut_files(node: str, when: int, timeline: Timeline) -> dict[str, list[int]]
     losses = [
         fault
         for fault in timeline.faults.values()
-        if node in fault.targets and fault.start_ns <= when and fault.name.startswith("power-loss")
+        if node in fault.targets and fault.start_ns <= when and fault.facts.loses_unsynced
     ]
     if not losses:
         return {}

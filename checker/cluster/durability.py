@@ -31,8 +31,6 @@ INACCURATE_NS = 1_100_000
 """Some servers log only milliseconds."""
 WRITES = frozenset({"write", "put", "add", "append", "incr", "enqueue"})
 """Operations that change something whenever they succeed."""
-FEWER_MEMBERS = frozenset({"remove-member", "shrink", "wipe-rejoin", "recover-quorum", "restore"})
-"""Faults during which another number of nodes may be a majority. The writes of that time are not checked."""
 
 
 def changes(operation: Operation) -> bool:
@@ -82,7 +80,7 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
     early = np.flatnonzero(on_disk < len(disks) // 2 + 1)
     figures = {"acknowledged": len(writes), "before_durable": len(early)}
     for fault in Timeline.of(history).faults.values():
-        if fault.name in FEWER_MEMBERS:
+        if fault.facts.fewer_members:  # the writes of that time are not checked
             outside = returns[early] < fault.lines[0].time_ns
             if fault.landed and fault.healed and fault.over_ns is not None:  # else the removal may take effect later
                 outside |= calls[early] > fault.over_ns

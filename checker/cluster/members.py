@@ -70,7 +70,7 @@ def check_members(history: History) -> Verdict | None:
 def compare_members(line: JsonObject, timeline: Timeline) -> tuple[dict[str, Members], Anomaly | None]:
     """Return the answers that count, and what is wrong with them if they stay as they are."""
     orders = _orders(line, timeline)
-    damaged = {node for fault in timeline.intended() if fault.may("damages") for node in fault.targets}
+    damaged = {node for fault in timeline.intended() if fault.facts.may("damages") for node in fault.targets}
     given = {node: _members(line.child("answers").child(node)) for node in line.child("answers")}
     answers = {node: members for node, members in given.items() if node not in {*damaged, *line.texts("behind")}}
     # A node that was removed need not know it.
@@ -94,10 +94,10 @@ def _members(listed: JsonObject) -> Members:
 def _orders(line: JsonObject, timeline: Timeline) -> Orders:
     ordered, faults = line.child("ordered"), timeline.faults.values()
     unhealed = (fault for fault in faults if fault.errors or (fault.landed is not None and fault.healed is not True))
-    unsettled = {node for fault in unhealed if "forgets" in (fault.does or ()) for node in fault.aimed_at}
+    unsettled = {node for fault in unhealed if "forgets" in (fault.facts.does or ()) for node in fault.aimed_at}
     if timeline.errors:  # the last attempt to add them may have failed
         unsettled.update(ordered.texts("removed"))
-    is_known = "by-hand" not in timeline.phases and all(fault.does is not None for fault in timeline.intended())
+    is_known = "by-hand" not in timeline.phases and all(fault.facts.does is not None for fault in timeline.intended())
     members = _members(ordered) if is_known and "voters" in ordered else None
     return Orders(members, frozenset({*ordered.texts("open"), *unsettled, *refusals(timeline)}))
 

@@ -25,7 +25,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
@@ -71,8 +71,8 @@ class PolledState:
             return Verdict(NAME, {}, figures={"polls": 0})
         faults = timeline.intended()
         checker = _PollChecker(faults, timeline, Leaders(history, polls)).process_all(polls)
-        if any(fault.does is None for fault in faults):
-            harmless = [replace(fault, does=fault.does or frozenset()) for fault in faults]
+        if any(fault.facts.does is None for fault in faults):
+            harmless = [fault for fault in faults if fault.facts.does is not None]
             for which, anomaly in (
                 _PollChecker(harmless, timeline, checker.took_writes).process_all(polls).anomalies.items()
             ):
@@ -242,7 +242,7 @@ class _PollChecker:
 
     def _damaged(self, until_ns: int) -> bool:
         """Return whether a fault had damaged some node's storage by then."""
-        return any(fault.may("damages") for fault in self.faults if fault.start_ns <= until_ns)
+        return any(fault.facts.may("damages") for fault in self.faults if fault.start_ns <= until_ns)
 
     def _may_have_restarted(self, node: str, since_ns: int, until_ns: int) -> bool:
         crashed = any(since_ns <= when <= until_ns for when in self.timeline.crashes_ns(node))

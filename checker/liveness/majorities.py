@@ -11,17 +11,7 @@ from dataclasses import dataclass
 from itertools import combinations, pairwise
 
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
-from capsize.trace.outages import PAUSES
 
-KILLS = frozenset(
-    {"kill", "stop", "hand-over", "kill-after-snapshot", "crash-in-write"}
-    | {"power-loss", "power-loss:reordered", "power-loss:directories", "power-loss:all"}
-)
-CUTS = frozenset({"partition", "late-return", "transfer-leader:failing"})
-STALLS = frozenset({"pause-disk"})
-HARMLESS = frozenset({"snapshot"})
-TRANSFERS = frozenset({"transfer-leader"})
-"""A transfer is over at once, but it causes an election."""
 PARTIAL_PARTITION, STALLED_DISK = "partial-partition", "stalled-disk"
 """Conditions under which Raft promises no progress."""
 CLAIMS = {PARTIAL_PARTITION: "survives_partial_partitions", STALLED_DISK: "survives_stalled_disks"}
@@ -98,18 +88,18 @@ def periods(
 
 def steady_effect(fault: RecordedFault) -> Effect | None:
     """Return what the fault did between its probe and its heal; None if that is not known, or changed meanwhile."""
-    word, start_ns, targets = fault.plan.get("fault"), fault.time_ns("probe"), frozenset(fault.targets)
+    state, start_ns, targets = fault.facts.state, fault.time_ns("probe"), frozenset(fault.targets)
     if not fault.landed or fault.errors or start_ns is None:
         return None
     end_ns = fault.time_ns("heal") or NEVER
-    if word in KILLS:
+    if state == "down":
         return Effect(fault, start_ns, end_ns, down=targets)
-    if word in PAUSES:
+    if state == "paused":
         return Effect(fault, start_ns, end_ns, paused=targets)
-    if word in STALLS:
+    if state == "stalled":
         return Effect(fault, start_ns, end_ns, stalled=targets)
     dropped = fault.detail("probe").get("dropped")
-    if word in CUTS and isinstance(dropped, Mapping):
+    if state == "cut" and isinstance(dropped, Mapping):
         cut = frozenset((sender, str(receiver)) for receiver, senders in dropped.items() for sender in names(senders))
         return Effect(fault, start_ns, end_ns, cut=cut)
     return None
@@ -119,15 +109,15 @@ def _unknown_times(
     fault: RecordedFault, effect: Effect | None, max_backoff_ns: int, alive_again: AliveAgain
 ) -> Iterator[tuple[int, int]]:
     """Yield the times in which the fault's effect is not known, or the cluster may still be recovering from it."""
-    word, first_ns = fault.plan.get("fault"), fault.lines[0].time_ns
-    if word in HARMLESS or fault.last.keys() == {"skip"}:
+    facts, first_ns = fault.facts, fault.lines[0].time_ns
+    if facts.is_harmless or fault.last.keys() == {"skip"}:
         return
-    if word in TRANSFERS:
+    if facts.layer == "request":  # a transfer is over at once, but it causes an election
         yield from ((line.time_ns - 1, line.time_ns) for line in fault.lines if line.value["phase"] != "skip")
         return
     over_ns = NEVER if fault.over_ns is None or fault.errors or fault.healed is False else fault.over_ns
     settled_ns = over_ns + min(over_ns - fault.start_ns, max_backoff_ns)
-    if fault.does is None or "restarts" in fault.does:
+    if facts.may("restarts"):
         for node in fault.targets:
             settled_ns = max(settled_ns, alive_again(node, over_ns) or NEVER)
     if effect is None:

@@ -139,7 +139,7 @@ class _Progress:
         self._recovery_s = terms.number("recovery_s") or 0.0
         if not is_declared and self.failover_s is None:  # nothing shows how fast this system is
             self.limit_s = max(self.limit_s, self._recovery_s)
-        damaged = {node for fault in self.timeline.intended() if fault.may("damages") for node in fault.targets}
+        damaged = {node for fault in self.timeline.intended() if fault.facts.may("damages") for node in fault.targets}
         self._exempt = damaged | refusals(self.timeline).keys()
         """Nodes that may stay out of service."""
 

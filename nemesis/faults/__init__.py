@@ -17,7 +17,8 @@ from capsize.class_loader import load_class, unknown_name
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.system import OPTIONAL
 from capsize.errors import AdapterError, UsageError, no_such
-from capsize.nemesis.fault import Fault, Harm
+from capsize.history.cluster.fault_table import Harm
+from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.target import SYMBOLS
 

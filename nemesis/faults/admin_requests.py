@@ -30,7 +30,6 @@ class AdminRequest(Fault):
     """Base of requests that are over at once and need no heal."""
 
     impairs = False
-    does = frozenset()
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         return {}

@@ -32,7 +32,6 @@ class CutClients(StateFault):
     state = "shut"
     needs = frozenset({"clients"})
     impairs = False
-    does = frozenset()
     hits = ("leader", "leader", "one", "minority")
     phase = 0.3
 

@@ -36,7 +36,6 @@ class ClockFault(StateFault):
     state = "clock"
     needs = frozenset({"clock"})
     impairs = False
-    does = frozenset()
     hits: ClassVar[tuple[Target, ...]] = ("leader", "one")
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:

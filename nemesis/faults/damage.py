@@ -159,7 +159,6 @@ class TornTail(DamageFile):
     phase = 0.18
     how = "torn"
     destroys = False
-    does = frozenset({"restarts"})
 
 
 @dataclass(frozen=True)
@@ -173,7 +172,6 @@ class FlipBit(DamageFile):
     hits = ("one", "minority")
     phase = 0.56
     how = "flip"
-    does = frozenset({"restarts", "ends", "damages"})
 
 
 @dataclass(frozen=True)
@@ -188,7 +186,6 @@ class Truncate(DamageFile):
     phase = 0.8
     how = "cut"
     needs = frozenset({"processes", "network"})
-    does = frozenset({"restarts", "ends", "damages"})
 
     @property
     def least_nodes(self) -> int:

@@ -103,7 +103,6 @@ class PauseDisk(DiskFault):
 
     word = "pause-disk"
     state = "frozen"
-    does = frozenset()
     hits = ("leader", "leader", "follower", "one")
     phase = 0.67
 
@@ -125,7 +124,6 @@ class SlowDisk(DiskFault):
     operations: ClassVar[str] = ""
     """"fsync" or "write": only these are slow, each by `stall_ms`; "": the whole disk blocks now and then."""
     state = "slow"
-    does = frozenset()
     hits: ClassVar[tuple[Target, ...]] = ("leader", "one", "minority")
     phase = 0.72
 
@@ -182,7 +180,6 @@ class FailFsync(DiskFault):
     word = "fail-fsync"
     state = "unsynced"
     needs = frozenset({"fuse"})
-    does = frozenset({"restarts", "ends"})
     hits = ("leader", "one")
     phase = 0.8
 
@@ -206,7 +203,6 @@ class FullDisk(DiskFault):
 
     word = "full-disk"
     state = "full"
-    does = frozenset({"restarts", "ends"})
     hits = ("leader", "one")
     phase = 0.77
 
@@ -224,7 +220,6 @@ class DeadDisk(DiskFault):
     word = "dead-disk"
     state = "dead"
     needs = frozenset({"power"})
-    does = frozenset({"restarts", "ends"})
     hits = ("leader", "one")
     phase = 0.82
 
@@ -243,7 +238,6 @@ class PowerLoss(DiskFault):
     short = "power-loss:strict"
     state = "off"
     needs = frozenset({"power"})
-    does = frozenset({"restarts"})
     hits: ClassVar[tuple[Target, ...]] = ("leader", "one", "minority", "majority", "all", "all")
     phase = 0.15
 

@@ -152,7 +152,6 @@ class RemoveMember(StateFault):
     phase = 0.38
     needs = frozenset({"processes"})
     hooks = frozenset({"members", "add_member", "remove_member"})
-    does = frozenset({"restarts", "ends", "forgets"})
     claims = "members"
     heal_within_s = 25.0
 

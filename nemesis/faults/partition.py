@@ -50,7 +50,6 @@ class Partition(Fault):
 
     word = "partition"
     needs = frozenset({"network"})
-    does = frozenset()
     phase = 0.34
 
     @classmethod
@@ -222,7 +221,6 @@ class Swizzle(Fault):
 
     word = "swizzle"
     needs = frozenset({"network"})
-    does = frozenset()
     hits = ("minority", "majority", "all")
     phase = 0.7
 

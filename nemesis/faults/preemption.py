@@ -22,7 +22,6 @@ class Preempt(Fault):
 
     word = "preempt"
     listed = False
-    does = frozenset()
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         return Skip(ONLY_SIMULATED)

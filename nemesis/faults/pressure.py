@@ -116,7 +116,6 @@ class LimitCpu(Pressure):
     word = "cpu-limit"
     hits = ("leader", "one", "minority")
     phase = 0.36
-    does = frozenset()
     state = "cpu"
 
     def __post_init__(self) -> None:
@@ -146,7 +145,6 @@ class LimitMemory(Pressure):
     word = "memory-limit"
     hits = ("leader", "one")
     phase = 0.84
-    does = frozenset({"restarts", "ends"})
     state = "memory"
     slack = float(PAGE_BYTES)
 

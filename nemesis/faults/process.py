@@ -76,7 +76,6 @@ class Kill(StateFault):
     word = "kill"
     state = "down"
     needs = frozenset({"processes"})
-    does = frozenset({"restarts"})
     hits: ClassVar[tuple[Target, ...]] = ("one", "one", "follower", "minority", "majority", "all")
     phase = 0.1
 
@@ -145,7 +144,6 @@ class PauseProcess(StateFault):
     state = "paused"
     short = "pause"
     needs = frozenset({"processes"})
-    does = frozenset()
     hits: ClassVar[tuple[Target, ...]] = ("leader", "leader", "one", "minority")
     phase = 0.2
 

@@ -47,7 +47,6 @@ class Recovery(Fault):
     """Base of the faults that replace the cluster. All nodes are targets; the first is the source of the data."""
 
     needs = frozenset({"processes"})
-    does = frozenset({"restarts", "forgets"})
     claims = "members"
     exclusive = True
 

@@ -187,7 +187,6 @@ class RollingRestart(StateFault):
     state = "down"
     needs = frozenset({"processes"})
     impairs = False
-    does = frozenset({"restarts"})
     hits = ("all",)
     phase = 0.7
 

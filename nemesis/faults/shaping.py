@@ -50,7 +50,6 @@ class Shaping(Fault):
     word = "shape"
     needs = frozenset({"shape"})
     impairs = False
-    does = frozenset()
     hits = ("leader", "leader", "one", "minority")
     ranges: ClassVar[Mapping[str, tuple[float, float]]] = {"delay_ms": (20, 150), "loss": (0.05, 0.4)}
     """The random fields of each fault, with their lowest and highest values."""

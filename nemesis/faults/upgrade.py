@@ -52,7 +52,6 @@ class Upgrade(StateFault):
     word = "upgrade"
     state = "down"
     needs = frozenset({"processes"})
-    does = frozenset({"restarts"})
     claims = "members"  # a removed node could not come back with a release that the cluster has left behind
     upgrades: ClassVar[bool] = True
     """Whether the node runs with the options of --then afterwards."""

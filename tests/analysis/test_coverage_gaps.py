@@ -23,6 +23,7 @@ from capsize.cluster.system import RareState
 from capsize.config import DEFAULT, RunConfig
 from capsize.errors import Refused
 from capsize.history.cluster.active_faults import ActiveFault
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.nemesis.trigger import BecomesLeader
@@ -141,7 +142,10 @@ def test_every_leader_that_is_cut_off_stays_so_until_another_one_leads() -> None
 
 
 def test_a_power_loss_that_spared_a_majority_proves_nothing_about_syncing() -> None:
-    losses = [ActiveFault("power-loss", nodes, 0, 1) for nodes in (("n1", "n2"), ("n1", "n2", "n3"))]
+    losses = [
+        ActiveFault("power-loss", nodes, 0, 1, facts=fault_facts("power-loss"))
+        for nodes in (("n1", "n2"), ("n1", "n2", "n3"))
+    ]
     assert not power_loss_hit_majority(losses[:1], 5)
     assert power_loss_hit_majority(losses, 5)
     facts = {"possible": ["power-loss"], "config": {"seed": 7}}

@@ -11,13 +11,14 @@ from dataclasses import dataclass, replace
 
 from capsize.campaign.shrink.shrinker import Candidate, Shrinker
 from capsize.checker.explain.minimize.ddmin import fewest
+from capsize.history.cluster.fault_table import faults_where
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.simulator.run import Run
 
 MAX_TRIES = 150
 TAIL_S = 0.3
 """Load after the anomaly."""
-NETWORK_FAULTS = ("messages", "shape")
+NETWORK_FAULTS = faults_where(lambda facts: facts.layer in ("messages", "packets"))
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,24 +107,24 @@ def events_of(timeline: Timeline) -> Iterator[NodeEvent]:
     for fault in timeline.faults.values():
         if not fault.landed:
             continue
-        word, does, effect = str(fault.plan.get("fault")), fault.does or frozenset(), steady_effect(fault)
+        facts, does, effect = fault.facts, fault.facts.does or frozenset(), steady_effect(fault)
         injected_ns = fault.time_ns("inject") or fault.start_ns
         # A heal is recorded when it is complete, but the node may answer before that.
         healed_ns = max(injected_ns, (fault.time_ns("heal") or 0) - POLLED_LATE_NS)
         kinds = {
-            "restored": word == "restore",
-            "rejoined": "forgets" in does and word != "restore",
-            "lost-power": word.startswith("power-loss"),
+            "restored": facts.rolls_back_to == "backup",
+            "rejoined": "forgets" in does and facts.rolls_back_to != "backup",
+            "lost-power": facts.loses_unsynced,
             "restarted": "restarts" in does and "forgets" not in does,
             "resumed": bool(effect and effect.paused),
         }
         others = fault.targets
-        if word == "recover-quorum" and others:  # the first target is the survivor
+        if facts.rolls_back_to == "survivor" and others:  # the first target is the survivor
             yield NodeEvent(others[0], "forced", injected_ns)
             others = others[1:]
         for node in others:
             yield from (NodeEvent(node, kind, healed_ns) for kind, happened in kinds.items() if happened)
-            if word in ("snapshot", "kill-after-snapshot"):
+            if facts.snapshots:
                 yield NodeEvent(node, "took-snapshot", fault.start_ns)
         cut = effect.cut if effect else frozenset[tuple[str, str]]()
         ends = {node for link in cut for node in link}

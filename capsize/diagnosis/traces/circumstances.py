@@ -24,8 +24,6 @@ from capsize.trace.single_event import read_event
 ROUNDED_NS = 500_000
 """Old verdicts have the time of a crash to the millisecond."""
 REACH_NS = 30_000_000_000
-FAILING_DISKS = ("dead-disk", "full-disk", "fail-fsync")
-DAMAGES = {"bit-flip": "it changes a bit in a file", "torn-tail": "it leaves half a write at the end of a file"}
 LOST = {
     "names": "the creation or renaming of {} (no sync of the folder had succeeded since)",
     "contents": "data written to {} (the name was on disk, but no sync of the file had succeeded since)",
@@ -89,8 +87,8 @@ def _last_start_ns(node: str, at_ns: int, traces: Traces) -> int:
 def _damage(node: str, start_ns: int, end_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the last faults of a period that damaged a node's files."""
     hits = [f for f in landed_faults(traces.history) if node in f.targets and start_ns <= f.start_ns <= end_ns]
-    damages = [fault for fault in hits if fault.name in DAMAGES]
-    texts = [f"{fault.name} at {seconds(fault.start_ns)} ({DAMAGES[fault.name]})" for fault in damages]
+    damages = [fault for fault in hits if fault.facts.damage]
+    texts = [f"{fault.name} at {seconds(fault.start_ns)} ({fault.facts.damage})" for fault in damages]
     if texts:
         ran = _last_start_ns(node, end_ns, traces) >= damages[-1].start_ns
         since = " It had started after that, and had gone on with these files." if ran else ""
@@ -121,14 +119,12 @@ def _syncs(node: str, start_ns: int, end_ns: int, traces: Traces) -> list[TraceE
 def _failing_disk(node: str, at_ns: int, traces: Traces) -> Iterator[Diagnosis]:
     """Yield the faults that let the node's disk fail after its last start, and the syncs that it reported in them."""
     since_ns = _last_start_ns(node, at_ns, traces)
-    hits = [
-        f for f in landed_faults(traces.history) if node in f.targets and ("disk" in f.name or f.name in FAILING_DISKS)
-    ]
+    hits = [f for f in landed_faults(traces.history) if node in f.targets and f.facts.layer == "disk"]
     heals = [fault.healed_ns for fault in hits if fault.healed_ns is not None]  # one may end the others, too
     periods: list[tuple[int, int, str]] = []
     for fault in hits:
         end_ns = min([at_ns, *(heal for heal in heals if heal > fault.start_ns)])
-        if fault.name in FAILING_DISKS and (start_ns := max(fault.start_ns, since_ns)) < end_ns:
+        if fault.facts.fails_writes and (start_ns := max(fault.start_ns, since_ns)) < end_ns:
             periods.append((start_ns, end_ns, fault.name))
     if not periods:
         return

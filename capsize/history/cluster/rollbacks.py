@@ -10,11 +10,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
+from capsize.history.cluster.fault_table import faults_where
 from capsize.history.cluster.node_status import integer
 from capsize.history.cluster.timeline import Timeline
 
 WORD = "rollback"
-FAULTS = frozenset({"recover-quorum", "restore"})
+FAULTS = faults_where(lambda facts: facts.rolls_back_to is not None)
 """The faults that end in a rollback."""
 
 
@@ -79,7 +80,7 @@ def is_recovering(timeline: Timeline, time_ns: int) -> bool:
     return any(
         fault.start_ns <= time_ns and (fault.over_ns is None or time_ns <= fault.over_ns or fault.healed is False)
         for fault in timeline.faults.values()
-        if fault.name in FAULTS and not fault.skipped
+        if fault.facts.rolls_back_to and not fault.skipped
     )
 
 

@@ -9,11 +9,12 @@ is skipped, and a field of the wrong type counts as missing.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from capsize.history.cluster.active_faults import OLD_RECORDINGS, ActiveFault
+from capsize.history.cluster.active_faults import ActiveFault
+from capsize.history.cluster.fault_table import FaultFacts, fault_facts, imported_fault_facts
 from capsize.history.cluster.node_status import Status, integer
 
 if TYPE_CHECKING:
@@ -61,7 +62,8 @@ class RecordedFault:
     """The targets of all tries."""
     plan: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """The fault as the schedule has it."""
-    does: frozenset[str] | None = None
+    declared_harm: frozenset[str] | None = None
+    """The key `does` of its lines. Old recordings lack it; ask `facts`."""
     landed: bool | None = None
     """Whether a probe has seen the fault; None if none has run."""
     healed: bool | None = None
@@ -81,9 +83,7 @@ class RecordedFault:
         if isinstance(value.get("fault"), Mapping):
             self.plan = value["fault"]
         if isinstance(value.get("does"), list | tuple):
-            self.does = frozenset(names(value["does"]))
-        elif self.does is None:
-            self.does = OLD_RECORDINGS.get(str(self.plan.get("fault")))
+            self.declared_harm = frozenset(names(value["does"]))
         self.recorded |= value.get("proof") == "recorded"
         if phase == "probe" or (phase == "inject" and value.get("landed") is not None):
             self.landed = value.get("landed") is True
@@ -91,6 +91,15 @@ class RecordedFault:
             self.healed = value.get("landed") is True
         if phase in ("heal-probe", "skip", "error"):
             self.over_ns = line.time_ns
+
+    @property
+    def facts(self) -> FaultFacts:
+        """Its row in the table of faults."""
+        if self.recorded:
+            return imported_fault_facts(self.name)
+        if "fault" not in self.plan:  # a schedule may call a step anything, so its name rules out no harm
+            return replace(fault_facts(self.name), does=self.declared_harm)
+        return fault_facts(str(self.plan["fault"]), self.declared_harm)
 
     def time_ns(self, phase: str) -> int | None:
         """Return the time of a phase; None if it was not recorded."""
@@ -189,7 +198,9 @@ class Timeline:
     def landed(self) -> list[ActiveFault]:
         """Return the faults that landed, by a probe or another tool's record, each from its injection to its heal."""
         faults = [
-            ActiveFault(fault.name, fault.targets, fault.start_ns, fault.time_ns("heal"), proven=bool(fault.landed))
+            ActiveFault(
+                fault.name, fault.targets, fault.start_ns, fault.time_ns("heal"), bool(fault.landed), fault.facts
+            )
             for fault in self.faults.values()
             if fault.landed or fault.recorded
         ]
@@ -202,7 +213,7 @@ class Timeline:
         land may have killed and restarted a node.
         """
         faults = [
-            ActiveFault(fault.name, fault.aimed_at, fault.lines[0].time_ns, fault.over_ns, does=fault.does)
+            ActiveFault(fault.name, fault.aimed_at, fault.lines[0].time_ns, fault.over_ns, facts=fault.facts)
             for fault in self.faults.values()
             if fault.last.keys() != {"skip"}
         ]

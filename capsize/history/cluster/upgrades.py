@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from capsize.history.cluster.fault_table import faults_where
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 
-UPGRADES = ("upgrade", "downgrade")
+UPGRADES = faults_where(lambda facts: facts.layer == "release")
 
 
 @dataclass(frozen=True, slots=True)

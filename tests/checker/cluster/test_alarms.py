@@ -8,10 +8,9 @@ from typing import Any
 import pytest
 from mentions import mentions_only
 
-from capsize.checker.cluster.alarms import CLOCK_FAULTS, check_alarms
+from capsize.checker.cluster.alarms import check_alarms
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
-from capsize.nemesis.faults import FAULTS
 from capsize.trace.clocks.log_time import logged_at_ns
 
 S = 10**9
@@ -72,7 +71,3 @@ def test_a_disk_fault_excuses_only_what_it_can_explain(
 
 def test_a_power_loss_without_an_alarm_leaves_nothing_unchecked() -> None:
     assert judged({"n2": [FINE]}, POWER).figures == {}
-
-
-def test_the_checker_knows_every_fault_that_sets_a_clock() -> None:
-    assert all(name.startswith(CLOCK_FAULTS) for name, kind in FAULTS.items() if "clock" in kind.needs)

@@ -9,7 +9,6 @@ from mentions import mentions_only
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.polled_status import PolledState
-from capsize.history.cluster.active_faults import OLD_RECORDINGS
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.faults import FAULTS
@@ -174,10 +173,6 @@ def test_recordings_that_are_older_than_does_are_judged_by_the_name_of_the_fault
     assert judged(before, *old("kill"), back).valid is True
     assert names(judged(before, *old("pause-process"), back)) == ["commit-went-back"]
     assert judged(before, *old("my_faults:Mine"), back).valid == "unknown"
-
-
-def test_what_old_faults_did_is_what_their_classes_say() -> None:
-    assert {word: FAULTS[word].does for word in OLD_RECORDINGS} == OLD_RECORDINGS
 
 
 def test_an_answer_that_was_written_down_late_is_placed_where_it_was_given() -> None:

@@ -9,22 +9,7 @@ from typing import NamedTuple
 from capsize.diagnosis.traces.step import Step
 from capsize.report.html.timeline.faults import FaultRow
 from capsize.trace.node_timeline import NodeTimeline
-from capsize.trace.outages import PAUSES, Link, Outage, UnprobedCut, listed
-
-ENDINGS = (
-    "upgrade",
-    "downgrade",
-    "kill",
-    "power-loss",
-    "stop",
-    "crash",
-    "restart",
-    "torn-tail",
-    "bit-flip",
-    "truncate",
-    "wipe",
-)
-"""Parts of the names of faults that end a process at once."""
+from capsize.trace.outages import Link, Outage, UnprobedCut, listed
 
 
 class Band(NamedTuple):
@@ -60,9 +45,9 @@ def roles_of(node: NodeTimeline, hits: Sequence[FaultRow], outages: Sequence[Out
     up_us = 0  # a fault that struck before the node's last start has not ended it this time
     for start, end in _joined(downs):
         bands = [part for band in bands for part in _outside(band, start, end)]
-        during = [fault.name for fault in hits if up_us <= fault.start_us <= end and _end(fault, last_us) > start]
+        during = [fault for fault in hits if up_us <= fault.start_us <= end and _end(fault, last_us) > start]
         up_us = end + 1
-        names = ", ".join(dict.fromkeys(name for name in during if any(kind in name for kind in ENDINGS)))
+        names = ", ".join(dict.fromkeys(fault.name for fault in during if fault.facts.kills))
         bands.append(Band(start, end, "down", f"down: {names}" if names else "down", "down"))
     return sorted(bands)
 
@@ -139,11 +124,11 @@ def unprobed_cuts_of_node(node: str, cuts: Sequence[UnprobedCut], last_us: int) 
 def faults_of(hits: Sequence[FaultRow], steps: Sequence[Step], last_us: int) -> Iterator[Band]:
     """Yield a node's faults that were active at one of its steps, except those that other bands show."""
     for fault in hits:
-        start, end, kind = fault.start_us, _end(fault, last_us), str(fault.plan.get("fault") or fault.name)
-        if "partition" in kind or kind in (*PAUSES, "messages") or any(ending in fault.name for ending in ENDINGS):
+        start, end, facts = fault.start_us, _end(fault, last_us), fault.facts
+        if facts.kills or facts.state == "paused" or facts.layer in ("links", "messages"):
             continue
         if any(start <= step.at_ns // 1000 <= end for step in steps):
-            rate = fault.plan.get("rate") if kind == "time-rate" else None
+            rate = fault.plan.get("rate") if facts.layer == "clock" else None
             text = f"{fault.name} × {rate:g}" if isinstance(rate, int | float) else fault.name
             yield Band(start, end, "fault", text, fault.name)
 

@@ -36,7 +36,7 @@ def grouped(faults: Sequence[FaultRow]) -> list[list[FaultRow]]:
 
 
 def _disturbs_messages(fault: FaultRow) -> bool:
-    return fault.landed and fault.plan.get("fault") == "messages"
+    return fault.landed and fault.facts.layer == "messages"
 
 
 def _band(group: Sequence[FaultRow], last_us: int) -> dict[str, Any]:

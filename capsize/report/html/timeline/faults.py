@@ -7,13 +7,14 @@ heal to the first ok answer of an operation called after it, for all clients and
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
 import numpy as np
 
 from capsize.diagnosis.fault_elections import elections_by_fault
+from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
 from capsize.text.formatting import visible
@@ -34,6 +35,7 @@ class FaultRow:
     healed_us: int | None
     plan: Mapping[str, Any]
     details: list[tuple[str, Any]]
+    facts: FaultFacts = field(default_factory=FaultFacts)
     called: int = 0
     """Operations called during the fault."""
     answered: int = 0
@@ -69,6 +71,7 @@ def _row(fault: RecordedFault) -> FaultRow:
         healed_us,
         fault.plan,
         details,
+        fault.facts,
     )
 
 

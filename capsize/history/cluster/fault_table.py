@@ -1,0 +1,193 @@
+"""The table of faults: what each one does to its targets.
+
+Checkers, diagnosis and reports ask `RecordedFault.facts`, and never compare names of faults. How a fault is injected is
+in `nemesis/faults/` and `simulator/nemesis/`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import Literal
+
+Harm = Literal["restarts", "ends", "forgets", "damages"]
+"""The lasting harm that a fault may do to a node. It is recorded in the history.
+
+restarts  the process is restarted, and loses what was only in memory
+ends      the process may exit by itself, perhaps later, e.g. because of a full disk or its removal
+forgets   the node may return without its data, as a new member
+damages   synced data is destroyed, so the node may vote twice
+"""
+Layer = Literal[
+    "process", "goroutine", "release", "links", "packets", "messages", "clients", "disk", "power", "files", "clock",
+    "resources", "members", "request",
+]  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class FaultFacts:
+    """One row of the table."""
+
+    layer: Layer | None = None
+    """What the fault mainly acts on; None if that is unknown."""
+    does: frozenset[str] | None = None
+    """Its lasting `Harm`; None if that is unknown."""
+    state: Literal["down", "paused", "cut", "stalled"] | None = None
+    """The one state of its targets, their links or their disks from the probe to the heal; None if there is none."""
+    kills: bool = False
+    """It ends the process at once."""
+    cuts_vary: bool = False
+    """It opens and closes links while it lasts, at times that are not recorded."""
+    loses_unsynced: bool = False
+    """Data that was not synced is lost."""
+    fails_writes: bool = False
+    """Writes or syncs return errors."""
+    damage: str | None = None
+    """How it changes the files with which the node goes on, in words."""
+    fewer_members: bool = False
+    """Another number of nodes may be a majority meanwhile."""
+    rolls_back_to: Literal["backup", "survivor"] | None = None
+    """A new cluster goes on from this earlier state. The survivor is the first target."""
+    snapshots: bool = False
+    """It asks its targets for a snapshot."""
+    transfers: bool = False
+    """It asks the leader to hand over."""
+
+    def may(self, harm: Harm) -> bool:
+        """Return whether the fault may do this to its targets; yes if that is unknown."""
+        return self.does is None or harm in self.does
+
+    @property
+    def is_harmless(self) -> bool:
+        """Whether it only asks for normal work, which ends no leadership."""
+        return self.layer == "request" and not self.transfers
+
+
+_NO_HARM = frozenset[str]()
+_RESTARTS = frozenset({"restarts"})
+_ENDS = frozenset({"restarts", "ends"})
+
+_KILL = FaultFacts("process", _RESTARTS, state="down", kills=True)
+_KILL_IN_STEPS = replace(_KILL, state=None)
+_PAUSE = FaultFacts("process", _NO_HARM, state="paused")
+_CHANGE_RELEASE = FaultFacts("release", _RESTARTS, kills=True)
+_CUT = FaultFacts("links", _NO_HARM, state="cut")
+_VARYING_CUTS = FaultFacts("links", _NO_HARM, cuts_vary=True)
+_SHAPE = FaultFacts("packets", _NO_HARM)
+_SLOW_DISK = FaultFacts("disk", _NO_HARM)
+_FAILING_DISK = FaultFacts("disk", _ENDS, fails_writes=True)
+_POWER_LOSS = FaultFacts("power", _RESTARTS, state="down", kills=True, loses_unsynced=True)
+_CLOCK = FaultFacts("clock", _NO_HARM)
+_REMOVAL = FaultFacts("members", _ENDS | {"forgets"}, fewer_members=True)
+_RECOVERY = FaultFacts("members", _RESTARTS | {"forgets"}, fewer_members=True)
+
+FAULT_TABLE: Mapping[str, FaultFacts] = {
+    "kill": _KILL,
+    "kill-leader": _KILL,
+    "kill-all": _KILL,
+    "lose-quorum": _KILL,
+    "crash-after-append": _KILL,
+    "crash-before-reply": _KILL,
+    "crash-in-write": _KILL,
+    "stop": _KILL,
+    "hand-over": _KILL,
+    "kill-after-snapshot": replace(_KILL, snapshots=True),
+    "crash-loop": _KILL_IN_STEPS,
+    "kill-again": _KILL_IN_STEPS,
+    "kill-in-order": _KILL_IN_STEPS,
+    "kill-catching-up": _KILL_IN_STEPS,
+    "rolling-restart": _KILL_IN_STEPS,
+    "hand-over:late": _KILL_IN_STEPS,
+    "hand-over:lost": _KILL_IN_STEPS,
+    "lead-after-restart": replace(_KILL_IN_STEPS, transfers=True),
+    "pause-process": _PAUSE,
+    "pause-process:isolated": _PAUSE,
+    "preempt": FaultFacts("goroutine", _NO_HARM),
+    "upgrade": _CHANGE_RELEASE,
+    "downgrade": _CHANGE_RELEASE,
+    "partition": _CUT,
+    "isolate-leader": _CUT,
+    "halves": _CUT,
+    "one-way": _CUT,
+    "ring": _CUT,
+    "bridge": _CUT,
+    "minority": _CUT,
+    "random-cuts": _CUT,
+    "late-return": _CUT,
+    "transfer-leader:failing": replace(_CUT, transfers=True),
+    "lose-replies": FaultFacts("links", _NO_HARM),
+    "flapping": _VARYING_CUTS,
+    "swizzle": _VARYING_CUTS,
+    "cut-clients": FaultFacts("clients", _NO_HARM),
+    "shape": _SHAPE,
+    "delay": _SHAPE,
+    "jitter": _SHAPE,
+    "loss": _SHAPE,
+    "reorder": _SHAPE,
+    "duplicate": _SHAPE,
+    "corrupt": _SHAPE,
+    "rate": _SHAPE,
+    "transfer-leader:late": replace(_SHAPE, transfers=True),
+    "messages": FaultFacts("messages", _NO_HARM),
+    "pause-disk": FaultFacts("disk", _NO_HARM, state="stalled"),
+    "slow-disk": _SLOW_DISK,
+    "slow-disk:fsync": _SLOW_DISK,
+    "slow-disk:followers": _SLOW_DISK,
+    "slow-disk:write": _SLOW_DISK,
+    "fail-fsync": _FAILING_DISK,
+    "full-disk": _FAILING_DISK,
+    "dead-disk": _FAILING_DISK,
+    "power-loss": _POWER_LOSS,
+    "power-loss:reordered": _POWER_LOSS,
+    "power-loss:directories": _POWER_LOSS,
+    "power-loss:all": _POWER_LOSS,
+    "power-loss-after-append": _POWER_LOSS,
+    "torn-tail": FaultFacts("files", _RESTARTS, kills=True, damage="it leaves half a write at the end of a file"),
+    "bit-flip": FaultFacts("files", _ENDS | {"damages"}, kills=True, damage="it changes a bit in a file"),
+    "truncate": FaultFacts("files", _ENDS | {"damages"}, kills=True),  # the files are restored at the heal
+    "clock-skew": _CLOCK,
+    "clock-jump": _CLOCK,
+    "clock-strobe": _CLOCK,
+    "clock-rate": _CLOCK,
+    "time-rate": _CLOCK,
+    "cpu-limit": FaultFacts("resources", _NO_HARM),
+    "memory-limit": FaultFacts("resources", _ENDS),
+    "remove-member": _REMOVAL,
+    "shrink": _REMOVAL,
+    "wipe-rejoin": replace(_REMOVAL, kills=True),
+    "add-member": FaultFacts("members", _NO_HARM),  # the simulator records a node that joins
+    "recover-quorum": replace(_RECOVERY, rolls_back_to="survivor"),
+    "restore": replace(_RECOVERY, rolls_back_to="backup"),
+    "transfer-leader": FaultFacts("request", _NO_HARM, transfers=True),
+    "snapshot": FaultFacts("request", _NO_HARM, snapshots=True),
+}
+
+
+def fault_facts(name: str, does: frozenset[str] | None = None) -> FaultFacts:
+    """Return the row of a fault. `does` is what its class declares or its history says: all of a user's own row.
+
+    >>> fault_facts("power-loss").loses_unsynced, fault_facts("my_faults:Wipe", frozenset({"forgets"})).may("ends")
+    (True, False)
+    """
+    facts = FAULT_TABLE.get(name, FaultFacts())
+    if does is None or does == facts.does:
+        return facts
+    return replace(facts, does=does)
+
+
+def imported_fault_facts(name: str) -> FaultFacts:
+    """Return the row of a fault in another tool's history, as far as its name shows it."""
+    if "partition" in name:
+        return FaultFacts("links")
+    if "kill" in name:
+        return FaultFacts("process", kills=True)
+    return FaultFacts()
+
+
+def faults_where(condition: Callable[[FaultFacts], bool]) -> tuple[str, ...]:
+    """Return the names of the rows that meet a condition.
+
+    >>> faults_where(lambda facts: facts.layer == "release")
+    ('upgrade', 'downgrade')
+    """
+    return tuple(name for name, facts in FAULT_TABLE.items() if condition(facts))
