@@ -24,6 +24,7 @@ from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, UsageError, in_words
 from capsize.history.operation import Invocation
+from capsize.trace.logs.levels import BELOW_ERROR_LEVEL, CRASH_LINE, ERROR_LEVEL, LEVEL_WITHIN
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -41,21 +42,6 @@ LOG_END = 16_384
 MAX_LINE = 300
 STACK_LINES = 40
 """How many lines of a stack trace are kept."""
-CRASH_LINE = re.compile(
-    r"panic: |fatal error: |thread '.*' panicked|Exception in thread |Uncaught |terminate called "
-    r"|.*[Aa]ssertion.* failed|[\w.]*(Error|Exception|BUG)\b.*:"
-)
-"""How a fatal error begins in Go, Rust, Java, JavaScript, C++, C and Python."""
-ERROR_LEVEL = re.compile(
-    r"\b(ERROR|ERR|FATAL|FTL|CRITICAL|SEVERE)\b|(?i:\[(error|fatal)\]|level\W+(error|fatal|panic))"
-    r'|^[EF]\d{4} |"s":"[EF]"'
-)
-BELOW_ERROR_LEVEL = re.compile(
-    r'\b(INFO|INF|DEBUG|WARN|WARNING|WRN)\b|(?i:\[info\]|level\W+(info|warn))|^[IW]\d{4} |"s":"[IW]"'
-)
-"""The levels of lines in the usual formats of logs."""
-LEVEL_WITHIN = 80
-"""A line has its level within this many characters."""
 SHUTDOWN_LINES = 30
 """How many lines of a lower level a server may log between its last error and its end."""
 

@@ -177,7 +177,7 @@ class Node:
     # -- the system's process --------------------------------------------------------------------------------
     def start(self, command: Command) -> int:
         """Start the system unless it is running; return the pid of its main process."""
-        return self.agent.start(list(command.argv), dict(command.env), command.cwd, command.log)
+        return self.agent.start(list(command.argv), dict(command.env), command.cwd, command.log, time.monotonic_ns())
 
     def signal(self, number: int) -> None:
         """Send a signal, such as `signal.SIGSTOP`, to the system's processes, if it is running.

@@ -24,6 +24,7 @@ from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.firewall import Firewall, chain_of
 from capsize.cluster.agent.links.probes import LinkProbes
+from capsize.cluster.agent.log_times import LogTimes
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants
 from capsize.cluster.agent.protocol import request
@@ -65,6 +66,7 @@ class Agent:
         self.limits = ControlGroup(f"capsize-{self.label}-{self.node}", self.process)
         self.probes = LinkProbes()
         self.files = Files(os.path.join(self.root, "run"))
+        self.log_times = LogTimes(os.path.join(self.root, "log"))
 
     def active_faults(self) -> list[str]:
         """Return the faults that are active on this node, as readable text."""
@@ -110,6 +112,7 @@ class Agent:
         Return one sentence for each fault that could not be undone.
         """
         problems = self.heal()
+        self.log_times.stop()
         if not self.ends:
             return problems
         self.process.kill()
@@ -166,8 +169,13 @@ class Agent:
 
     # -- the system ------------------------------------------------------------------------------------------
     @request("process")
-    def start(self, argv: list[str], env: dict[str, str], cwd: str | None, log: str) -> int:
-        """Start the system on its disk, with its clock and its limits, unless it is running; return its pid."""
+    def start(self, argv: list[str], env: dict[str, str], cwd: str | None, log: str, sent_ns: int | None = None) -> int:
+        """Start the system on its disk, with its clock and its limits, unless it is running; return its pid.
+
+        With `sent_ns`, the time of this request on the controller's clock, the lines of its log get times.
+        """
+        if sent_ns is not None:
+            self.log_times.watch(log, sent_ns)
         if self.disk.process is not None and self.disk.process.poll() is not None:
             raise RequestError("the process that serves the data disk has ended, and the system's data is lost")
         if self.process.recorded() is None:  # nothing but capsize has written to the disk
