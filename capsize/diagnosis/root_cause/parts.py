@@ -1,23 +1,31 @@
-"""Typography of sentences: the parts that become links ("#7", "1.250 s"), and long keys. It decides nothing."""
+"""Typography of sentences: the parts that become links, and long keys. It decides nothing.
+
+The author of a sentence marks a reference by its notation: `#7` for an operation, `seconds` for a time. Text of the
+user or the server is never a reference. The author puts it in double quotes (`value_text`) or backticks; keys and
+errors of the anomaly's own operations may also stand bare.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from string import ascii_uppercase
 from typing import NamedTuple
 
 from capsize.checker.models.model import plain
 from capsize.diagnosis.legacy import facts_of
-from capsize.history.operation import Value
+from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import visible
 from capsize.text.graphemes import middle_out
 
 LONGEST_KEY = 60
 _ENDLESS = re.compile(r"\S{400,}")
 
-_PART = re.compile(r"#(?P<operation>\d{1,9})\b|\b(?P<time>\d{1,10}\.(?:\d{3}){1,3}) s\b")
+_REFERENCE = re.compile(r"#(?P<operation>\d{1,9})\b|\b(?P<time>\d{1,10}\.(?:\d{3}){1,3}) s\b")
 """An operation's number, or a time as `seconds` writes it. The words around them do not matter."""
+_QUOTED = r'"(?:[^"\\]|\\.)*(?:"|$)|`[^`]*`'
+"""A long value is cut, and then lacks its closing quote."""
 
 
 class Part(NamedTuple):
@@ -28,19 +36,30 @@ class Part(NamedTuple):
     target: str = ""
 
 
-def parts_of(sentence: str) -> list[Part]:
-    """Return the parts of a sentence; their texts together are the sentence.
+def parts_of(sentence: str, operations: Iterable[Operation] = ()) -> list[Part]:
+    """Return the parts of a sentence about these operations; their texts together are the sentence.
 
-    >>> [part[1:] for part in parts_of("#7 ended at 1.250 s.") if part.target]
+    >>> [part[1:] for part in parts_of('#7 wrote "order #1" at 1.250 s.') if part.target]
     [('operation', '7'), ('time', '1.250')]
     """
+    texts = {text for op in operations for text in _texts_in((op.key, op.value, op.result, op.error))}
+    bare = {form for text in texts if _REFERENCE.search(text) for form in (visible(text), short_key(text))}
+    skipped = [rf"{re.escape(text)}(?!\d)" for text in sorted(bare, key=len, reverse=True)]
     parts: list[Part] = []
     position = 0
-    for match in _PART.finditer(sentence):
-        kind = str(match.lastgroup)
-        parts += [Part(sentence[position : match.start()]), Part(match.group(), kind, match[kind])]
-        position = match.end()
+    for match in re.finditer("|".join([_QUOTED, *skipped, _REFERENCE.pattern]), sentence):
+        if kind := match.lastgroup:
+            parts += [Part(sentence[position : match.start()]), Part(match.group(), kind, match[kind])]
+            position = match.end()
     return [part for part in (*parts, Part(sentence[position:])) if part.text]
+
+
+def _texts_in(value: object) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, tuple):
+        for item in value:
+            yield from _texts_in(item)
 
 
 def short_key(key: Value) -> str:

@@ -39,7 +39,8 @@ def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings
 def in_file_times(sentence: str, history: History, anomalies: Sequence[ShownAnomaly]) -> str:
     """Return a sentence about these anomalies with the times of the imported file."""
     bars = [bar for anomaly in anomalies for bar in anomaly.bars]
-    return "".join(part.text for part in _with_times(parts_of(sentence), bars, history))
+    parts = parts_of(sentence, (bar.op for bar in bars))
+    return "".join(part.text for part in _with_times(parts, bars, history))
 
 
 def _keeps_seconds(history: History) -> bool:

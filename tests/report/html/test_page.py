@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import json
 import re
 import shutil
@@ -11,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from capsize.cli import invoke
 from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.columns import History
 from capsize.history.formats import read_history
@@ -301,3 +303,19 @@ def test_a_run_that_nobody_judged_says_so_and_complains_of_nothing_else(
     assert "This run has not been checked yet." in page
     assert " below.</p>" not in page
     assert "could not be drawn" not in page
+
+
+@pytest.mark.parametrize("key", ["k", "shelf #2", "after 3.000 s"])
+def test_values_and_keys_that_look_like_references_stay_as_they_are(tmp_path, key):
+    rows = [("write", "wait 1.250 s", 0.0, 1.25), ("write", "order #1", 2.0, 3.0), ("read", "wait 1.250 s", 4.0, 5.0)]
+    lines = [
+        {"process": 0, "f": f, "key": key, "value": value, "start": 1.7e9 + start, "end": 1.7e9 + end, "status": "ok"}
+        for f, value, start, end in rows
+    ]
+    (tmp_path / "log.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
+    assert invoke(["check", str(tmp_path / "log.jsonl"), "--report", str(tmp_path / "log.html")]) == 1
+    page = re.sub(r"(?s)<(script|style)\b.*?</\1>", "", (tmp_path / "log.html").read_text())
+    text = html.unescape(re.sub(r"<[^>]+>", "", page))
+    assert set(re.findall(r'"((?:wait|order) [^"\n]*)"', text)) == {"wait 1.250 s", "order #1"}
+    assert "shelf #2 (line" not in text
+    assert "key after 17" not in text

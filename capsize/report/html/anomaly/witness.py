@@ -270,7 +270,10 @@ def linked(sentence: str, bars: list[Bar]) -> list[Part]:
         for time in bar.times
         for decimals in DECIMALS
     }
-    return [Part(part.text, "operation", rows[part.text]) if part.text in rows else part for part in parts_of(sentence)]
+    parts = parts_of(sentence, (bar.op for bar in bars))
+    return [
+        Part(part.text, "operation", rows[part.text]) if part.target and part.text in rows else part for part in parts
+    ]
 
 
 def place(bars: list[Bar], others: Iterable[int] = ()) -> tuple[list[tuple[float, str]], dict[int, float]]:

@@ -47,7 +47,8 @@ def lines_under_the_headline(
             lines += [("Why unknown", reason) for reason in reasons[:1]]
     lines.append(("Note", suspect_client(run.verdict, run.facts)))
     texts = [(label, in_file_times(visible(sentence, 600), history, anomalies)) for label, sentence in lines]
-    return [Line(visible(label, 80), parts_of(text)) for label, text in texts if text]
+    operations = [bar.op for anomaly in anomalies for bar in anomaly.bars]
+    return [Line(visible(label, 80), parts_of(text, operations)) for label, text in texts if text]
 
 
 def shown_unavailability(verdict: Verdict, diagnosis: Sequence[Diagnosis], history: History) -> ShownAnomaly | None:
