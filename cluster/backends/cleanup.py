@@ -339,6 +339,6 @@ def _made_nothing_there(labels: frozenset[str] | None, known: Sequence[RunManife
 
 def _may_have_engine() -> bool:
     """Return whether this machine may have Docker: a socket, an address or a docker command. Saves a slow import."""
-    if os.environ.get("DOCKER_HOST") or shutil.which("docker"):
+    if os.environ.get("DOCKER_HOST") or os.environ.get("DOCKER_CONTEXT") or shutil.which("docker"):
         return True
     return any(os.access(path, os.F_OK) for path in engine_sockets())

@@ -18,6 +18,7 @@ from types import ModuleType
 from typing import Any
 
 from capsize.cluster.agent.archive import ARCHIVE, agent_archive
+from capsize.cluster.backends.docker_context import context_address
 from capsize.cluster.backends.engine_sockets import engine_sockets
 from capsize.cluster.fetch.announce import announced
 from capsize.errors import BackendError
@@ -53,15 +54,12 @@ STDERR = 2
 
 
 def engine_address() -> str:
-    """Return the engine's address: $DOCKER_HOST, the docker command's current context, or the first usual socket."""
-    if given := os.environ.get("DOCKER_HOST"):
-        return given
-    with contextlib.suppress(Exception):  # ignore a broken Docker configuration
-        from docker.context import ContextAPI
+    """Return the engine's address: $DOCKER_HOST, the docker command's current context, or the first usual socket.
 
-        context: Any = ContextAPI.get_current_context()
-        if context and context.Name != "default" and context.Host:
-            return str(context.Host)
+    Raises BackendError if $DOCKER_CONTEXT names no context.
+    """
+    if address := os.environ.get("DOCKER_HOST") or context_address():
+        return address
     sockets = engine_sockets()
     usable = (path for path in sockets if os.access(path, os.R_OK | os.W_OK))
     return f"unix://{next(usable, sockets[0])}"
