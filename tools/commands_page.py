@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from capsize.cli.commands import COMMANDS, command_line
+from capsize.cli.help import option_groups
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "reference" / "commands.md"
 MARK = "<!-- tools/commands_page.py writes the rest of this page from the code. -->\n"
@@ -30,8 +31,8 @@ def section(name: str) -> str:
     context = click.Context(command, info_name=name, parent=root)
     usage = " ".join(["capsize", name, *command.collect_usage_pieces(context)])
     paragraphs = [wrap(text) for text in inspect.cleandoc(command.help or "").split("\n\n") if "\b" not in text]
-    records = [option.get_help_record(context) for option in command.params if isinstance(option, click.Option)]
-    items = [wrap(f"- `{flags}`: {_with_default(text)}", "  ") for flags, text in filter(None, records)]
+    records = [record for group in option_groups(command, context).values() for record in group]
+    items = [wrap(f"- `{flags}`: {_with_default(text)}", "  ") for flags, text in records]
     return "\n\n".join([f"### `{name}`", f"`{usage}`", *paragraphs, "\n".join(items)]).rstrip() + "\n"
 
 

@@ -80,9 +80,33 @@ def _problem(error: click.UsageError) -> str:
 
     path = "capsize" if error.ctx is None else error.ctx.command_path
     if isinstance(error, click.NoSuchOption):
-        hint = f"did you mean {error.possibilities[0]}? " if error.possibilities else ""
+        meant = _meant_option(error)
+        hint = "" if meant is None else f"did you mean {meant}? "
         return f"{error.option_name}: unknown option; {hint}See `{path} --help`."
     return f"{error.format_message().rstrip('.')}. See `{path} --help`."
+
+
+JEPSEN_OPTIONS = {
+    "--nemesis": "--faults",
+    "--nemesis-interval": "--fault-interval",
+    "--node-count": "--nodes",
+    "--test-count": "--runs",
+    "--username": "--user",
+    "--ssh-private-key": "--key",
+    "--consistency-models": "--level",
+}
+"""Options of Jepsen and Maelstrom that have another name here."""
+
+
+def _meant_option(error: click.NoSuchOption) -> str | None:
+    """Return the command's option that an unknown one most likely stands for; None if none resembles it."""
+    from difflib import get_close_matches
+
+    options = [] if error.ctx is None else error.ctx.command.get_params(error.ctx)
+    names = [flag.removeprefix("--") for option in options for flag in option.opts if flag.startswith("--")]
+    given = JEPSEN_OPTIONS.get(error.option_name, error.option_name).lstrip("-").lower()
+    near = get_close_matches(given, names, n=1) or [name for name in names if len(given) > 2 and given in name]
+    return f"--{near[0]}" if near else None
 
 
 def _report(error: CapsizeError) -> int:

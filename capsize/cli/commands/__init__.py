@@ -6,6 +6,7 @@ import importlib
 
 import click
 
+from capsize.cli.help import CommandWithExamples
 from capsize.errors import no_such
 from capsize.version import __version__
 
@@ -48,12 +49,12 @@ class Commands(click.Group):
             raise no_such("command", cmd_name, COMMANDS)
         name = MODULES.get(cmd_name, cmd_name)
         command: click.Command = getattr(importlib.import_module(f"{__name__}.{name}"), name)
-        return command
+        return CommandWithExamples(cmd_name, command)
 
 
 @click.group(
     cls=Commands,
-    context_settings={"show_default": True},
+    context_settings={"show_default": True, "max_content_width": 120},
     help="Try to capsize your Raft: real nodes, real faults, and a verdict with its reasons.",
     epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 could not run.",
 )

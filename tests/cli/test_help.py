@@ -1,0 +1,53 @@
+"""The help of each command, and the suggestion for an unknown option."""
+
+from __future__ import annotations
+
+import shlex
+
+import click
+import pytest
+
+from capsize.cli import invoke
+from capsize.cli.commands import COMMANDS, command_line
+from capsize.cli.help import GROUPS, MIN_GROUPED, OTHER, examples_of, option_groups
+
+
+def context_of(name):
+    root = click.Context(command_line, info_name="capsize")
+    return click.Context(command_line.get_command(root, name), info_name=name, parent=root)
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_the_help_begins_with_three_examples_that_the_command_accepts(name, capsys):
+    assert invoke([name, "--help"]) == 0
+    first, *lines = capsys.readouterr().out.partition("\n\n")[0].splitlines()
+    commands = [line.strip() for line in lines if not line.strip().startswith("#")]
+    assert first == "Examples:"
+    assert commands == [command for command, _ in examples_of(name)]
+    assert len(commands) == 3
+    for command in commands:
+        context = context_of(name)
+        assert context.command.parse_args(context, shlex.split(command)[2:]) == []
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_option_stands_in_the_help_once_and_few_have_no_group(name):
+    context = context_of(name)
+    groups = option_groups(context.command, context)
+    options = [option for option in context.command.params if isinstance(option, click.Option) and not option.hidden]
+    assert sum(map(len, groups.values())) == len(options)
+    assert len(groups.get(OTHER, ())) < MIN_GROUPED, "add these options to GROUPS"
+
+
+def test_the_groups_name_only_options_that_exist():
+    flags = {flag for name in COMMANDS for option in context_of(name).command.params for flag in option.opts}
+    assert set(" ".join(GROUPS.values()).split()) <= flags
+
+
+@pytest.mark.parametrize(
+    ("words", "meant"),
+    [("run --nemesis kill", "--faults"), ("campaign --test-count 3", "--runs"), ("run --Sytem etcd", "--system")],
+)
+def test_an_unknown_option_gets_the_one_that_was_meant(words, meant, capsys):
+    assert invoke(words.split()) == 254
+    assert f"did you mean {meant}?" in capsys.readouterr().err
