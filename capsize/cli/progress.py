@@ -31,11 +31,19 @@ def _term(words: str, term: int | None) -> str:
     return "" if term is None else f"{words} {term}"  # some systems do not tell the term
 
 
+def _load_time(progress: RunProgress) -> str:
+    """Return how much of the time limit has passed, and how long the load has gone on since."""
+    limit_s, extra_s = progress.time_limit_s, progress.elapsed_s - progress.time_limit_s
+    if extra_s >= 1:
+        return f"{limit_s:g} s + {extra_s:.0f} s for late faults"
+    return f"{min(round(progress.elapsed_s), limit_s):g}/{limit_s:g} s"
+
+
 def line(progress: RunProgress) -> str:
     """Return the state of a run in one line."""
     parts = [progress.phase]
     if progress.phase == "load":
-        parts.append(f"{min(progress.elapsed_s, 1e6):.0f}/{progress.time_limit_s:g} s")
+        parts.append(_load_time(progress))
     if progress.outcomes:
         total = sum(progress.outcomes.values())
         by = " ".join(f"{word} {progress.outcomes.get(word, 0):,}" for word in ("ok", "fail", "info"))
@@ -162,7 +170,7 @@ class Progress:
         head.add_row(
             Text(f"{progress.phase:<11}"),
             ProgressBar(total=progress.time_limit_s, completed=done, width=32),
-            Text(f"{progress.elapsed_s:.0f}/{progress.time_limit_s:g} s"),
+            Text(_load_time(progress) if progress.phase == "load" else ""),
         )
         if not progress.outcomes:
             return head

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import pty
 import subprocess
@@ -9,8 +10,9 @@ import sys
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 
-from capsize.cli.progress import Progress
+from capsize.cli.progress import Progress, line
 from capsize.run.progress_listener import RunProgress
 
 PROGRAM = """
@@ -76,3 +78,16 @@ def test_quiet_leaves_warnings_alone(capsys: pytest.CaptureFixture[str]) -> None
         progress.log("warning   no disk")
         progress.show(RunProgress(30, 12, "load", {"ok": 1}, None, None, ()))
     assert capsys.readouterr().err == "warning   no disk\n"
+
+
+@pytest.mark.parametrize(
+    ("elapsed_s", "shown"), [(12.4, "12/30 s"), (30.7, "30/30 s"), (41.2, "30 s + 11 s for late faults")]
+)
+def test_the_time_of_the_load_never_passes_its_limit(elapsed_s: float, shown: str) -> None:
+    assert line(RunProgress(elapsed_s, 30, "load", {}, None, None, ())) == f"load · {shown}"
+
+
+def test_the_bar_of_a_later_phase_shows_no_time() -> None:
+    console = Console(file=io.StringIO(), width=100)
+    console.print(Progress()._table(RunProgress(31, 30, "checking", {}, None, None, ())))
+    assert "31" not in console.file.getvalue()
