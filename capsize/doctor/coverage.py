@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System, why_without
@@ -19,14 +20,36 @@ def why_missing(system: System, hooks: Collection[str]) -> str:
     return why_without(system, missing) or f"optional: {written}"
 
 
-def coverage(system: System, backend: Backend, refuses: Mapping[str, str] | None = None) -> list[str]:
-    """Return a line for the evidence, one for the possible faults, and one for each reason why others are refused.
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    """The evidence that a system gives, and the faults that are possible with it."""
+
+    level: str
+    hooks: Sequence[str]
+    """The optional hooks that it has."""
+    possible: Sequence[str]
+    refused: Mapping[str, Sequence[str]]
+    """A reason -> the faults that are refused for it."""
+
+    def summary(self) -> str:
+        """Return one line with the evidence and the number of faults."""
+        total = len(self.possible) + sum(map(len, self.refused.values()))
+        return f"evidence  {self.level}; {len(self.possible)} of {total} faults are possible (--verbose lists them)"
+
+    def lines(self) -> list[str]:
+        """Return a line for the evidence, one for the possible faults, and one for each reason to refuse others."""
+        written = f" (optional hooks: {', '.join(self.hooks)})" if self.hooks else ""
+        refused = [f"refused   {', '.join(names)}: {reason}" for reason, names in self.refused.items()]
+        return [f"evidence  {self.level}{written}", f"faults    {', '.join(self.possible) or 'none'}", *refused]
+
+
+def coverage(system: System, backend: Backend, refuses: Mapping[str, str] | None = None) -> Coverage:
+    """Return what can be tested on a system with this backend.
 
     `refuses` are the capabilities that do not work with the running servers; by default, the adapter says which.
     """
     has = system.capabilities()
     level = next((level for hook, level in LEVELS.items() if hook in has), "L0 client histories only")
-    written = f" (optional hooks: {', '.join(sorted(has))})" if has else ""
     able, spared = backend.capabilities(), system.refuses(backend.name) if refuses is None else refuses
     possible: list[str] = []
     refused: dict[str, list[str]] = {}
@@ -41,5 +64,4 @@ def coverage(system: System, backend: Backend, refuses: Mapping[str, str] | None
             refused.setdefault(reason, []).append(word)
         else:
             possible.append(word)
-    lines = [f"refused   {', '.join(words)}: {reason}" for reason, words in refused.items()]
-    return [f"evidence  {level}{written}", f"faults    {', '.join(possible) or 'none'}", *lines]
+    return Coverage(level, sorted(has), possible, refused)

@@ -13,7 +13,7 @@ from capsize.cluster.fetch.announce import announced
 from capsize.cluster.system import OPTIONAL, System
 from capsize.doctor import leadership, lifecycle, optional_hooks, outcomes
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
-from capsize.doctor.coverage import coverage
+from capsize.doctor.coverage import Coverage, coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.gains import gains
 from capsize.doctor.reading import COMPARE, misread
@@ -63,7 +63,8 @@ class Examination:
     """The results of all checks, and what can be tested."""
 
     results: list[CheckResult] = field(default_factory=list[CheckResult])
-    coverage: list[str] = field(default_factory=list[str])
+    coverage: Coverage | None = None
+    """None if the cluster did not start."""
     gains: list[str] = field(default_factory=list[str])
     """What the adapter could add, and what each addition allows."""
 

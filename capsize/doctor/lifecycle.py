@@ -189,7 +189,7 @@ def logs(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     else:
         yield good("logs", f"logs are collected ({sum(sizes):,} bytes)")
         if cluster.system.traces(cluster.nodes[0]):
-            yield note("logs", "event traces are collected: evidence level L3")
+            yield good("logs", "event traces are collected: evidence level L3")
 
 
 def _has_elections(log: Path) -> bool:

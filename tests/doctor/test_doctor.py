@@ -53,8 +53,8 @@ def test_a_right_adapter_is_healthy() -> None:
     examination = examined(ReferenceRaft)
     assert bad(examination) == {}
     assert {result.check for result in examination.results} >= CHECKS.keys() - {"lost-answers"}
-    assert examination.coverage[0].startswith("evidence  L3")
-    assert any(re.match(r"refused   (.*, )?pause-disk[,:]", line) for line in examination.coverage)
+    assert examination.coverage.lines()[0].startswith("evidence  L3")
+    assert any(re.match(r"refused   (.*, )?pause-disk[,:]", line) for line in examination.coverage.lines())
 
 
 @pytest.mark.realtime
@@ -287,12 +287,12 @@ def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name(
             raise NotImplementedError
 
     place = LocalBackend("coverage", disk="plain")
-    refused = "\n".join(coverage(Plain(), place))
+    refused = "\n".join(coverage(Plain(), place).lines())
     assert "evidence  L0 client histories only" in refused
     assert re.search(r"^refused   .*kill-leader.*: status\(\) is not written", refused, re.MULTILINE)
-    output = "\n".join(coverage(Tells(), place))
+    output = "\n".join(coverage(Tells(), place).lines())
     assert re.search(r"^refused   .*remove-member.*: members\(\), add_member\(\), ", output, re.MULTILINE)
     assert re.search(r"^refused   .*power-loss.*: local: ", refused, re.MULTILINE)
-    possible = coverage(ReferenceRaft(), place)[1]
+    possible = coverage(ReferenceRaft(), place).lines()[1]
     assert "kill-leader" in possible
     assert "remove-member" in possible

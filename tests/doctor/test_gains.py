@@ -93,7 +93,7 @@ def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Pat
             return Command(("sh", "-c", f'{tmp_path}/sleeps & exec "$@"', "sh", *command.argv), command.env)
 
     coverage = examine(lambda: guard(Wrapped()), plain, nodes=1, only=("start",)).coverage
-    assert any(line.startswith("refused") and "clock-jump" in line for line in coverage)
+    assert any(line.startswith("refused") and "clock-jump" in line for line in coverage.lines())
 
 
 @pytest.mark.realtime

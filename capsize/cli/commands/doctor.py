@@ -17,19 +17,25 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
-from capsize.doctor.examination import NAMES, examine
+from capsize.doctor.check_result import CheckResult
+from capsize.doctor.examination import NAMES, Examination, examine
 from capsize.errors import UsageError, no_such
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import prepare_system
 from capsize.text.formatting import count as counted_as
+from capsize.text.formatting import terminal_line
 
 MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}
 NEEDS_WORK = 1
 NODES = 3
+STATUS_EVERY_S = 30.0
+MAX_GAINS = 2
+"""How many additions to an adapter are suggested without --verbose."""
 
 
 @click.command("doctor")
-@click.argument("system", required=False, default="")
+@click.argument("argument", metavar="[SYSTEM]", required=False, default="")
+@click.option("--system", default="", show_default=False, help="The same as SYSTEM.")
 @options.program
 @options.of(RunConfig, only=("backend", "options", "timeout_s"), timeout_s=3.0)
 @click.option("--nodes", "-n", type=options.Number(int), show_default=str(NODES), help="Number of nodes.")
@@ -38,7 +44,9 @@ NODES = 3
 @options.store
 @options.as_json
 @options.quiet
+@click.option("--verbose", "-v", is_flag=True, help="Also list the checks that passed, and which faults are possible.")
 def doctor(
+    argument: str,
     system: str,
     program: str | None,
     nodes: int | None,
@@ -46,6 +54,7 @@ def doctor(
     store: Path,
     as_json: bool,
     quiet: bool,
+    verbose: bool,
     backend: str,
     timeout_s: float,
     **more: Any,
@@ -60,6 +69,9 @@ def doctor(
     for name in only:
         if name not in NAMES:
             raise no_such("check", name, NAMES, flag="--only")
+    if argument and system and argument != system:
+        raise UsageError(f"--system {system}: the doctor checks one system, and {argument} is given, too")
+    system = system or argument
     if not (system or program):
         raise UsageError(
             "SYSTEM is missing; expected a name from `capsize list systems`, module:Class, file.toml, or --bin PROGRAM"
@@ -68,7 +80,7 @@ def doctor(
     system, chosen = given["system"], parse_options(given["options"])
     ssh = options.config_from(Ssh, more)
     check_backend_options(backend, ssh)
-    with Progress(quiet=quiet or as_json) as progress:
+    with Progress(quiet=quiet or as_json, status_every_s=STATUS_EVERY_S) as progress:
         first = make(system, chosen)
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
         backend = backend_for(first, backend)
@@ -81,16 +93,21 @@ def doctor(
             backend_reasons.append(why)
             return made
 
+        def show(result: CheckResult) -> None:
+            if verbose:
+                progress.log(f"{MARKS[result.verdict]} {result.check:<12} {result.message}")
+            else:
+                progress.status(f"checked {result.check}")
+
         examination = examine(
             lambda: make(system, chosen),
             open_backend,
             nodes=count,
             timeout_s=timeout_s,
             only=only,
-            log=lambda result: progress.log(f"{MARKS[result.verdict]} {result.check:<12} {result.message}"),
+            log=show,
             logs=store / "doctor" / datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"),
         )
-    bad = [result for result in examination.results if result.verdict == "bad"]
     named = [system, "--backend", backend] if program is None else ["--bin", program]
     argv = ["capsize", "doctor", *named, "--nodes", str(count), *words_of(ssh)]
     pairs = [f"{key}={value}" for key, value in sorted(chosen.items()) if program is None or key != "bin"]
@@ -101,17 +118,33 @@ def doctor(
         findings = [
             {"check": each.check, "verdict": each.verdict, "says": each.message} for each in examination.results
         ]
-        answer = {"healthy": examination.healthy, "findings": findings, "coverage": examination.coverage}
+        coverage = [] if examination.coverage is None else examination.coverage.lines()
+        answer = {"healthy": examination.healthy, "findings": findings, "coverage": coverage}
         print(json.dumps({"version": 1, "command": "doctor", **answer, "gains": gains}))
         return 0 if examination.healthy else NEEDS_WORK
-    done = len({result.check for result in examination.results if result.verdict != "skipped"})
-    counted = f"{counted_as(len(bad), 'problem')} in {counted_as(done, 'check')}" if bad else counted_as(done, "check")
-    print(f"{'HEALTHY' if examination.healthy else 'NEEDS WORK'}  {system} · {counted} · {backend_reasons[0]}")
-    for result in bad:
-        print(f"  {result.check}  {result.message}")
-    for line in examination.coverage:
-        print(f"  {line}")
-    for line in gains:
-        print(f"  add       {line}")
+    print(_headline(examination, system, backend_reasons[0]))
+    for line in _details(examination, gains, verbose=verbose):
+        print(f"  {terminal_line(line)}")
     print(f"  repeat    {shlex.join(argv)}")
     return 0 if examination.healthy else NEEDS_WORK
+
+
+def _headline(examination: Examination, system: str, backend: str) -> str:
+    problems = sum(result.verdict == "bad" for result in examination.results)
+    checks = counted_as(len({result.check for result in examination.results if result.verdict != "skipped"}), "check")
+    if examination.healthy:
+        return f"HEALTHY  {system} · {checks} · {backend}"
+    return f"NEEDS WORK  {system} · {counted_as(problems, 'problem')} in {checks} · {backend}"
+
+
+def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -> list[str]:
+    """Return the problems, the notes, what can be tested, and what the adapter could add."""
+    lines = [f"{result.check}  {result.message}" for result in examination.results if result.verdict == "bad"]
+    lines += [f"note      {each.check}: {each.message}" for each in examination.results if each.verdict == "note"]
+    if examination.coverage is not None:
+        lines += examination.coverage.lines() if verbose else [examination.coverage.summary()]
+    shown = gains if verbose or len(gains) <= MAX_GAINS + 1 else gains[:MAX_GAINS]
+    lines += [f"add       {gain}" for gain in shown]
+    if len(shown) < len(gains):
+        lines.append(f"add       {len(gains) - len(shown)} more things; --verbose lists them")
+    return lines

@@ -1,0 +1,60 @@
+"""What `capsize doctor` prints, for a given examination."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsize.cli import invoke
+from capsize.doctor.check_result import bad, good, note
+from capsize.doctor.coverage import Coverage
+from capsize.doctor.examination import Examination
+
+
+@pytest.fixture
+def examination(monkeypatch):
+    made = Examination(
+        [good("answers", "values come back"), note("leader", "status() gives no term")],
+        Coverage("L1 polled state", ["status"], ["kill", "partition"], {"snapshot() is not written": ["snapshot"]}),
+        [f"hook {number}" for number in range(7)],
+    )
+
+    def examine(make_system, make_backend, *, log, **more):
+        make_backend("test")
+        for result in made.results:
+            log(result)
+        return made
+
+    monkeypatch.setattr("capsize.cli.commands.doctor.examine", examine)
+    monkeypatch.setattr("capsize.cli.commands.doctor.is_users_own", lambda system: True)
+    return made
+
+
+def test_a_healthy_adapter_gets_a_few_lines(examination, capfd):
+    assert invoke(["doctor", "--system", "raft", "--backend", "local"]) == 0
+    output = capfd.readouterr()
+    assert output.err == ""
+    assert [line.split()[0] for line in output.out.splitlines()] == [
+        *("HEALTHY", "note", "evidence", "add", "add", "add", "repeat")
+    ]
+    assert "2 of 3 faults" in output.out
+    assert "5 more things" in output.out
+
+
+def test_verbose_lists_every_check_fault_and_addition(examination, capfd):
+    assert invoke(["doctor", "raft", "--backend", "local", "--verbose"]) == 0
+    output = capfd.readouterr()
+    assert "values come back" in output.err
+    assert all(text in output.out for text in ("kill, partition", "snapshot() is not written", "hook 6"))
+
+
+def test_a_problem_stands_under_the_verdict(examination, capfd):
+    examination.results.append(bad("refused", "another node answered"))
+    assert invoke(["doctor", "raft", "--backend", "local"]) == 1
+    verdict, problem, *_ = capfd.readouterr().out.splitlines()
+    assert verdict.startswith("NEEDS WORK  raft · 1 problem in 3 checks")
+    assert problem == "  refused  another node answered"
+
+
+def test_two_systems_are_refused(capfd):
+    assert invoke(["doctor", "raft", "--system", "etcd"]) == 254
+    assert "one system" in capfd.readouterr().err
