@@ -48,7 +48,8 @@ def choose_backend(
 ) -> tuple[Backend, str]:
     """Return the backend for the run `label`, and one sentence with the reason.
 
-    "auto" means ssh if there is a `nodes_file`, else docker if an engine answers, else local.
+    "auto" means ssh if there is a `nodes_file`, else docker if an engine answers and can have the node image, else
+    local.
     `way` has the ssh settings `user`, `port`, `key`, `known_hosts`, `strict` (refuse unknown host keys) and `sudo`.
     Raises UsageError for an unknown name, BackendError if the named backend does not work here.
     """
@@ -59,9 +60,11 @@ def choose_backend(
     if name == "local":
         return LocalBackend(label, disk=disk), "local: processes on this machine"
     # Imported here, because it takes a quarter of a second, which a local run need not wait for.
-    from capsize.cluster.backends.docker_engine import engine_answers
+    from capsize.cluster.backends.docker_engine import engine_answers, why_no_node_image
 
     answers, why = engine_answers(NAMED_S if name == "docker" else ANSWER_S)
+    if answers and name == "auto" and (problem := why_no_node_image()) is not None:
+        return LocalBackend(label, disk=disk), f"local: {problem.removeprefix('docker: ')}"
     if answers:
         from capsize.cluster.backends.docker import DockerBackend
 

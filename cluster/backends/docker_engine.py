@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import importlib
 import io
+import logging
 import os
 import socket
 import struct
@@ -21,6 +22,7 @@ from capsize.cluster.agent.archive import ARCHIVE, agent_archive
 from capsize.cluster.backends.docker_context import context_address
 from capsize.cluster.backends.engine_sockets import engine_sockets
 from capsize.cluster.fetch.announce import announced
+from capsize.cluster.fetch.downloads import MIRROR, makers_are_off
 from capsize.errors import BackendError
 
 
@@ -51,6 +53,10 @@ RUN_LABEL = "capsize.run"
 OWNER_LABEL = "capsize.owner"
 IMAGE_LABEL, BASE_LABEL = "capsize.image", "capsize.base"
 STDERR = 2
+BUILD_TIMEOUT_S = 600
+NO_IMAGE = "docker: cannot build the node image"
+
+logger = logging.getLogger(__name__)
 
 
 def engine_address() -> str:
@@ -130,6 +136,7 @@ def node_image(client: DockerClient, base: str = BASE) -> str:
         return tag
     except docker.errors.ImageNotFound:
         pass
+    _pull_if_missing(client, base)
     context = io.BytesIO()
     with tarfile.open(fileobj=context, mode="w") as tar:
         for name, data in files.items():
@@ -150,10 +157,43 @@ def node_image(client: DockerClient, base: str = BASE) -> str:
                 labels={IMAGE_LABEL: "node", BASE_LABEL: base},
             )
     except docker.errors.BuildError as error:
-        raise BackendError(f"docker: cannot build the node image: {_build_problem(error, base)}") from None
+        raise BackendError(f"{NO_IMAGE}: {_build_problem(error)}") from None
     except docker.errors.APIError as error:
-        raise BackendError(f"docker: cannot build the node image: {_no_base(str(error), base)}") from None
+        raise BackendError(f"{NO_IMAGE}: {explanation(error)}") from None
     return tag
+
+
+def _pull_if_missing(client: DockerClient, base: str) -> None:
+    """Raise BackendError with one short line if the engine neither has the image `base` nor may get it."""
+    with contextlib.suppress(docker.errors.ImageNotFound):
+        client.images.get(base)
+        return
+    reason = f"{MIRROR} is off"
+    if not makers_are_off():
+        try:
+            with announced(f"pulling the image {base}, this time only"):
+                client.images.pull(base)
+            return
+        except docker.errors.APIError as error:
+            logger.info("cannot pull %s: %s", base, explanation(error))
+            reason = explanation(error).rpartition(": ")[2]  # the engine puts the innermost error last
+    raise BackendError(f"{NO_IMAGE}: {base} cannot be pulled ({reason}); `make image-base` builds it")
+
+
+_image_problems: dict[str, str] = {}
+"""Address of an engine -> why it cannot have the node image."""
+
+
+def why_no_node_image() -> str | None:
+    """Build the node image unless the engine has it; return why that failed. A process does not try again."""
+    address = engine_address()
+    if address not in _image_problems:
+        try:
+            with contextlib.closing(connect(BUILD_TIMEOUT_S)) as client, docker_errors(NO_IMAGE):
+                node_image(client)
+        except BackendError as error:
+            _image_problems[address] = str(error)
+    return _image_problems.get(address)
 
 
 def _image_of(base: str) -> tuple[str, dict[str, bytes]]:
@@ -171,18 +211,9 @@ def is_of_another_version(image: Image) -> bool:
     return _image_of(image.labels.get(BASE_LABEL, BASE))[0] not in image.tags
 
 
-def _build_problem(error: docker.errors.BuildError, base: str) -> str:
+def _build_problem(error: docker.errors.BuildError) -> str:
     last = deque((str(line.get("stream") or line.get("error") or "").strip() for line in error.build_log), maxlen=5)
-    return _no_base(" ".join([str(error.msg), *filter(None, last)]), base)
-
-
-def _no_base(reason: str, base: str) -> str:
-    if "pull access" in reason or "registry" in reason or "not found" in reason.lower() or "lookup" in reason:
-        return (
-            f"{reason}; if no image registry can be reached, `make image-base` builds {base} from Debian packages; "
-            "--backend local needs no image"
-        )
-    return reason
+    return " ".join([str(error.msg), *filter(None, last)])
 
 
 class Attached:

@@ -33,6 +33,11 @@ def mirror_setting() -> str | None:
     return os.environ.get(MIRROR, "").strip() or None
 
 
+def makers_are_off() -> bool:
+    """Return whether CAPSIZE_MIRROR is off: capsize then asks neither the makers' hosts nor a mirror of them."""
+    return (mirror_setting() or "").lower() == "off"
+
+
 def mirrored(url: str) -> str:
     """Return where to get one of the makers' URLs: there, or at MIRROR/host/path.
 
@@ -41,7 +46,7 @@ def mirrored(url: str) -> str:
     mirror = mirror_setting()
     if mirror is None:
         return url
-    if mirror.lower() == "off":
+    if makers_are_off():
         raise FetchError(url, f"{MIRROR} is off")
     if not is_url(mirror) and not mirror.startswith("file://"):
         folder = Path(mirror).expanduser()

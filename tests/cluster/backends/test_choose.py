@@ -22,13 +22,15 @@ from capsize.run.plan.planner import create_cluster, plan_run
 NOWHERE = "unix:///nowhere/docker.sock"
 VERSION = {"Version": "28.3.0", "ApiVersion": "1.51", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}
 ROOTLESS = ["name=seccomp,profile=builtin", "name=rootless", "name=cgroupns"]
-NO_IMAGE = {"message": "pull access denied for debian"}
+NO_REGISTRY = {"message": 'Get "https://registry.test/v2/": dial tcp: lookup registry.test: no such host'}
 
 
 class Engine(ThreadingHTTPServer):
     """An engine that says of itself what `answers` has for each path; anything else is an error of its own."""
 
     answers: dict[str, Any]
+    has_images = True
+    pulls = 0
 
 
 class Questions(BaseHTTPRequestHandler):
@@ -37,8 +39,11 @@ class Questions(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         path = self.path.partition("?")[0]
         word = path.split("/", 2)[2] if path.startswith("/v1") else path.strip("/")
-        code = 200 if word in self.server.answers else 500
-        body = json.dumps(self.server.answers.get(word, NO_IMAGE)).encode()
+        code, answer = (200, self.server.answers[word]) if word in self.server.answers else (500, NO_REGISTRY)
+        self.server.pulls += word == "images/create"
+        if word.startswith("images/") and word.endswith("/json"):
+            code, answer = (200, {"Id": "sha256:1"}) if self.server.has_images else (404, {"message": "No such image"})
+        body = json.dumps(answer).encode()
         self.send_response(code)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))
@@ -58,6 +63,7 @@ def engine(monkeypatch: pytest.MonkeyPatch) -> Iterator[Engine]:
     with Engine(("127.0.0.1", 0), Questions) as server:
         server.answers = {"_ping": "OK", "version": VERSION}
         monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{server.server_port}")
+        monkeypatch.setattr("capsize.cluster.backends.docker_engine._image_problems", {})
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         yield server
@@ -148,13 +154,26 @@ def test_an_unknown_value_of_the_relays_variable_is_refused(engine: Engine, monk
 
 
 def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine: Engine) -> None:
-    """No registry can be reached, and the node image is not there."""
     asked = RunConfig(seed=1, nodes=1, system="raft", faults=(), disk="plain")
     place = create_cluster(plan_run(asked), "test-instead")
     try:
         assert place.cluster.backend.name == "local"
-        assert "pull access denied" in place.why
+        assert "cannot create 1 nodes" in place.why
     finally:
         place.cluster.destroy()
-    with pytest.raises(BackendError, match="pull access denied"):
+    with pytest.raises(BackendError, match="cannot create 1 nodes"):
         create_cluster(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")
+
+
+@pytest.mark.parametrize(("mirror", "pulls", "reason"), [("", 1, "no such host"), ("off", 0, "CAPSIZE_MIRROR is off")])
+def test_without_a_registry_the_backend_is_decided_once_in_one_short_line(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch, mirror: str, pulls: int, reason: str
+) -> None:
+    engine.has_images = False
+    monkeypatch.setenv("CAPSIZE_MIRROR", mirror)
+    chosen = [choose_backend("auto", f"run-{number}") for number in range(3)]
+    problem = f"debian:bookworm-slim cannot be pulled ({reason}); `make image-base` builds it"
+    assert {(backend.name, why) for backend, why in chosen} == {
+        ("local", f"local: cannot build the node image: {problem}")
+    }
+    assert engine.pulls == pulls

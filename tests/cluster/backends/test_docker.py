@@ -159,7 +159,8 @@ def test_a_node_container_that_was_removed_is_told_by_name_and_the_rest_is_taken
 
 
 @pytest.mark.long
-def test_an_image_is_built_once_and_a_base_that_cannot_be_had_is_one_clear_error() -> None:
+def test_an_image_is_built_once_and_a_base_that_cannot_be_had_is_one_clear_error(monkeypatch) -> None:
+    monkeypatch.setenv("CAPSIZE_MIRROR", "off")
     client = connect()
     assert node_image(client) == node_image(client)
     with pytest.raises(BackendError, match=r"docker: cannot build the node image: .*make image-base"):
