@@ -35,6 +35,8 @@ RAFT_LOG = "raft-log.jsonl"
 VERSION = 1
 """Version of all JSON files in the store and of the output of `--json`. A file without `version` has version 1."""
 LATEST = "latest"
+INDEX = "index.html"
+"""The page of the newest campaign, at the top of the store."""
 CAMPAIGNS = "campaigns"
 """The folder of the campaigns' files; it contains no runs."""
 

@@ -229,16 +229,7 @@ def _campaign(request: Request, served: Served) -> Response:
     campaign = served.catalogue.campaign(parts[1]) if len(parts) == 2 else None
     if campaign is None:
         raise Absent
-    return _page("campaign", title=f"campaign {campaign['name']}", campaign=campaign, grid=grid(campaign["rows"]))
-
-
-def grid(rows: list[RunRow]) -> tuple[list[int], dict[tuple[str, str, str], dict[int, RunRow]]]:
-    """Return the seeds of a campaign, and its runs by (system, workload, faults) and seed."""
-    lines: dict[tuple[str, str, str], dict[int, RunRow]] = {}
-    for row in rows:
-        what = (f"{row.system} {row.options}".strip(), row.workload, ", ".join(row.faults) or "no faults")
-        lines.setdefault(what, {})[-1 if row.seed is None else row.seed] = row
-    return sorted({seed for line in lines.values() for seed in line}), lines
+    return _page("campaign", title=f"campaign {campaign['name']}", campaign=campaign)
 
 
 def _latest(request: Request, served: Served) -> Response:

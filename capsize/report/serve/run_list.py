@@ -70,13 +70,18 @@ class RunRow:
         return self.name if self.campaign == self.name else ""
 
     @property
+    def severity(self) -> int:
+        """Its rank by state; 0 is the most severe."""
+        return STATES.index(self.state)
+
+    @property
     def anomaly_count(self) -> int:
         return sum(number for _, number in self.anomalies)
 
 
 SORTS: dict[str, Callable[[RunRow], Any]] = {
     "started": lambda row: (row.started or row.run_id, row.run_id),
-    "verdict": lambda row: STATES.index(row.state),
+    "verdict": lambda row: row.severity,
     "name": lambda row: (row.name, row.run_id),
     "system": lambda row: (row.system, row.options, row.workload),
     "workload": lambda row: (row.workload, row.system),

@@ -23,7 +23,6 @@ from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.report.html.page import write_html
 from capsize.report.serve import logs
-from capsize.report.serve.app import grid
 from capsize.report.serve.compare import compare
 from capsize.report.serve.confined import Absent, Confined, parts_of
 from capsize.report.serve.live import Tail
@@ -203,7 +202,7 @@ def test_a_campaign_has_a_page_while_its_first_run_goes_on(tmp_path: Path) -> No
     assert campaign is not None
     assert [row.seed for row in campaign["rows"]] == [1]
     assert campaign["goes_on"]
-    assert "seed 1" in html("campaign.html.j2", title="campaign", campaign=campaign, grid=grid(campaign["rows"]))
+    assert "seed 1" in html("campaign.html.j2", title="campaign", campaign=campaign)
     assert Catalogue(Confined(tmp_path)).campaign("another") is None
 
 
@@ -212,7 +211,7 @@ def test_a_campaign_without_runs_says_so(tmp_path: Path) -> None:
     (tmp_path / "campaigns" / "one.json").write_text('{"version": 1, "planned": 3, "runs": []}')
     campaign = Catalogue(Confined(tmp_path)).campaign("one")
     assert campaign is not None
-    page = html("campaign.html.j2", title="one", campaign=campaign, grid=grid([]))
+    page = html("campaign.html.j2", title="one", campaign=campaign)
     assert "This campaign has no readable run." in page
 
 

@@ -193,12 +193,12 @@ def test_a_report_cannot_reach_the_pages_around_it(visit: Visit, url: str) -> No
 
 @pytest.mark.slow
 @pytest.mark.long
-def test_a_campaign_shows_its_runs_seed_by_seed(visit: Visit) -> None:
+def test_a_campaign_shows_its_runs(visit: Visit) -> None:
     page = visit("/campaigns")
     page.click("main table a")
-    page.locator("table.grid a.state").last.wait_for()
+    page.locator("ol.campaign a.state").last.wait_for()
     page.wait_for_load_state()
-    assert page.locator("table.grid a.state").count() == 3
+    assert page.locator("ol.campaign a.state").count() == 3
     assert "lost-write in 1 of 3 runs" in page.locator("main").inner_text()
     page.click("text=list and compare its runs")
     page.locator("tr[data-state]").last.wait_for()
