@@ -1,7 +1,8 @@
 """The reference Raft: a pure core, a storage and an asyncio node. It needs only Python 3.11.
 
 Read `core` first: it turns `events` into effects, and `server` lists the parts of the algorithm.
-`persistence/` is the storage, and `runtime/` runs the core as a server. Injected bugs have a package (`mutants`).
+`persistence/` is the storage, and `runtime/` runs the core as a server. Injected bugs have a package (`mutants`),
+and so has behaviour that is unusual and correct (`quirks`).
 """
 
 import sys

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from .mutants import UnknownMutant
 from .persistence.segments import Corrupt
+from .quirks import UnknownQuirk, with_quirks
 from .runtime.config import ConfigError, load_config
 from .runtime.node import Node
 from .server import Unrecoverable
@@ -39,8 +40,8 @@ def main(argv: list[str] | None = None) -> int:
     )
     try:
         config = load_config(*arguments.config)
-        node = Node(config)
-    except (ConfigError, UnknownMutant) as error:
+        node = with_quirks(Node, config.quirks)(config)
+    except (ConfigError, UnknownMutant, UnknownQuirk) as error:
         return _refuse(2, str(error))
     except (Corrupt, Unrecoverable) as error:
         return _refuse(3, str(error))

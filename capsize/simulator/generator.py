@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
-from dataclasses import fields
+from dataclasses import fields, replace
 from typing import Any
 
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
@@ -21,6 +21,7 @@ from capsize.nemesis.faults.scenarios.hand_over import HandOver
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, swarmed
 from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger
+from capsize.raft.quirks import Quirk
 from capsize.seed import stream
 from capsize.simulator.checks.liveness import CUT_OFF, DOWN
 from capsize.simulator.drivers.core import About
@@ -36,6 +37,10 @@ LEADERS_ONLY_SHARE = 0.3
 slow message can do."""
 MAJORITY_FIRST_SHARE = 0.4
 """Share of runs in which a majority must serve before the other nodes are healed."""
+QUIRK_SHARE = 0.125
+"""Share of runs in which a core that has quirks gets one."""
+FIRST_QUIRK_SEED = 100
+"""Runs with a lower seed get no quirk: docs and scores quote these seeds, and new quirks must not change them."""
 CRASH_FAULTS = ("kill", "power-loss", "power-loss:reordered")
 SHAPES = ("isolate", "isolate", "isolate", "halves", "halves", "mute", "deaf", "ring", "bridge", "minority", "random")
 MESSAGE_FAULTS: tuple[dict[str, Any], ...] = (
@@ -77,15 +82,19 @@ def generate_run(
     core that are not sampled. `operations`: the number of requests of all clients.
     """
     rng = stream(seed, "swarm")
-    core = {name: rng.choice(list(values)) for name, values in sorted(about.settings.items())}
+    quirks = _choose_quirks(seed, about, fixed or {}, nodes)
+    missing_hooks = {hook for quirk in quirks for hook in quirk.without}
+    words = [word for word in words if word not in FAULT_CLASSES or not FAULT_CLASSES[word].hooks & missing_hooks]
+    sampled = sorted(about.settings.keys() - {"quirk"} if about.quirks else about.settings)
+    core = {name: rng.choice(list(about.settings[name])) for name in sampled}
     limit_s = rng.choice((5.0, 7.0, 9.0))
-    size = nodes or rng.choice((3, 3, 3, 4, 5, 5, 5))
+    size = nodes or max([rng.choice((3, 3, 3, 4, 5, 5, 5)), *(quirk.min_nodes for quirk in quirks)])
     options: dict[str, Any] = {
         "nodes": size,
         "voters": rng.choice((0, 0, 0, 1, 3)) % size if "remove-member" in words else 0,
         **({"fresh_numbers": True} if about.fresh_numbers and "members" in about.requests else {}),
         "time_limit_s": limit_s,
-        "options": core | dict(fixed or {}),
+        "options": core | dict(fixed or {}) | _settings_of(quirks),
         "network_ms": rng.choice(([0.5, 5.0], [0.5, 5.0], [0.5, 2.0], [5.0, 30.0])),
         "disk_ms": rng.choice(([0.3, 2.0], [0.3, 2.0], [2.0, 20.0])),
         "together_ms": rng.choice((0.1, 1.0, 2.0, 2.0)),
@@ -102,7 +111,7 @@ def generate_run(
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
-    options |= _lasting_faults(stream(seed, "lasting"), about, words, options)
+    options |= _lasting_faults(stream(seed, "lasting"), _with_claims_of(quirks, about), words, options)
     failpoints = (*FAILPOINTS, *about.failpoints)
     steps = _random_faults(rng, words, failpoints, limit_s) + _crashes(rng, words, failpoints, limit_s)
     steps += _leader_partitions(rng, words, limit_s) + _leader_chains(rng, words, limit_s)
@@ -111,7 +120,53 @@ def generate_run(
         steps = _leader_partitions(alone, words, limit_s, numbers=(3, 6))
     steps += _message_faults(rng, words, kinds, limit_s) + _hand_overs(stream(seed, "hand over"), words, limit_s)
     steps += _preemptions(stream(seed, "preempt"), words, limit_s)
+    slowdown = max((quirk.slowdown for quirk in quirks), default=1)
+    if slowdown > 1:
+        options["time_limit_s"] *= slowdown
+        options["load"]["rate"] /= slowdown
+        steps = [_slowed(step, slowdown) for step in steps]
     return options, Schedule(tuple(sorted(steps, key=lambda step: (step.at_s, step.kind))), seed)
+
+
+def _choose_quirks(seed: int, about: About, fixed: Mapping[str, Any], nodes: int | None) -> list[Quirk]:
+    """Return the quirks that the user fixed, or else in some runs a random one.
+
+    Each quirk has a stream of its own, so a new quirk changes only the runs that get it.
+    """
+    if "quirk" in fixed:
+        return [quirk for quirk in about.quirks if quirk.name in str(fixed["quirk"]).split(",")]
+    if seed < FIRST_QUIRK_SEED or stream(seed, "quirk").random() >= QUIRK_SHARE:
+        return []
+    possible = [
+        quirk
+        for quirk in about.quirks
+        if (nodes is None or nodes >= quirk.min_nodes) and not fixed.keys() & quirk.settings.keys()
+    ]
+    return sorted(possible, key=lambda quirk: stream(seed, "quirk", quirk.name).random())[:1]
+
+
+def _settings_of(quirks: Sequence[Quirk]) -> dict[str, Any]:
+    """Return the settings of the core that name these quirks, and those that they fix."""
+    if not quirks:
+        return {}
+    settings: dict[str, Any] = {"quirk": ",".join(quirk.name for quirk in quirks)}
+    for quirk in quirks:
+        settings |= {name: list(value) if isinstance(value, tuple) else value for name, value in quirk.settings.items()}
+    return settings
+
+
+def _with_claims_of(quirks: Sequence[Quirk], about: About) -> About:
+    """Return `about` without the claims that these quirks withdraw."""
+    keys = {PARTIAL_PARTITION: "survives_partial_partitions", STALLED_DISK: "survives_stalled_disks"}
+    withdrawn = {claim for claim, key in keys.items() for quirk in quirks if quirk.declares.get(key) is False}
+    return replace(about, claims={claim: needs for claim, needs in about.claims.items() if claim not in withdrawn})
+
+
+def _slowed(step: Step, slowdown: int) -> Step:
+    """Return the step for a run that lasts `slowdown` times longer."""
+    when = None if step.when is None else replace(step.when, within_s=step.when.within_s * slowdown)
+    at_s, duration_s = round(step.at_s * slowdown, 3), round(step.duration_s * slowdown, 3)
+    return replace(step, at_s=at_s, duration_s=duration_s, when=when)
 
 
 def _lasting_faults(

@@ -23,6 +23,7 @@ from capsize.cluster.system import NodeStatus, RareState, System, choice, number
 from capsize.config import parse_options
 from capsize.errors import AdapterError, DefiniteError, UsageError, no_such
 from capsize.history.operation import Invocation, Reply, freeze
+from capsize.raft import quirks
 from capsize.raft.runtime.client import NotDone, RaftClient, Unknown
 from capsize.raft.runtime.recovery import FORCE_ALONE, RESTORE
 
@@ -61,6 +62,14 @@ SETTINGS_PER_NODE = (
 """The options that `own_settings` may change for one node."""
 ROUGH_NETWORK = {"loss": 0.03, "doubled": 0.2, "late": 0.2, "late_ms": [20, 400]}
 READS = frozenset({"get", "read"})
+NEEDS_HOOKS = {
+    "members": {"status"},
+    "learners": {"status"},
+    "add_member": {"status"},
+    "remove_member": {"status"},
+    "force_alone": {"status", "add_member"},
+}
+"""Hook -> the hooks that it cannot work without, if a quirk takes them away."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +97,7 @@ def _past_path(node: Node) -> str:
 
 
 class ReferenceRaft(System):
-    """All of Raft as the paper describes it, optionally with injected bugs (mutants)."""
+    """All of Raft as the paper describes it, optionally with injected bugs (mutants) or harmless quirks."""
 
     name = "raft"
     durable = True
@@ -98,6 +107,7 @@ class ReferenceRaft(System):
         "fsync": "on, or off: writes count as durable without fsync, and a power failure loses them",
         "disk_format": "1, or 2: the format of new log records and snapshots; for upgrades (--then disk_format=2)",
         "mutant": "bugs to plant, comma-separated (capsize list mutants)",
+        "quirk": "behaviour that is unusual and correct, comma-separated (capsize list quirks)",
         "election_timeout_ms": "the range for random election timeouts, default 300-600",
         "heartbeat_ms": "the leader's heartbeat interval, default 50",
         "trace": "on, or off: do not record the nodes' events",
@@ -131,7 +141,10 @@ class ReferenceRaft(System):
         self._pasts: dict[str, Past] = {}
         self.disk_format = int(choice(options, "disk_format", ("1", "2")))
         self.fsync = choice(options, "fsync", ("on", "off")) == "on"
-        self.trace = choice(options, "trace", ("on", "off")) == "on"
+        self.quirks = _find_quirks(str(options.get("quirk", "")))
+        self.without = {hook for quirk in self.quirks for hook in quirk.without}
+        """The optional hooks that its quirks take away."""
+        self.trace = choice(options, "trace", ("on", "off")) == "on" and "traces" not in self.without
         if not self.trace:
             self.states = {}
         self.mutants = [name for name in str(options.get("mutant", "")).split(",") if name]
@@ -154,13 +167,21 @@ class ReferenceRaft(System):
         }
         self.own_settings = self._own_settings(options)
         """Node -> its settings, if they differ from `settings`."""
-        every = [self.settings, *self.own_settings.values()]
+        fixed = {name: value for quirk in self.quirks for name, value in quirk.settings.items()}
+        every = [settings | fixed for settings in (self.settings, *self.own_settings.values())]
         self.survives_partial_partitions = all(node["pre_vote"] and node["check_quorum"] for node in every)
         self.survives_stalled_disks = all(0 < node["disk_stall_ms"] <= 1000 * self.election_s for node in every)
         self.network_conditions = ROUGH_NETWORK if choice(options, "weather", ("calm", "rough")) == "rough" else None
         self.retries = number(options, "retries", 0, least=0, most=10)
         if not 0 < self.settings["heartbeat_ms"] < int(low):
             raise UsageError(f"--opt heartbeat_ms: must be less than the election timeout, {low} ms")
+        for quirk in self.quirks:
+            for key, value in quirk.declares.items():
+                setattr(self, key, value)
+
+    def capabilities(self) -> frozenset[str]:
+        broken = {hook for hook, needed in NEEDS_HOOKS.items() if needed & self.without}
+        return super().capabilities() - self.without - broken
 
     def _own_settings(self, options: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
         """Parse `own_settings`: return node -> its settings."""
@@ -194,6 +215,7 @@ class ReferenceRaft(System):
             "fsync": self.fsync,
             "disk_format": self.disk_format,
             "mutants": self.mutants,
+            "quirks": [quirk.name for quirk in self.quirks],
             "weather": self.network_conditions,
             "first_election_ms": FIRST_ELECTION_MS,
             **self.own_settings.get(node.name, self.settings),
@@ -322,6 +344,14 @@ def _check_mutants(names: Sequence[str]) -> None:
         find(names)
     except UnknownMutant as error:
         raise UsageError(f"--opt mutant: {error}") from None
+
+
+def _find_quirks(names: str) -> list[quirks.Quirk]:
+    """Return the quirks of these names, separated by commas. Raises UsageError for an unknown one."""
+    try:
+        return quirks.find([name for name in names.split(",") if name])
+    except quirks.UnknownQuirk as error:
+        raise UsageError(f"--opt quirk: {error}") from None
 
 
 class ReferenceClient(Client):

@@ -39,6 +39,7 @@ class Config:
     disk_format: int = 1
     """The format in which this node writes log records and snapshots. It reads all formats."""
     mutants: tuple[str, ...] = ()
+    quirks: tuple[str, ...] = ()
     failpoints: Mapping[str, str] = field(default_factory=dict[str, str])
     boots_before: int = 0
     """For a wiped server: how often it had booted before. Its message ids continue after those boots."""
@@ -113,6 +114,7 @@ def parse_config(raw: Mapping[str, Any], *, where: str = "config") -> Config:
         fsync=read.switch("fsync", True),
         disk_format=disk_format,
         mutants=read.names("mutants", ()),
+        quirks=read.names("quirks", ()),
         failpoints=failpoints,
         boots_before=read.whole("boots_before", 0) or 0,
         era=read.whole("era", 0) or 0,

@@ -33,6 +33,7 @@ from ..events import (
 from ..messages import Forward, Message, ReadIndexRequest
 from ..mutants import core_class, recovery_class, state_machine_class, storage_class
 from ..persistence.failpoints import Failpoints
+from ..quirks import settings_with, with_quirks
 from ..server import ROLE_NAMES
 from .config import Config
 from .disk import DiskThread
@@ -40,7 +41,7 @@ from .frames import BadFrame, Frame, FrameProtocol, frame_text, pack_frame
 from .network_conditions import RoughLinks, Sender
 from .recovery import Backup
 from .trace_lines import LineTracer
-from .transport import Confirmations, Links
+from .transport import Confirmations, Link, Links
 from .wire import decode, head, payload
 
 log = logging.getLogger(__name__)
@@ -56,29 +57,30 @@ class Node:
     def __init__(self, config: Config) -> None:
         self.config = config
         self.failpoints = Failpoints(config.failpoints, who=self._who)
-        self.storage = storage_class(config.mutants)(
+        self.storage = with_quirks(storage_class(config.mutants), config.quirks)(
             config.data_dir,
             fsync=config.fsync,
             failpoints=self.failpoints,
             boots_before=config.boots_before,
             disk_format=config.disk_format,
         )
-        machine_class, sessions_max = state_machine_class(config.mutants), config.settings.sessions_max
-        recovery = recovery_class(config.mutants)(
-            config.node, config.members, self.storage, machine_class(sessions_max)
+        settings = settings_with(config.settings, config.quirks)
+        machine_class = with_quirks(state_machine_class(config.mutants), config.quirks)
+        recovery = with_quirks(recovery_class(config.mutants), config.quirks)(
+            config.node, config.members, self.storage, machine_class(settings.sessions_max)
         )
         recovered = recovery.execute_order(self.storage.recover())._replace(era=config.era)
         self.tracer = LineTracer(config.trace, config.node, recovered.boot) if config.trace else None
-        self.core: Core = core_class(config.mutants)(
+        self.core: Core = with_quirks(core_class(config.mutants), config.quirks)(
             config.node,
             Configuration(config.members),
-            config.settings,
+            settings,
             recovered,
             rng=random.Random(config.seed),
-            state_machine=machine_class(sessions_max),
+            state_machine=machine_class(settings.sessions_max),
         )
         self.recovered = recovered
-        self.links = Links(config.node, config.peers)
+        self.links = Links(config.node, config.peers, with_quirks(Link, config.quirks))
         self._way: Sender = RoughLinks(self.links, config.weather, random.Random()) if config.weather else self.links
         self.confirmations = Confirmations()
         self._clients: dict[str, tuple[FrameProtocol, Any]] = {}
@@ -174,11 +176,14 @@ class Node:
             asyncio.get_running_loop().call_soon(self._flush)
         if self.core.role != self._seen_role:
             self._seen_role = self.core.role
-            status = self.core.status()
-            log.info("%s is %s, term %d", self.config.node, status["role"], status["term"])
+            self.log_role(ROLE_NAMES[self.core.role], self.core.term)
         if effects.stop is not None:
             log.error("%s stops: %s", self.config.node, effects.stop)
             self._end(effects.stop)
+
+    def log_role(self, role: str, term: int) -> None:
+        """Log that the server has a new role."""
+        log.info("%s is %s, term %d", self.config.node, role, term)
 
     def _flush(self) -> None:
         """Execute the collected effects, in the order that `events` demands."""
@@ -276,10 +281,7 @@ class Node:
         if what == "invoke":
             self._on_invoke(connection, frame)
         elif what == "status":
-            status = self.core.status()
-            status["id"] = frame.get("id")
-            status["boot"] = self.recovered.boot
-            self._answer(connection, status)
+            self._answer(connection, self.status() | {"id": frame.get("id")})
         elif what == "backup":
             backup = Backup(self.config.node, self.core.snapshot_base(), self.core.machine.dump())
             self._answer(connection, {"id": frame.get("id"), "backup": backup.to_json()})
@@ -292,6 +294,10 @@ class Node:
             connection.peer_name = str(frame.get("node"))
         else:
             raise BadFrame(f"unknown request {what!r}")
+
+    def status(self) -> dict[str, Any]:
+        """Return the answer to a request for the status."""
+        return self.core.status() | {"boot": self.recovered.boot}
 
     def _on_lost(self, connection: FrameProtocol) -> None:
         self.confirmations.lost(connection)

@@ -94,8 +94,8 @@ class Link:
 class Links:
     """The links to every peer."""
 
-    def __init__(self, own: str, peers: Mapping[str, Address]) -> None:
-        self._links = {peer: Link(own, peer, address) for peer, address in peers.items() if peer != own}
+    def __init__(self, own: str, peers: Mapping[str, Address], link: type[Link] = Link) -> None:
+        self._links = {peer: link(own, peer, address) for peer, address in peers.items() if peer != own}
         self._tasks: list[asyncio.Task[None]] = []
 
     def open(self) -> None:

@@ -82,7 +82,7 @@ def test_an_unknown_name_is_refused_with_the_nearest_one():
 
 def test_the_clean_code_does_not_know_of_mutants():
     for path in PACKAGE.rglob("*.py"):
-        if path.parent.name == "mutants" or path.stem in ("config", "node", "__main__"):
+        if path.parent.name in ("mutants", "quirks") or path.stem in ("config", "node", "__main__"):
             continue
         assert "mutant" not in path.read_text().replace("(`mutants`)", "").replace("`mutants.core_class", ""), path
 

@@ -16,7 +16,7 @@ from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.store import runs
 from capsize.text.formatting import terminal_line
 
-SHELVES = ("systems", "workloads", "faults", "models", "mutants", "runs")
+SHELVES = ("systems", "workloads", "faults", "models", "mutants", "quirks", "runs")
 
 
 @click.command("list")
@@ -27,7 +27,7 @@ SHELVES = ("systems", "workloads", "faults", "models", "mutants", "runs")
 def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
     """List systems, workloads, faults and models.
 
-    Also lists mutants, and the runs in the store. Without an argument, lists everything but the runs.
+    Also lists mutants, quirks, and the runs in the store. Without an argument, lists everything but the runs.
     """
     if shelf and shelf not in SHELVES:
         raise no_such("list", shelf, SHELVES)
@@ -80,7 +80,7 @@ def _shelf(name: str, store: Path, backend: str | None) -> list[dict[str, Any]]:
         return _runs(store)
     if name == "faults":
         return _faults(backend)
-    shelves = {"systems": _systems, "workloads": _workloads, "models": _models, "mutants": _mutants}
+    shelves = {"systems": _systems, "workloads": _workloads, "models": _models, "mutants": _mutants, "quirks": _quirks}
     return shelves[name]()
 
 
@@ -169,6 +169,23 @@ def _mutants() -> list[dict[str, Any]]:
             }
         )
     return rows
+
+
+def _quirks() -> list[dict[str, Any]]:
+    """Return the quirks of the reference Raft, for `--opt quirk=NAME`."""
+    from capsize.raft.quirks import catalogue
+
+    return [
+        {
+            "name": quirk.name,
+            "says": quirk.behaviour,
+            "more": "on real nodes only" if quirk.real_only else "",
+            "simulated": not quirk.real_only,
+            "declares": dict(quirk.declares),
+            "without": list(quirk.without),
+        }
+        for quirk in catalogue()
+    ]
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:

@@ -165,6 +165,9 @@ def simulate(
             again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
             words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
             words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
+            quirk = one.options.get("options", {}).get("quirk") if testbed.hello.quirks and not trial else None
+            if quirk and "quirk" not in pairs:  # with further quirks, the seed may choose another one
+                words += ["--opt", f"quirk={quirk}"]
             words += [
                 word
                 for flag, values in (("--opt", opt), ("--mutant", mutant))

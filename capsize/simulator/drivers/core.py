@@ -29,6 +29,7 @@ import orjson
 from capsize.checker.liveness.majorities import CLAIMS
 from capsize.diagnosis.crash_output import ProcessEnd
 from capsize.errors import AdapterError, UsageError
+from capsize.raft.quirks import Quirk
 
 PROTOCOL = 1
 MAX_NODES = 64
@@ -69,6 +70,8 @@ class About:
     """Whether a removed member must never return under its old number."""
     claims: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
     """The conditions of `CLAIMS` under which a majority still serves, each with the settings that this needs."""
+    quirks: tuple[Quirk, ...] = ()
+    """The quirks that its setting `quirk` can name. Only the reference Raft has some."""
 
     def survives(self, condition: str, settings: Mapping[str, Any]) -> bool:
         """Return whether it claims to serve under this condition with these settings."""

@@ -2,6 +2,7 @@
 
     ReferenceRaft().exchange([(17, 0, "boot", {…})])  ->  [{"do": [["write", {…}], ["sync"]], "wake": 412000, …}]
 
+The setting `quirk` adds behaviour that is unusual and correct.
 Its answers also have `facts`, the whole trace of a node, so all of Raft's invariants are checked.
 """
 
@@ -17,7 +18,7 @@ from typing import Any
 
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, in_words
-from capsize.raft import mutants
+from capsize.raft import mutants, quirks
 from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
 from capsize.raft.events import (
@@ -58,6 +59,7 @@ SETTINGS: Mapping[str, Sequence[Any]] = {
     "pending_max": (4096, 4096, 4),
     "pre_vote": (False, True),
     "protect_leader": (False, True),
+    "quirk": ("",),
     "request_timeout_ms": (4_000, 4_000, 600),
     "segment_bytes": (SEGMENT_BYTES, 2_000, 200),
     "snapshot_every": (0, 5, 15, 40, 200),
@@ -89,6 +91,7 @@ class ReferenceRaft:
             traces=True,
             failpoints=OWN_FAILPOINTS,
             claims={PARTIAL_PARTITION: {"pre_vote": True, "check_quorum": True}, STALLED_DISK: {}},
+            quirks=tuple(quirk for quirk in quirks.catalogue() if not quirk.real_only),
         )
 
     def exchange(self, events: Sequence[ProtocolEvent]) -> Sequence[Answer]:
@@ -115,13 +118,27 @@ class ReferenceRaft:
 
 
 @cache
-def classes_with(names: str) -> tuple[type[Core], type[StateMachine], type[DiskStorage]]:
-    """Return the core, the state machine and the storage with these mutants, separated by commas. Raises UsageError."""
-    chosen = [name for name in names.split(",") if name]
+def classes_with(mutant_names: str, quirk_names: str = "") -> tuple[type[Core], type[StateMachine], type[DiskStorage]]:
+    """Return the core, the state machine and the storage with these mutants and quirks. Raises UsageError."""
+    bugs, odd = _split(mutant_names), _split(quirk_names)
     try:
-        return mutants.core_class(chosen), mutants.state_machine_class(chosen), mutants.storage_class(chosen)
+        for quirk in quirks.find(odd):
+            if quirk.real_only:
+                instead = f"use capsize run --opt quirk={quirk.name}"
+                raise UsageError(f"--opt quirk: {quirk.name} needs real nodes, because {quirk.real_only}; {instead}")
+        return (
+            quirks.with_quirks(mutants.core_class(bugs), odd),
+            quirks.with_quirks(mutants.state_machine_class(bugs), odd),
+            quirks.with_quirks(mutants.storage_class(bugs), odd),
+        )
     except mutants.UnknownMutant as error:
         raise UsageError(f"--opt mutant: {error}") from None
+    except quirks.UnknownQuirk as error:
+        raise UsageError(f"--opt quirk: {error}") from None
+
+
+def _split(names: str) -> list[str]:
+    return [name for name in names.split(",") if name]
 
 
 def settings_from(options: Mapping[str, Any]) -> Settings:
@@ -136,8 +153,8 @@ def settings_from(options: Mapping[str, Any]) -> Settings:
 
 
 def check_settings(options: Mapping[str, Any]) -> None:
-    """Raise UsageError for an unknown mutant, or a setting of another type."""
-    classes_with(options.get("mutant", ""))
+    """Raise UsageError for an unknown mutant or quirk, or a setting of another type."""
+    classes_with(str(options.get("mutant", "")), str(options.get("quirk", "")))
     settings_from({name: value for name, value in options.items() if hasattr(Settings(), name)})
 
 
@@ -147,7 +164,8 @@ class _Node:
     def __init__(self, boot: Mapping[str, Any], incarnation: int) -> None:
         self._boot, self._incarnation = boot, incarnation
         options = dict(boot["settings"])
-        self._classes = classes_with(options.pop("mutant", ""))
+        quirk_names = options.pop("quirk", "")
+        self._classes = classes_with(options.pop("mutant", ""), quirk_names)
         self._files = SimulatedFiles(boot["disk"])
         self._storage = self._classes[2](
             DATA,
@@ -155,7 +173,7 @@ class _Node:
             files=self._files,
             failpoints=_ReportedFailpoints(self._files),
         )
-        self._settings = settings_from(options)
+        self._settings = quirks.settings_with(settings_from(options), _split(quirk_names))
         self._core: Any = None
         self._now = 0
         self._requests = 0
