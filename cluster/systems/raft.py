@@ -31,6 +31,8 @@ TRACE = "trace.jsonl"
 CATCH_UP_S = 3.0
 FIRST_ELECTION_MS = 250
 """Servers on one busy machine need up to 200 ms to reach each other."""
+ELECTION_ROUNDS = 5
+"""An election may take this many election timeouts."""
 BOOTS_PER_INCARNATION = 10_000
 """More than the boots of a node between two wipes. A wiped node counts on from here, so it reuses no message id."""
 
@@ -168,7 +170,11 @@ class ReferenceRaft(System):
         self.own_settings = self._own_settings(options)
         """Node -> its settings, if they differ from `settings`."""
         fixed = {name: value for quirk in self.quirks for name, value in quirk.settings.items()}
-        every = [settings | fixed for settings in (self.settings, *self.own_settings.values())]
+        chosen = [self.settings, *self.own_settings.values()]
+        longest_ms = max(node["election_timeout_ms"][1] for node in chosen)
+        if ELECTION_ROUNDS * longest_ms > 1000 * self.election_s:  # not for a quirk: it declares that itself, or not
+            self.election_s = ELECTION_ROUNDS * longest_ms / 1000
+        every = [settings | fixed for settings in chosen]
         self.survives_partial_partitions = all(node["pre_vote"] and node["check_quorum"] for node in every)
         self.survives_stalled_disks = all(0 < node["disk_stall_ms"] <= 1000 * self.election_s for node in every)
         self.network_conditions = ROUGH_NETWORK if choice(options, "weather", ("calm", "rough")) == "rough" else None

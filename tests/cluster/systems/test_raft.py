@@ -28,6 +28,17 @@ def test_one_node_may_have_settings_of_its_own() -> None:
     assert {one["append_entries_max"] for one in kept.values()} == {3}
 
 
+def test_the_election_time_follows_the_longest_timeout_of_any_node() -> None:
+    assert ReferenceRaft(own_settings="n2:election_timeout_ms=10000-20000").election_s == 100
+    assert "election_s" not in vars(ReferenceRaft())
+
+
+def test_a_quirk_takes_away_hooks_and_those_that_need_them() -> None:
+    system = ReferenceRaft(quirk="status.none")
+    assert not system.capabilities() & {"status", "traces", "members", "add_member", "force_alone"}
+    assert "election_s" not in vars(ReferenceRaft(quirk="elections.slow"))
+
+
 def test_what_one_node_cannot_have_for_itself_is_refused() -> None:
     with pytest.raises(CapsizeError, match="unknown setting of a single node 'mutant'"):
         ReferenceRaft(own_settings="n2:mutant=vote.twice")
