@@ -110,6 +110,11 @@ class System(ABC):
     """
     survives_stalled_disks: bool = False
     """Whether a majority with working disks serves although another node's disk hangs, even the leader's."""
+    moves_votes: bool = False
+    """Whether it gives the vote of one node to another by itself, as go-dqlite does when a voter is lost.
+
+    Its nodes must still agree on the voters in the end, and have as many as at the start.
+    """
     lacks: frozenset[str] = frozenset()
     """Operations that its clients do not support. `register` works without "cas"; other workloads may be refused."""
     has: frozenset[str] = frozenset()

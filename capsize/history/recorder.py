@@ -16,6 +16,7 @@ from typing import Any, NoReturn
 
 from capsize.errors import StoreError
 from capsize.history.clock import Clock
+from capsize.history.cluster.roster import ROSTER_LINES
 from capsize.history.extras import dump_json
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
 from capsize.history.store import store_errors
@@ -33,7 +34,7 @@ class Recorder:
         self.listeners: list[Callable[[Invocation, str, Outcome, str | None], object]] = []
         """Called with the operation, node, outcome and error of each completion."""
         self.nemesis_lines: list[Mapping[str, Any]] = []
-        """The lines about faults and phases so far."""
+        """The lines about faults, phases and the roster so far."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -83,7 +84,7 @@ class Recorder:
         event = {"index": 0, "time_ns": 0, "process": NEMESIS, "type": "info", "f": word, "value": dict(value)}
         with self._lock:
             self._event(event)
-            if "phase" in value:
+            if "phase" in value or word in ROSTER_LINES:
                 self.nemesis_lines.append(event)
 
     def phase(self, name: str, **more: Any) -> None:

@@ -43,6 +43,7 @@ from capsize.run.teardown import (
     remove_cluster,
     unreachable,
 )
+from capsize.run.voter_watch import VoterWatch
 from capsize.run.write_probes import ServiceWatch
 
 logger = logging.getLogger(__name__)
@@ -174,6 +175,9 @@ class ClusterSession:
         self._stack.callback(self.clients.close)
         self._stack.callback(self.poller.stop)
         self._stack.callback(self.quiesce)
+        self._voters = VoterWatch(cluster, self.recorder)
+        self._stack.callback(self._voters.stop)
+        self._voters.start(self._first_members)
         self.poller.start()
         if self.plan.schedule.steps:
             self.service.start()
@@ -272,6 +276,7 @@ class ClusterSession:
             self._report_interruption()
             self.service.close()
             self.poller.stop()
+            self._voters.stop()
             self.clients.close()
             self.recorder.phase("done")
             self.recorder.close()

@@ -55,6 +55,7 @@ class Dqlite(System):
 
     name = "dqlite"
     default_faults = INFREQUENT_FAULTS
+    moves_votes = True  # three nodes vote, and the others stand by
     options = {  # noqa: RUF012
         "version": "the required version of Debian's package, e.g. 1.11; default: any",
         "reads": "linearizable: each read follows a write by the same client, or leader: its local data, maybe stale",

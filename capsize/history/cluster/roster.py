@@ -1,0 +1,162 @@
+"""The roster of a run: which nodes vote, and what capsize itself did to each node.
+
+Every check that could blame a node asks here first. A node that capsize damaged may stay out of service, one that it
+wiped has forgotten its votes, and a system that moves votes has other voters than at its start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from capsize.history.cluster.active_faults import faults_between
+from capsize.history.cluster.fault_table import Harm
+from capsize.history.cluster.timeline import Timeline, names
+from capsize.history.json_object import JsonObject
+
+VOTERS = "voters"
+"""The line with the voters that one node named, or with what the system declares about its votes."""
+FINAL_MEMBERS = "final-members"
+REFUSED = "member-refused"
+ROSTER_LINES = frozenset({VOTERS, REFUSED, "crash"})
+"""The lines that a roster needs during a run, beside those of faults."""
+END_NS = 1 << 62
+MIN_VOTERS = 3
+"""A system that moves votes keeps at least so many, if it has the nodes."""
+
+
+class Excuse(NamedTuple):
+    """Why a node need not serve or catch up from `since_ns` on."""
+
+    since_ns: int
+    reason: str
+    """A clause about the node: "bit-flip had damaged its files"."""
+    is_certain: bool
+    """If not, the node may have been well: then its failure makes a verdict unknown, not valid."""
+
+
+class Roster:
+    """Answers from a timeline as it is now: build a new roster when the timeline has grown.
+
+    `nodes` are all nodes of the cluster; only the questions about voters need them.
+    """
+
+    def __init__(self, timeline: Timeline, nodes: Sequence[str] = ()) -> None:
+        self._timeline = timeline
+        self._nodes = frozenset(nodes)
+        self._faults = timeline.intended()
+
+    # -- what capsize did to a node ----------------------------------------------------------------------------------
+    def may_have(self, harm: Harm, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
+        """Return whether a fault may have done this to the node at some time of the closed interval.
+
+        A fault that does not declare its harm may have done anything; with `declared`, it does not count.
+        """
+        return any(
+            node in fault.targets and fault.facts.may(harm) and not (declared and fault.facts.does is None)
+            for fault in faults_between(self._faults, start_ns, end_ns)
+        )
+
+    def may_have_restarted(self, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
+        """Return whether the node's process may have ended in the closed interval, by a fault or by itself."""
+        crashed = any(start_ns <= time_ns <= end_ns for time_ns in self._timeline.crashes_ns(node))
+        return crashed or self.may_have("restarts", node, start_ns, end_ns, declared=declared)
+
+    def may_have_forgotten(self, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
+        """Return whether the node may have lost synced data in the closed interval: wiped, restored or damaged."""
+        harms: tuple[Harm, ...] = ("forgets", "damages")
+        return any(self.may_have(harm, node, start_ns, end_ns, declared=declared) for harm in harms)
+
+    def ever(self, harm: Harm, until_ns: int = END_NS, *, declared: bool = False) -> frozenset[str]:
+        """Return the nodes to which a fault may have done this up to a time."""
+        targets = {node for fault in self._faults for node in fault.targets}
+        return frozenset(node for node in targets if self.may_have(harm, node, -END_NS, until_ns, declared=declared))
+
+    @property
+    def refused(self) -> dict[str, Mapping[str, Any]]:
+        """The removed nodes that the system refused to add again, each with its line."""
+        return {str(line.value["node"]): line.value for line in self._timeline.lines(REFUSED) if "node" in line.value}
+
+    def excused(self, time_ns: int = END_NS) -> dict[str, Excuse]:
+        """Return the nodes that may stay out of service although no fault holds them, each with its best excuse."""
+        excuses: dict[str, Excuse] = {}
+        for node, excuse in sorted(self._excuses, key=lambda item: (not item[1].is_certain, item[1].since_ns)):
+            if excuse.since_ns <= time_ns:
+                excuses.setdefault(node, excuse)
+        return excuses
+
+    @cached_property
+    def _excuses(self) -> list[tuple[str, Excuse]]:
+        return list(self._find_excuses())
+
+    def _find_excuses(self) -> Iterator[tuple[str, Excuse]]:
+        removed_ns: dict[str, int] = {}
+        for fault in self._faults:
+            for node in fault.targets:
+                if fault.facts.fewer_members:
+                    removed_ns[node] = fault.start_ns
+                if fault.facts.does is None:
+                    yield node, Excuse(fault.start_ns, f"{fault.name} does not declare what it does to a node", False)
+                elif fault.facts.may("damages"):
+                    yield node, Excuse(fault.start_ns, f"{fault.name} had damaged its files", True)
+        for node in self.refused:
+            yield node, Excuse(removed_ns.get(node, 0), "the system did not take it back as a member", True)
+        for recorded in self._timeline.faults.values():
+            if recorded.errors or recorded.healed is False:
+                for node in recorded.targets:
+                    yield node, Excuse(recorded.start_ns, f"capsize could not heal {recorded.name}", False)
+
+    # -- voters ------------------------------------------------------------------------------------------------------
+    @cached_property
+    def moves_votes(self) -> bool:
+        """Whether the system declares that it gives the vote of one node to another by itself."""
+        return any(line.value.get("moves_votes") is True for line in self._timeline.lines(VOTERS))
+
+    def voters(self, time_ns: int = END_NS) -> frozenset[str]:
+        """Return the voters that were named last up to a time; all nodes if the run has no word on them."""
+        named = [voters for at_ns, _, voters in self._named if at_ns <= time_ns]
+        if named:
+            return named[-1]
+        return next(iter(self._first_and_last), self._nodes)
+
+    def is_majority(self, nodes: Collection[str], time_ns: int) -> bool:
+        """Return whether these nodes, without the excused ones, certainly hold a majority of the votes at a time.
+
+        Nodes learn of a change at different times, so that must be so for the voters that each of them named last.
+        """
+        working = frozenset(nodes) - self.excused(time_ns).keys()
+        last = {node: voters for at_ns, node, voters in self._named if at_ns <= time_ns}
+        possible = [voters for node, voters in last.items() if node is None or node in working]
+        if not possible and self.moves_votes:  # any three nodes may be the voters
+            return len(self._nodes - working) <= (1 if len(self._nodes) >= MIN_VOTERS else 0)
+        possible = possible or list(last.values()) or self._first_and_last or [self._nodes]
+        return all(2 * len(voters & working) > len(voters) for voters in possible)
+
+    @property
+    def changes_ns(self) -> list[int]:
+        """The times at which `is_majority` or `excused` may change, in order."""
+        return sorted({*(at_ns for at_ns, _, _ in self._named), *(excuse.since_ns for _, excuse in self._excuses)})
+
+    @cached_property
+    def _named(self) -> list[tuple[int, str | None, frozenset[str]]]:
+        """When which node named which voters; no node for the simulator's own record."""
+        named: list[tuple[int, str | None, frozenset[str]]] = []
+        for line in self._timeline.lines(VOTERS):
+            named.append((line.time_ns, str(line.value.get("node")), frozenset(names(line.value.get("voters")))))
+        for line in self._timeline.lines("members"):
+            named.append((line.time_ns, None, frozenset(names(line.value.get("members")))))
+        return [item for item in sorted(named, key=lambda item: item[0]) if self._are_ours(item[2])]
+
+    @cached_property
+    def _first_and_last(self) -> list[frozenset[str]]:
+        """The voters of the start and of the end, for runs that were stored without `voters` lines."""
+        lists: list[JsonObject] = []
+        for line in self._timeline.lines(FINAL_MEMBERS)[-1:]:
+            answers = JsonObject.of(line.value).child("answers")
+            lists += [JsonObject.of(line.value).child("ordered"), *map(answers.child, answers)]
+        return [voters for each in lists if self._are_ours(voters := frozenset(each.texts("voters")))]
+
+    def _are_ours(self, voters: frozenset[str]) -> bool:
+        """Return whether a list names nodes of this run: a node that is starting names none."""
+        return bool(voters & self._nodes)

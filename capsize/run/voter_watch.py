@@ -1,0 +1,75 @@
+"""Record which nodes vote, as `voters` lines of the history; `history/cluster/roster.py` reads them."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import threading
+from collections.abc import Mapping
+from concurrent.futures import Future
+
+from capsize.cluster.client import in_background
+from capsize.cluster.cluster import Cluster
+from capsize.cluster.node import Node
+from capsize.errors import StoreError
+from capsize.history.cluster.roster import VOTERS
+from capsize.history.recorder import Recorder
+from capsize.run.final_members import Answer
+
+POLL_S = 0.5
+
+
+class VoterWatch:
+    """A thread that asks each node for its voters, and records every change.
+
+    It runs only if the voters can change by themselves: the system moves votes, or a node began without one.
+    """
+
+    def __init__(self, cluster: Cluster, recorder: Recorder) -> None:
+        self._cluster = cluster
+        self._recorder = recorder
+        self._named: dict[str, list[str]] = {}
+        self._asked: dict[str, Future[list[str]]] = {}
+        self._ending = threading.Event()
+        self._thread = threading.Thread(target=self._watch, name="voter-watch", daemon=True)
+
+    def start(self, at_start: Mapping[str, Answer]) -> None:
+        """Begin with the answers that the nodes gave before the first fault."""
+        system, everyone = self._cluster.system, sorted(node.name for node in self._cluster.nodes)
+        if system.moves_votes:
+            self._recorder.nemesis(VOTERS, {"moves_votes": True})
+        elif all(answer["voters"] == everyone for answer in at_start.values()):
+            return
+        for name, answer in at_start.items():
+            self._note(name, answer["voters"])
+        if "members" in system.capabilities():
+            self._thread.start()
+
+    def stop(self) -> None:
+        """Stop asking. Answers that are under way are dropped."""
+        self._ending.set()
+        if self._thread.ident is not None:
+            self._thread.join()
+
+    def poll(self) -> None:
+        """Record the answers that have arrived, and ask again. A node that hangs delays no other."""
+        for node in self._cluster.nodes:
+            asked = self._asked.get(node.name)
+            if asked is not None and not asked.done():
+                continue
+            if asked is not None and asked.exception() is None:  # a node that is down or cut off does not answer
+                self._note(node.name, asked.result())
+            self._asked[node.name] = in_background(f"voters-{node.name}", functools.partial(self._ask, node))
+
+    def _watch(self) -> None:
+        with contextlib.suppress(StoreError):  # kept in the recorder
+            while not self._ending.wait(POLL_S):
+                self.poll()
+
+    def _ask(self, node: Node) -> list[str]:
+        return sorted(map(str, self._cluster.system_of(node).members(node)))
+
+    def _note(self, name: str, voters: list[str]) -> None:
+        if voters and voters != self._named.get(name):
+            self._named[name] = voters
+            self._recorder.nemesis(VOTERS, {"node": name, "voters": voters})
