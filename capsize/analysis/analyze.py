@@ -56,18 +56,33 @@ def check_stored_run(
     Raises StoreError or HistoryError if the files cannot be read.
     """
     from capsize.analysis.checkers import run_checkers
+    from capsize.analysis.simulation.earlier_releases import stored_verdict
+    from capsize.analysis.simulation.evidence import FACTS, is_simulated, read_simulated
+    from capsize.workloads.framework import loading
 
-    evidence = _load_evidence(folder, workload, checker, budget or Budget())
-    return conclude(run_checkers(evidence), on_verdict=on_verdict)
+    run = read_json(folder / RUN)
+    if not is_simulated(run):
+        evidence = _load_evidence(folder, run, workload, checker, budget or Budget())
+        return conclude(run_checkers(evidence), on_verdict=on_verdict)
+    user_checkers = loading.judges(checker, flag="--checker") if checker else []
+    if (folder / FACTS).exists():
+        simulated = read_simulated(folder, run)
+        simulated = replace(simulated, user_checkers=user_checkers, budget=budget or simulated.budget)
+        return conclude(run_checkers(simulated), on_verdict=on_verdict)
+    verdict = stored_verdict(folder, run, user_checkers, budget or Budget())
+    if on_verdict is not None:
+        on_verdict(verdict)
+    return verdict
 
 
-def _load_evidence(folder: Path, workload: Workload | None, checker: str, budget: Budget) -> Evidence:
-    """Return the evidence of a run, with the code that checks its operations."""
+def _load_evidence(
+    folder: Path, run: dict[str, Any], workload: Workload | None, checker: str, budget: Budget
+) -> Evidence:
+    """Return the evidence of a real run, with the code that checks its operations."""
     from capsize.analysis.evidence import Evidence
     from capsize.config import RunConfig
     from capsize.workloads.framework import loading
 
-    run = read_json(folder / RUN)
     name = RunConfig.from_json(run.get("config", {})).workload
     if workload is None and (":" not in name or name == checker):
         workload = loading.of_run(run, flag=str(folder / RUN))

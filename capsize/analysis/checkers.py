@@ -1,16 +1,22 @@
-"""All checkers of a run, in one table. To add one, write a function of the evidence, and add a row to `CHECKERS`.
+"""All checkers of real and simulated runs, in one table.
 
-A function returns no verdict if the run lacks its kind of evidence. The algorithms are in `checker/`, which reads no
-files; the functions here only hand them their input.
+To add one, write a function of the evidence, and add a row to `CHECKERS`. A function returns no verdict if the run
+lacks its kind of evidence. The algorithms are in `checker/`, which reads no files; the functions here only hand them
+their input.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 
 from capsize.analysis import coverage_gaps, library_verdict, raft_checks
 from capsize.analysis.conclusion import CheckResults
 from capsize.analysis.evidence import Evidence
+from capsize.analysis.simulation import invariants as simulated_invariants
+from capsize.analysis.simulation.core_rules import check_core_rules
+from capsize.analysis.simulation.evidence import SimulatedEvidence
+from capsize.analysis.simulation.health import check_health as check_simulated_health
 from capsize.analysis.upgrades import describe_upgrade
 from capsize.checker.checker import broken, checked
 from capsize.checker.cluster.alarms import check_alarms
@@ -24,14 +30,28 @@ from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import ReplicaDigests
 from capsize.checker.cluster.unsynced_files import check_synced_files
+from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
 from capsize.checker.workloads.revisions import check_revisions
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, merge
 
-RunChecker = Callable[[Evidence], list[Verdict]]
 WORKLOAD = "workload"
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """A check of real runs, of simulated runs, or of both."""
+
+    real: Callable[[Evidence], list[Verdict]] | None = None
+    simulated: Callable[[SimulatedEvidence], list[Verdict]] | None = None
+
+    def check(self, evidence: Evidence) -> list[Verdict]:
+        """Return the verdicts on a run; none if the check is not for its kind."""
+        if isinstance(evidence, SimulatedEvidence):
+            return [] if self.simulated is None else self.simulated(evidence)
+        return [] if self.real is None else self.real(evidence)
 
 
 def _check_health(evidence: Evidence) -> list[Verdict]:
@@ -64,6 +84,11 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
         )
         verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
     return verdicts
+
+
+def _check_simulated_operations(evidence: SimulatedEvidence) -> list[Verdict]:
+    checkers = (Linearizability(evidence.model), *evidence.user_checkers)
+    return [checked(checker, evidence.history, evidence.budget) for checker in checkers]
 
 
 def _check_completeness(evidence: Evidence) -> list[Verdict]:
@@ -124,27 +149,29 @@ def _list_untested(evidence: Evidence) -> list[Verdict]:
     return [verdict]
 
 
-CHECKERS: Mapping[str, RunChecker] = {
-    "health": _check_health,
-    "crashes": lambda evidence: [check_crashes(evidence.history)],
-    "polled-state": lambda evidence: [PolledState().check(evidence.history, evidence.budget)],
-    "observations": _check_observations,
-    "replicas": lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)],
-    "readmission": lambda evidence: [check_readmission(evidence.history)],
-    "members": _check_members,
-    "progress": lambda evidence: [check_progress(evidence.history, evidence.nodes, evidence.reads)],
-    WORKLOAD: _check_workload,
-    "raft-invariants": raft_checks.check_invariants,
-    "dumped-logs": raft_checks.check_dumped_logs,
-    "evidence": _check_completeness,
-    "durability": _check_durability,
-    "adapter": _list_skipped_by_adapter,
-    "synced-files": _check_synced_files,
-    "revisions": _check_revisions,
-    "alarms": _check_alarms,
-    "library": lambda evidence: [library_verdict.check_library(evidence.folder)],
-    "upgrade": lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes),
-    "untested": _list_untested,
+CHECKERS: Mapping[str, Row] = {
+    "core-rules": Row(simulated=check_core_rules),
+    "health": Row(_check_health),
+    "crashes": Row(lambda evidence: [check_crashes(evidence.history)]),
+    "polled-state": Row(lambda evidence: [PolledState().check(evidence.history, evidence.budget)]),
+    "observations": Row(_check_observations),
+    "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),
+    "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
+    "members": Row(_check_members),
+    "progress": Row(lambda evidence: [check_progress(evidence.history, evidence.nodes, evidence.reads)]),
+    WORKLOAD: Row(_check_workload, simulated=_check_simulated_operations),
+    "raft-invariants": Row(raft_checks.check_invariants, simulated=simulated_invariants.check_invariants),
+    "dumped-logs": Row(raft_checks.check_dumped_logs),
+    "evidence": Row(_check_completeness),
+    "durability": Row(_check_durability),
+    "adapter": Row(_list_skipped_by_adapter),
+    "synced-files": Row(_check_synced_files),
+    "revisions": Row(_check_revisions),
+    "alarms": Row(_check_alarms),
+    "library": Row(lambda evidence: [library_verdict.check_library(evidence.folder)]),
+    "upgrade": Row(lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes)),
+    "untested": Row(_list_untested),
+    "simulated-health": Row(simulated=check_simulated_health),
 }
 """No checker depends on another. Their order is that of the reasons in a verdict."""
 
@@ -156,9 +183,9 @@ def run_checkers(evidence: Evidence) -> CheckResults:
     """
     history = evidence.history  # here, so that an unreadable history is an error and not a broken checker
     results: dict[str, Sequence[Verdict]] = {}
-    for name, check in CHECKERS.items():
+    for name, row in CHECKERS.items():
         try:
-            results[name] = check(evidence)
+            results[name] = row.check(evidence)
         except StoreError:
             raise
         except Exception as error:
@@ -166,6 +193,6 @@ def run_checkers(evidence: Evidence) -> CheckResults:
 
     def merge_with(of_workload: Sequence[Verdict]) -> Verdict:
         by_checker = {**results, WORKLOAD: of_workload}
-        return merge("run", [verdict for verdicts in by_checker.values() for verdict in verdicts])
+        return merge(evidence.name, [verdict for verdicts in by_checker.values() for verdict in verdicts])
 
     return CheckResults(results[WORKLOAD], merge_with, history, evidence.model, evidence)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
@@ -56,6 +56,9 @@ class TraceFile:
 @dataclass(frozen=True)
 class Evidence:
     """Everything that the checkers of a run get. Files are read when a checker asks for them."""
+
+    name: ClassVar[str] = "run"
+    """The name of the merged verdict."""
 
     folder: Path
     run: Mapping[str, Any]
@@ -125,7 +128,7 @@ class Evidence:
         paths = [self.folder / "nodes" / node / name for node, names in self._named_traces() for name in names]
         return [TraceFile(path) for path in paths if path.is_file()]
 
-    def traces_on_one_clock(self) -> list[TraceFile]:
+    def traces_on_one_clock(self) -> Sequence[Iterable[TraceEvent]]:
         """Return the traces with the offsets between the hosts' clocks taken out."""
         traces = self.traces()
         if one_clock(self.run):

@@ -21,7 +21,7 @@ Each group imports only from the groups below it.
     files      files on such a disk, for a core that brings its own storage
     settings   the parameters of a run
 
-`checks/` decides whether a run is valid, while it runs and afterwards.
+`checks/` watches a run while it lasts, and hands its facts to the checkers in `analysis/`.
 `drivers/` connects Raft libraries to the simulator: a program, a WebAssembly module, or the reference Raft.
 
 A seed repeats exactly: no code here reads a clock, and every random number comes from a named stream of the seed.

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from operator import itemgetter
 from typing import Any
 
+from capsize.analysis.simulation.facts import VOTE
 from capsize.diagnosis.disagreement import Leadership, Loss, Reports
 from capsize.diagnosis.elections import Candidacy
 from capsize.errors import AdapterError
@@ -23,8 +24,6 @@ APPLY_BATCH = 50
 """Applied entries in one trace event. Batches are faster to check."""
 MAY_HAVE_GAPS = {"what": SOME_APPLIED[1]}
 """Marks applied entries as incomplete: many libraries hide the entries that carry no client command."""
-VOTE = "vote"
-"""The event for a vote that a core has sent or received."""
 TRACE_ROLES = {"leader": "L", "follower": "F", "candidate": "C", "pre-candidate": "P", "learner": "N"}
 
 Message = Mapping[str, Any]
@@ -208,8 +207,8 @@ class Recorder:
             node.for_client = node.for_client or message["matters"]
             self.add(node, now, "recv", node.state, message=message)
 
-    def events_of(self, cause: Cause, reporter: str) -> list[TraceEvent]:
-        """Return the sending and the last arrival of the message that `cause` names; nothing if there is none.
+    def message_id(self, cause: Cause, reporter: str) -> str | None:
+        """Return the id of the message that `cause` names; None if there is none.
 
         Of the messages to the `reporter`, only those count that reached it.
         """
@@ -221,8 +220,7 @@ class Recorder:
             and (self._data[event.msg["id"]] == cause.data if cause.kind is None else event.msg["type"] == cause.kind)
         ]
         wanted = "recv" if link[1] == reporter else "send"
-        latest = next((event.msg["id"] for event in reversed(events) if event.ev == wanted), None)
-        return list({event.ev: event for event in events if event.msg["id"] == latest}.values())
+        return next((event.msg["id"] for event in reversed(events) if event.ev == wanted), None)
 
 
 def _key(frm: int, to: int, data: Any) -> MessageKey:

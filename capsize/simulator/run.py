@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
+from capsize.analysis.simulation.facts import Crash
 from capsize.history.columns import History
 from capsize.simulator.checks.liveness import Liveness
 from capsize.simulator.checks.message_flood import Flood
@@ -26,7 +27,7 @@ from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.network import Network
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.settings import Settings
-from capsize.simulator.world import Crash, Hooks, Steps, World
+from capsize.simulator.world import Hooks, Steps, World
 from capsize.trace.events import TraceEvent
 
 RECOVERY_TIMEOUT_US = 30_000_000

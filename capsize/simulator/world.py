@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import Any
 
-from capsize.diagnosis.crash_output import ProcessEnd
+from capsize.analysis.simulation.facts import Crash
 from capsize.errors import AdapterError
 from capsize.simulator.checks.message_flood import CHECK_INTERVAL_US, Traffic
 from capsize.simulator.checks.violations import Violated, Violation, parse_violation
@@ -36,17 +36,6 @@ Steps = Generator[Event, Answer, None]
 """A part of a run: it yields events for cores, and is sent their answers."""
 PendingSync = tuple[SimulatedNode, int, int, int, int, Any, bool]
 """See `World._complete_sync`. A plain tuple, because runs create many."""
-
-
-@dataclass(frozen=True, slots=True)
-class Crash:
-    """A core that stopped itself."""
-
-    node: str
-    at_us: int
-    output: str
-    end: ProcessEnd | None = None
-    """Set if the whole process was lost, and not only this node."""
 
 
 @dataclass(frozen=True, slots=True)

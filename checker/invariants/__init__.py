@@ -117,7 +117,7 @@ class InvariantChecker:
             handlers = self._handlers[what] = self._handlers_for(*what)
         for handler in handlers:
             handler(event, replica)
-        if event.state is not replica.state or kind == "recover":
+        if (event.state is not replica.state and event.state != replica.state) or kind == "recover":
             for handler in self._on_state:
                 handler(event, replica)
         replica.update(event)

@@ -33,7 +33,7 @@ def test_a_checker_that_breaks_makes_safety_unknown(name: str, run: Path, monkey
     def breaks(evidence: Evidence) -> list[Verdict]:
         raise KeyError("nothing there")
 
-    monkeypatch.setattr(checkers, "CHECKERS", {**checkers.CHECKERS, name: breaks})
+    monkeypatch.setattr(checkers, "CHECKERS", {**checkers.CHECKERS, name: checkers.Row(breaks)})
     safety = check_stored_run(run).axes[Axis.SAFETY]
     assert safety.valid == "unknown"
     assert any(name in reason and "KeyError" in reason for reason in safety.because)

@@ -9,6 +9,8 @@ from typing import Any
 
 from directed.manual import ManualSimulation
 
+from capsize.analysis.simulation.evidence import SimulatedEvidence
+from capsize.analysis.simulation.facts import SimulationFacts
 from capsize.campaign.testbeds import simulated_store
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Trial
@@ -16,7 +18,7 @@ from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.batch import SideBySide, Start
-from capsize.simulator.checks.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Settings
@@ -73,12 +75,11 @@ def first_run(bug: str, wanted: Callable[[Anomaly], bool], since: int = 0) -> Si
 
 def keep(outcome: Simulated, folder: Path) -> dict[str, Any]:
     """Write the run as a store folder, its anomalies explained; return its verdict as JSON."""
-    nodes = [node.name for node in outcome.run.nodes.values()]
-    return simulated_store.keep(
-        outcome.verdict, outcome.history, outcome.recorded, nodes, folder, seed=outcome.run.seed
-    )  # fmt: skip
+    evidence = replace(evidence_of(outcome.run), recorded=outcome.history, events=outcome.recorded)
+    return simulated_store.keep(evidence, folder, seed=outcome.run.seed)
 
 
 def keep_simulation(sim: ManualSimulation, folder: Path) -> dict[str, Any]:
     """Write what was played in a simulation as a store folder; return its verdict as JSON."""
-    return simulated_store.keep(sim.verdict(), sim.history(), sim.recorded, sim.names, folder)
+    evidence = SimulatedEvidence(facts=SimulationFacts(sim.names), recorded=sim.history(), events=sim.recorded)
+    return simulated_store.keep(evidence, folder)

@@ -12,6 +12,7 @@ from directed import SCENARIOS, play
 from directed.manual import ManualSimulation
 from planted import planted
 
+from capsize.analysis import checkers
 from capsize.checker.invariants import INVARIANTS
 from capsize.cli import invoke
 from capsize.history.verdict import Axis, Finding, Verdict
@@ -21,7 +22,6 @@ from capsize.raft.messages import AppendEntries, Forward
 from capsize.raft.mutants import MUTANTS
 from capsize.raft.server import LEADER
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, score_mutant
-from capsize.simulator.checks import checkers
 from capsize.simulator.scripts.parser import all_scripts
 
 NO_SCENARIOS: list[str] = []
@@ -159,7 +159,7 @@ def test_without_linearizability_lost_writes_are_not_found(monkeypatch: pytest.M
     assert score_mutant("reply.index_only", [], ["isolated_leader_returns"]).directed == {
         "isolated_leader_returns": ("lost-write",)
     }
-    monkeypatch.setattr(checkers, "check_linearizable", satisfied)
+    monkeypatch.setattr("capsize.checker.linearizability.check_linearizable", satisfied)
     assert not score_mutant("reply.index_only", [], ["isolated_leader_returns"]).found
 
 
@@ -169,7 +169,7 @@ def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pyt
 
     with planted(Raising) as bug:
         assert "crashed-keyerror" in score_mutant(bug, [1], NO_SCENARIOS).random
-        monkeypatch.setattr(checkers, "_check_health", satisfied)
+        monkeypatch.setitem(checkers.CHECKERS, "simulated-health", checkers.Row(simulated=lambda _: [satisfied()]))
         assert "crashed-keyerror" not in score_mutant(bug, [1], NO_SCENARIOS).random
 
 

@@ -15,7 +15,7 @@ from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.html.page import write_html
 from capsize.report.html.timeline.faults import fault_rows
 from capsize.simulator.batch import SideBySide
-from capsize.simulator.checks.checkers import check_simulation
+from capsize.simulator.checks.checkers import evidence_of
 from capsize.simulator.drivers.core import about_from
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
@@ -74,7 +74,7 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
 ) -> None:
     run, schedule = stuck
     folder = tmp_path / "run"
-    simulated_store.keep(check_simulation(run), run.history(), run.facts, ["n1", "n2", "n3"], folder, schedule=schedule)
+    simulated_store.keep(evidence_of(run), folder, schedule=schedule)
     write_html(folder)
     page = (folder / "report.html").read_text().partition('id="issue"')[0]
     text = " ".join(re.sub(r"<[^>]+>", "", page).split())
@@ -131,7 +131,7 @@ class Alone(Primary):
 def test_a_node_that_runs_until_the_end_is_not_reported_as_down_however_silent_it_is(tmp_path: Path) -> None:
     settings = Settings(1, 3, 0.5, load=Load(2, 10.0))
     (run,) = SideBySide(Alone).execute([lambda handle: Run(settings, ABOUT, handle=handle, record=True)])
-    simulated_store.keep(check_simulation(run), run.history(), run.facts, ["n1", "n2", "n3"], tmp_path / "run")
+    simulated_store.keep(evidence_of(run), tmp_path / "run")
     write_html(tmp_path / "run")
     page = (tmp_path / "run" / "report.html").read_text()
     assert re.search(r"the end\D*n1\D*leader\D*term 1\D+n2\D*learner\D*term 0\D+n3\D*unknown\D*term 0\.", page)

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from capsize.analysis.simulation.health import NEVER
 from capsize.campaign.trial import TrialResult
-from capsize.simulator.checks.checkers import NEVER
 
 MIN_RUNS = 5
 """A finding needs this many runs in which the request failed even after all faults were healed."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
+from capsize.analysis.simulation.health import NEVER
 from capsize.history.verdict import Axis, Verdict
-from capsize.simulator.checks.checkers import NEVER
 
 
 def anomaly_names(verdict: Verdict) -> tuple[str, ...]:

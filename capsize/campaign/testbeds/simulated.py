@@ -21,7 +21,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from capsize.analysis.checkers import run_checkers
+from capsize.analysis.conclusion import explain
 from capsize.analysis.ignoring import finding_name, names_of
+from capsize.analysis.simulation.core_rules import VIOLATION
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.alarms import anomaly_names
@@ -30,10 +33,9 @@ from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import promising
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
-from capsize.checker.explain import NOT_LINEARIZABLE, explained
-from capsize.checker.models import MODELS
+from capsize.checker.explain import NOT_LINEARIZABLE
 from capsize.checker.models.model import plain
-from capsize.diagnosis.catalog import anomaly_name, most_severe_first
+from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
 from capsize.history import store
@@ -41,7 +43,7 @@ from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
 from capsize.simulator.batch import WIDTH, SideBySide, Start
-from capsize.simulator.checks.checkers import VIOLATION, check_simulation
+from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.determinism import execute_twice
 from capsize.simulator.drivers.core import About, Core, Driver
 from capsize.simulator.drivers.reference import WORD, ReferenceRaft, check_settings
@@ -200,9 +202,7 @@ class SimulatedCore(Testbed):
         starts = [partial(begin, index, self.start(trial)) for index, trial in enumerate(trials)]
         for run in driver(self.core).execute(starts):
             index = indexes[id(run)]
-            results[index] = _result(
-                trials[index], run, check_simulation(run), (time.monotonic() - began) / len(trials)
-            )
+            results[index] = _result(trials[index], run, (time.monotonic() - began) / len(trials))
             run.facts.clear()  # no garbage is collected here
         return [results[index] for index in range(len(trials))]
 
@@ -235,7 +235,7 @@ class SimulatedCore(Testbed):
         shrinker = SimulatedShrinker(attempt, whole, failing)
         shrinker.shrink()
         run = shrinker.failing.run
-        return _result(with_all_settings(shrinker.best), run, check_simulation(run), time.monotonic() - began)
+        return _result(with_all_settings(shrinker.best), run, time.monotonic() - began)
 
     def check_determinism(self, trials: Sequence[Trial]) -> tuple[str, ...]:
         """Run these trials twice; return the kinds of messages that the core sent.
@@ -298,17 +298,7 @@ class SimulatedCore(Testbed):
             (run,) = side.execute([self.start(trial, record=True)])
         finally:
             side.core.close()
-        keep(
-            check_simulation(run),
-            run.history(),
-            run.facts,
-            [node.name for node in run.nodes.values()],
-            folder,
-            seed=trial.seed,
-            schedule=trial.schedule,
-            repeat=repeat,
-            system=self.about,
-        )
+        keep(evidence_of(run), folder, seed=trial.seed, schedule=trial.schedule, repeat=repeat, system=self.about)
 
 
 @dataclass(frozen=True, slots=True)
@@ -367,9 +357,8 @@ def _setting(name: str, text: str, hello: About) -> Any:
         return text
 
 
-def _result(trial: Trial, run: Run, verdict: Verdict, seconds: float) -> TrialResult:
-    if verdict.valid is False:
-        verdict = most_severe_first(explained(verdict, run.history(), MODELS["kv"](), traces=[run.facts], origin=0))
+def _result(trial: Trial, run: Run, seconds: float) -> TrialResult:
+    verdict = explain(run_checkers(evidence_of(run)))
     doubts = [because for finding in verdict.axes.values() if finding.valid == "unknown" for because in finding.because]
     return TrialResult(
         trial,

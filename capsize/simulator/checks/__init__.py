@@ -1,1 +1,1 @@
-"""What makes a simulated run invalid: the checkers of real runs, and checks that only a simulation allows."""
+"""Checks that only a simulation allows. They record facts, from which `analysis/simulation/` makes the verdict."""

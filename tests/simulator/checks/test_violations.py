@@ -15,7 +15,7 @@ from capsize.errors import AdapterError
 from capsize.history.verdict import Verdict
 from capsize.report.html.page import write_html
 from capsize.report.issue import diagnosis_paragraphs
-from capsize.simulator.checks.checkers import check_simulation
+from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.checks.violations import MAX_CAUSES, MAX_TEXT, parse_violation
 from capsize.simulator.drivers.core import About, Answer, Event
 from capsize.simulator.run import Run
@@ -60,7 +60,7 @@ def simulate(core: Callable[[Event], Answer], *, record: bool = True) -> Run:
 
 
 def diagnosis_of(run: Run, folder: Path) -> dict[str, dict[str, Any]]:
-    verdict = keep(check_simulation(run), run.history(), run.facts, ["n1", "n2", "n3"], folder)
+    verdict = keep(evidence_of(run), folder)
     return {line["kind"]: line for line in verdict["diagnosis"]}
 
 

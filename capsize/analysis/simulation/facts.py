@@ -1,0 +1,119 @@
+"""What the simulator saw in a run, beyond its history and its traces. A stored run has it in `simulation.json`.
+
+It is a file of its own because a stored trial must repeat its history and its traces byte for byte.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields
+from typing import Any
+
+from capsize.checker.liveness.stall import Stall
+from capsize.diagnosis.crash_output import ProcessEnd
+from capsize.diagnosis.disagreement import Leadership, Loss, Reports
+from capsize.diagnosis.elections import Candidacy
+
+VOTE = "vote"
+"""The trace event for a vote that a core has sent or received."""
+
+
+@dataclass(frozen=True, slots=True)
+class Crash:
+    """A core that stopped itself."""
+
+    node: str
+    at_us: int
+    output: str
+    end: ProcessEnd | None = None
+    """Set if the whole process was lost, and not only this node."""
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenRule:
+    """A violation that a core reported itself. Its texts are on one line, bounded, and without control characters."""
+
+    node: str
+    at_us: int
+    name: str
+    sentence: str
+    advice: str
+    messages: Sequence[str | None] | None = None
+    """The id of each message that the core named, None if no such message was sent; None if none were recorded."""
+
+
+@dataclass(frozen=True, slots=True)
+class SimulationFacts:
+    """The facts of one simulated run."""
+
+    nodes: Sequence[str]
+    full_traces: bool = True
+    """Whether the core writes its own trace. Otherwise the trace has only roles, terms and applied entries."""
+    changes_members: bool = False
+    min_successes: int = 0
+    """With fewer successful operations, the run proved nothing."""
+    crashes: Sequence[Crash] = ()
+    broken_rule: BrokenRule | None = None
+    """It ended the run."""
+    stalls: Sequence[Stall] = ()
+    not_recovered: str | None = None
+    """Why the healed cluster did not serve."""
+    last_states: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
+    """What each node in service reported last; nothing for one that is down. Only without `full_traces`."""
+    never_succeeded: Mapping[str, str] = field(default_factory=dict[str, str])
+    """By operation type that even the healed cluster did not serve, how its requests ended."""
+    must_succeed: str | None = None
+    """The operation type that makes the run invalid if it never succeeds."""
+    elections: Sequence[tuple[int, Candidacy]] = ()
+    """The term of each leader, and how it was elected, as far as its core reported that."""
+    reports: Reports = field(default_factory=Reports)
+    landed: int = 0
+    """The number of faults that landed."""
+    virtual_s: float = 0.0
+    answered: int = 0
+    """The number of events that the cores answered."""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the facts as JSON."""
+        return asdict(self, dict_factory=_with_sorted_sets)
+
+    @classmethod
+    def from_json(cls, stored: Mapping[str, Any]) -> SimulationFacts:
+        """Return the facts from the output of `to_json`. Raises LookupError, TypeError or ValueError."""
+        rule, reports = stored["broken_rule"], stored["reports"]
+        parts: dict[str, Any] = {
+            "crashes": [_crash(crash) for crash in stored["crashes"]],
+            "broken_rule": None if rule is None else BrokenRule(**_known(BrokenRule, rule)),
+            "stalls": [_stall(stall) for stall in stored["stalls"]],
+            "elections": [(term, _candidacy(candidacy)) for term, candidacy in stored["elections"]],
+            "reports": Reports(
+                [tuple(applied) for applied in reports["applied"]],
+                [Leadership(*leadership) for leadership in reports["led"]],
+                [Loss(*loss) for loss in reports["lost"]],
+            ),
+        }
+        return cls(**_known(cls, stored) | parts)
+
+
+def _with_sorted_sets(items: list[tuple[str, Any]]) -> dict[str, Any]:
+    return {name: sorted(value) if isinstance(value, set) else value for name, value in items}
+
+
+def _known(kind: type[Any], stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the keys that are fields of a dataclass: a later release may add others."""
+    return {each.name: stored[each.name] for each in fields(kind) if each.name in stored}
+
+
+def _crash(stored: Mapping[str, Any]) -> Crash:
+    end = None if stored["end"] is None else ProcessEnd(**_known(ProcessEnd, stored["end"]))
+    return Crash(stored["node"], stored["at_us"], stored["output"], end)
+
+
+def _stall(stored: Mapping[str, Any]) -> Stall:
+    known = _known(Stall, stored)
+    tuples: dict[str, Any] = {name: tuple(value) for name, value in known.items() if isinstance(value, list)}
+    return Stall(**known | tuples)
+
+
+def _candidacy(stored: Mapping[str, Any]) -> Candidacy:
+    return Candidacy(stored["name"], stored["incarnation"], set(stored["heard"]), dict(stored["voters"]))
