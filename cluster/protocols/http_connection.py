@@ -46,6 +46,10 @@ class Response:
         """By their names in lower case."""
         return {name.lower(): value for name, value in self._headers.items()}
 
+    def on_message_begin(self) -> None:
+        if self.is_complete:
+            raise HttpParserError("a second answer")  # the parser would add it to the first one
+
     def on_headers_complete(self) -> None:
         status = self.parser.get_status_code()
         if status >= 200:  # others only announce the answer
@@ -90,7 +94,9 @@ class HttpConnection:
                 if method == "HEAD" and response.status:
                     break
         except (HttpParserError, HttpParserUpgrade) as error:
-            raise BadStatusLine(f"the answer is not HTTP: {error}") from None
+            if not response.is_complete:
+                raise BadStatusLine(f"the answer is not HTTP: {error}") from None
+            response.keeps_alive = False  # what follows the answer must not pass for the next one
         finally:
             del response.parser  # the two refer to each other
         return response

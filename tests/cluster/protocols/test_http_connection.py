@@ -61,6 +61,16 @@ def test_a_request_names_its_host_and_length():
     assert {f"Host: 127.0.0.1:{client.address[1]}", "Content-Length: 8"} <= set(lines)
 
 
+@pytest.mark.parametrize("rest", [b"\0", b"HT", b"HTTP/1.1 500 No\r\nContent-Length: 1\r\n\r\n8"])
+@pytest.mark.parametrize(
+    "answer", [b"Content-Length: 1\r\n\r\n7", b"Transfer-Encoding: chunked\r\n\r\n1\r\n7\r\n0\r\n\r\n"]
+)
+def test_what_follows_a_complete_answer_is_dropped_with_the_connection(answer, rest):
+    with server(OK + answer + rest) as (client, requests):
+        assert [client.get("/"), client.get("/")] == [7, 7]
+    assert len(requests) == 2
+
+
 def test_a_connection_that_the_server_closes_is_opened_again():
     with server(OK + b"Connection: close\r\nContent-Length: 1\r\n\r\n7") as (client, requests):
         assert [client.get("/"), client.get("/")] == [7, 7]
