@@ -12,9 +12,11 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       # .ci/run needs Debian, and root for mounts, loop devices and its own Docker engine.
+      # The checkout is the runner's: without safe.directory, git refuses it for root, and so `go build` fails in it.
       - run: >-
           docker run --rm --init --privileged -v /dev:/dev -v /var/lib/docker -v "$PWD:/capsize" -w /capsize debian:bookworm
-          sh -c 'apt-get update -qq && apt-get install -y -qq python3-venv gcc git procps >/dev/null && .ci/run'
+          sh -c 'apt-get update -qq && apt-get install -y -qq python3-venv gcc git procps >/dev/null &&
+          git config --system safe.directory /capsize && .ci/run'
   test:
     strategy:
       fail-fast: false

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import platform
 import shlex
-import subprocess
 import sys
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Any
 
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import System
+from capsize.run.checkout import ask_git
 from capsize.version import __version__
 
 LIBRARIES = ("docker", "networkx", "numba", "numpy")
@@ -57,14 +57,4 @@ def commit() -> str | None:
     root = here.parent.parent
     if not (root / ".git").exists():
         return None
-    try:
-        described = subprocess.run(
-            ["git", "-C", str(root), "describe", "--always", "--abbrev=12", "--dirty=+", "--exclude=*"],
-            capture_output=True,
-            text=True,
-            timeout=5,
-            check=True,
-        )
-    except (OSError, subprocess.SubprocessError):
-        return None
-    return described.stdout.strip()
+    return ask_git(root, "describe", "--always", "--abbrev=12", "--dirty=+", "--exclude=*")

@@ -8,7 +8,6 @@ import os
 import re
 import shlex
 import shutil
-import subprocess
 import sys
 import tomllib
 from collections.abc import Iterable, Mapping
@@ -231,14 +230,16 @@ def _listed(words: Iterable[str]) -> str:
 def _source() -> str:
     """Return what pip can install this capsize from: its repository, its release, or `FILL_IN` if unknown."""
     from importlib.metadata import distribution
+    from urllib.parse import unquote
+
+    from capsize.run.checkout import ask_git
 
     source = distribution("capsize").read_text("direct_url.json")
     if source is None:
         return f"capsize=={__version__}"
     url = str(json.loads(source)["url"])
     if url.startswith("file://"):
-        origin = ["git", "-C", url.removeprefix("file://"), "config", "remote.origin.url"]
-        url = subprocess.run(origin, capture_output=True, text=True, check=False).stdout.strip()
+        url = ask_git(Path(unquote(url.removeprefix("file://"))), "config", "remote.origin.url") or ""
     url = re.sub(r"^git@([^:]+):", r"https://\1/", url)
     if url.startswith(("https://", "ssh://")):
         return f"capsize @ git+{url}"
