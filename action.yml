@@ -26,10 +26,18 @@ runs:
       run: |
         set -f
         home="$RUNNER_TEMP/capsize"
+        mkdir -p "$home/command"
+        # setup-python's builds for Linux look for libpython at a fixed path. On other runners than GitHub's, it is elsewhere.
+        lib="${PYTHON%/bin/*}/lib"
+        built_for=$(LD_LIBRARY_PATH="$lib" "$PYTHON" -Ic 'import sysconfig; print(sysconfig.get_config_var("LIBDIR"))')
+        if [ ! "$built_for" -ef "$lib" ]; then
+          printf 'export LD_LIBRARY_PATH=%q"${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"\n' "$lib"
+        fi > "$home/environment"
+        . "$home/environment"
         "$PYTHON" -m venv "$home"
         "$home/bin/python" -m pip install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH" $PACKAGES
-        mkdir -p "$home/command"
-        ln -sf "$home/bin/capsize" "$home/command/capsize"
+        printf '#!/usr/bin/env bash\n. %q\nexec %q "$@"\n' "$home/environment" "$home/bin/capsize" > "$home/command/capsize"
+        chmod +x "$home/command/capsize"
         echo "$home/command" >> "$GITHUB_PATH"
     - id: capsize
       shell: bash
@@ -38,6 +46,7 @@ runs:
         ARTIFACT: "${{ inputs.artifact }}"
         JOB: "${{ github.job }}-${{ strategy.job-index }}"
       run: |
+        . "$RUNNER_TEMP/capsize/environment"
         "$RUNNER_TEMP/capsize/bin/python" -I - <<'END'
         import argparse, os, secrets, shlex, subprocess, sys
         try:

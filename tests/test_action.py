@@ -43,6 +43,7 @@ def run_step(
     (programs / "capsize").write_text(CAPSIZE)
     (programs / "capsize").chmod(0o755)
     outputs.touch()
+    (programs.parent / "environment").touch()
     path = f"{programs}{os.pathsep}{os.environ['PATH']}"
     done = execute("capsize", folder, context, PATH=path, GITHUB_OUTPUT=str(outputs))
     assert STEPS[-1]["with"]["name"] == "${{ steps.capsize.outputs.artifact }}"
@@ -85,13 +86,33 @@ def test_the_artifact_is_the_store_that_the_command_names(tmp_path: Path, run: s
     assert run_step(tmp_path / "job", run)[1]["store"] == str(tmp_path / "job" / store)
 
 
-def test_the_job_gets_the_command_capsize_and_keeps_its_own_python(tmp_path: Path) -> None:
+PYTHON = """#!/bin/sh
+lib="${0%/bin/*}/lib"
+built_for="${BUILT_FOR:-$lib}"
+[ "$built_for" = "$lib" ] || [ "${LD_LIBRARY_PATH%%:*}" = "$lib" ] || { echo "no libpython" >&2; exit 127; }
+[ "$2" = venv ] || { echo "$built_for"; exit; }
+mkdir -p "$3/bin"
+ln -s /bin/echo "$3/bin/python"
+printf '#!/bin/sh\\necho "$LD_LIBRARY_PATH $1"\\n' > "$3/bin/capsize"
+chmod +x "$3/bin/capsize"
+"""
+"""A Python with a fixed path to its library. In its environments, `python` and `capsize` print what they get."""
+
+
+@pytest.mark.parametrize("built_for", ["", "/opt/hostedtoolcache/Python/lib"], ids=["in its place", "moved"])
+def test_the_job_gets_the_command_capsize_and_keeps_its_own_python(tmp_path: Path, built_for: str) -> None:
     assert STEPS[0]["with"]["update-environment"] is False
-    python = tmp_path / "python"  # its environments have a `python` that prints its arguments
-    python.write_text('#!/bin/sh\nmkdir -p "$3/bin"\nln -s /bin/echo "$3/bin/python"\n')
+    python, lib = tmp_path / "tool cache" / "bin" / "python", tmp_path / "tool cache" / "lib"
+    python.parent.mkdir(parents=True)
+    lib.mkdir()
+    python.write_text(PYTHON)
     python.chmod(0o755)
     context = {"steps.python.outputs.python-path": str(python), "inputs.packages": "grpcio redis==5.*"}
-    done = execute("install", tmp_path, context, GITHUB_PATH=str(tmp_path / "path"), GITHUB_ACTION_PATH="/action")
+    variables = {"GITHUB_PATH": str(tmp_path / "path"), "GITHUB_ACTION_PATH": "/action", "BUILT_FOR": built_for}
+    done = execute("install", tmp_path, context, **variables)
     assert done.stdout.endswith(" /action grpcio redis==5.*\n"), done.stderr
     (added,) = (tmp_path / "path").read_text().splitlines()
-    assert [program.name for program in Path(added).iterdir()] == ["capsize"]
+    (command,) = Path(added).iterdir()
+    assert command.name == "capsize"
+    printed = subprocess.check_output([command, "run"], env=os.environ | {"LD_LIBRARY_PATH": "/own"}, text=True)
+    assert printed == (f"{lib}:/own run\n" if built_for else "/own run\n")
