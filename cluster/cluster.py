@@ -187,7 +187,7 @@ class Cluster:
         Raises AdapterError with the last problem and the state of every process.
         """
         began = time.monotonic()
-        timeout_s = max(timeout_s, self.system.start_timeout_s)
+        timeout_s = max(timeout_s, self.system.start_timeout_s, 2 * self.system.election_s)
         deadline = began + timeout_s
         has_status = "status" in self.system.capabilities()
         last = "no attempt was made"

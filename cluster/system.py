@@ -91,7 +91,7 @@ class System(ABC):
     moments: Sequence[str] = ()
     """Regular expressions for log lines of further moments that trigger faults, such as the end of an election."""
     start_timeout_s: float = 0.0
-    """How long the cluster may take to start on a busy machine; 0 means 30 s."""
+    """How long the cluster may take to start on a busy machine; it has at least 30 s, and two `election_s`."""
     stop_grace_s: float = 3.0
     """How long a server may take to end after SIGTERM, at the end of a run.
 

@@ -31,21 +31,22 @@ def keep_common_promises(first: System, then: System) -> None:
     for name in PROMISES:
         setattr(first, name, getattr(first, name) and getattr(then, name))
     first.unfair = {**then.unfair, **first.unfair}
-    first.election_s = max(first.election_s, then.election_s) if first.election_s and then.election_s else 0.0
+    election_s = max(first.election_s, then.election_s) if first.election_s and then.election_s else 0.0
+    if election_s != first.election_s:  # an assignment would turn the default into a declared time
+        first.election_s = election_s
 
 
-def why_no_downgrade(first: System, then: System) -> str:
-    """Return why a node may not go back from `then` to `first`; "" if it may."""
-    old, new = (str(getattr(system, "version", system.chosen.get("version", ""))) for system in (first, then))
-    if not then.downgrades:
+def why_no_downgrade(system: System, new: str, old: str) -> str:
+    """Return why a node of `system` may not go back from the version `new` to `old`; "" if it may."""
+    if not system.downgrades:
         return 'its adapter does not allow it; if the system does, add downgrades = "always" (docs/reference/hooks.md)'
-    if then.downgrades == "always" or old == new:
+    if system.downgrades == "always" or old == new:
         return ""
-    if then.downgrades == "settings":
-        return f"{then.name} can go back to other settings, but not from {new} to {old}"
+    if system.downgrades == "settings":
+        return f"{system.name} can go back to other settings, but not from {new} to {old}"
     if is_release(old) and is_release(new) and old.split(".")[:2] == new.split(".")[:2]:
         return ""
-    return f"{then.name} can go back only within a series of releases, not from {new} to {old}"
+    return f"{system.name} can go back only within a series of releases, not from {new} to {old}"
 
 
 def share_state(first: System, then: System) -> None:

@@ -12,7 +12,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from capsize.cluster.fetch.cache import FetchError, cache_dir, fetch, find_member, once
+from capsize.cluster.fetch.cache import FetchError, cache_dir, fetch, find_member, is_cached, once
 from capsize.cluster.fetch.debian import from_debian, installed_from_debian, libraries_from_debian
 from capsize.cluster.fetch.downloads import ChecksumError, download, file_name, is_url, without_secrets
 from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
@@ -102,9 +102,8 @@ def from_place(place: str, member: str) -> Path:
 
         return from_image(place[len(IMAGE) :], member)
     if is_url(place):
-        name = f"url/{file_name(place)}-{hashlib.sha256(place.encode()).hexdigest()[:12]}"
         shown = without_secrets(place)
-        folder = once(name, lambda work: _fill_from_url(place, member, work), doing=f"fetching {shown}")
+        folder = once(_cache_name(place), lambda work: _fill_from_url(place, member, work), doing=f"fetching {shown}")
         return find_member(folder, member, shown)
     path = Path(place).expanduser()
     if not path.exists():
@@ -117,6 +116,15 @@ def from_place(place: str, member: str) -> Path:
     fingerprint = f"{path.stat().st_mtime_ns:x}-{path.stat().st_size:x}"
     folder = once(f"path/{path.name}-{fingerprint}", lambda work: unpack_file(path, work))
     return find_member(folder, member, place)
+
+
+def needs_download(place: str) -> bool:
+    """Return whether `place` is a URL that `from_place` has yet to download."""
+    return is_url(place) and not is_cached(_cache_name(place))
+
+
+def _cache_name(url: str) -> str:
+    return f"url/{file_name(url)}-{hashlib.sha256(url.encode()).hexdigest()[:12]}"
 
 
 def _fill_from_url(url: str, member: str, work: Path) -> None:

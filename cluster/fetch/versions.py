@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from itertools import zip_longest
 from typing import Any
 
 from capsize.errors import UsageError
@@ -38,6 +39,30 @@ def is_before(text: str, *numbers: int) -> bool:
     (True, True, False, False)
     """
     return is_release(text) and tuple(map(int, re.findall(r"\d+", text)[: len(numbers)])) < numbers
+
+
+def is_older(text: str, other: str) -> bool:
+    """Return whether both are releases, and `text` is the older one. Suffixes such as -rc.1 are not compared.
+
+    >>> is_older("3.5.21", "3.7.5"), is_older("3.10.0", "3.9.1"), is_older("2.0", "2.0.0"), is_older("3.5.1", "./etcd")
+    (True, False, False, False)
+    """
+    if not (is_release(text) and is_release(other)):
+        return False
+    numbers = (release.partition("-")[0].split(".") for release in (text, other))
+    pairs = [(int(mine), int(theirs)) for mine, theirs in zip_longest(*numbers, fillvalue="0")]
+    return next((mine < theirs for mine, theirs in pairs if mine != theirs), False)
+
+
+def require_at_least(version: str, oldest: str, needs: str) -> None:
+    """Raise UsageError if `version` is a release before `oldest`, the first one that has what the run `needs`.
+
+    >>> require_at_least("2.3.2", "2.4.0", "capsize needs the static seal")
+    Traceback (most recent call last):
+    capsize.errors.UsageError: --opt version=2.3.2: capsize needs the static seal; use 2.4.0 or later
+    """
+    if is_older(version, oldest):
+        raise UsageError(f"--opt version={version}: {needs}; use {oldest} or later")
 
 
 def require_release(

@@ -19,7 +19,7 @@ from typing import Any
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.versions import version_option
+from capsize.cluster.fetch.versions import require_at_least, version_option
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
@@ -80,7 +80,11 @@ class OpenBao(System):
         self.users = choice(options, "store", ("kv", "users")) == "users"
         self.trailing_logs = number(options, "trailing_logs", 10_000, least=1, most=10_000)
         self.value_kb = number(options, "value_kb", 0, least=0, most=7000)
+        require_at_least(self.version, "2.4.0", "capsize needs the static seal")
+        if self.standby_reads:
+            require_at_least(self.version, "2.5.0", "reads=standby needs standbys that answer reads")
         if self.users:
+            require_at_least(self.version, "2.6.0", "store=users needs `password_hash`")
             self.lacks = frozenset({"get", "put", "cas", "delete", "append", "incr"})
         self.token = ""
         self._first_token = ""
@@ -160,6 +164,11 @@ class OpenBao(System):
     def _servers(self, node: Node, *, voting: bool) -> tuple[str, ...]:
         answer = self.ask(node, "GET", "sys/storage/raft/configuration")
         return tuple(server["node_id"] for server in answer["data"]["config"]["servers"] if server["voter"] == voting)
+
+    def unchecked(self) -> Mapping[str, str]:
+        if self.standby_reads:
+            return {}
+        return {"that all nodes name the same members": "standbys forward that request, unless --opt reads=standby"}
 
     def force_alone(self, node: Node) -> None:
         """Write `peers.json`, which the server reads once and deletes. Empty nodes join by `retry_join`."""

@@ -28,6 +28,7 @@ from capsize.history.operation import Invocation, Reply, Value, freeze
 PACKAGE = "rabbitmq-server"
 COOKIE = "capsize"
 READY_QUEUE = "capsize-ready"
+TICK_S = 8
 RECENT_QUEUES = 8
 """How many queues `status` searches for one that has a leader."""
 AT_LEAST_ONCE = "at-least-once"
@@ -94,7 +95,9 @@ class RabbitMQ(System):
         super().__init__(**options)
         self.version = version_option(options, "")
         self.confirms = choice(options, "confirms", ("on", "off")) == "on"
-        self.tick_s = number(options, "tick_s", 8, least=4, most=600)
+        self.tick_s = number(options, "tick_s", TICK_S, least=4, most=600)
+        if self.tick_s > TICK_S:
+            self.election_s = 1.25 * self.tick_s  # Erlang notices a silent node after at most this time
         self.queues: list[str] = []
         """The queues that clients have created, the newest first."""
 

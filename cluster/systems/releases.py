@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from capsize.cluster.fetch.downloads import ANSWER_S
+from capsize.cluster.fetch.packages import IMAGE, needs_download
 from capsize.cluster.fetch.platforms import nodes_platform
 from capsize.cluster.fetch.sources import (
     DebianPackage,
@@ -17,7 +18,7 @@ from capsize.cluster.fetch.sources import (
 )
 from capsize.cluster.fetch.toolchains import GoModule
 from capsize.cluster.fetch.versions import is_before, is_release
-from capsize.errors import UsageError
+from capsize.errors import AdapterError, UsageError
 
 
 def etcd(version: str) -> Program:
@@ -43,15 +44,27 @@ def etcd(version: str) -> Program:
 
 def etcdutl(version: str) -> Path:
     """Return the etcdutl beside the etcd server of `version`, as in the makers' archive; else build that release's."""
-    beside = etcd(version).path.with_name("etcdutl")
-    return beside if beside.is_file() else GoModule(version, "go.etcd.io/etcd/etcdutl/v3", "etcdutl").get(ANSWER_S).path
+    server = etcd(version)
+    if (beside := server.path.with_name("etcdutl")).is_file():
+        return beside
+    if not is_release(version):
+        raise AdapterError(f"restore needs etcdutl, but there is none beside the etcd of {server.source}")
+    return GoModule(version, "go.etcd.io/etcd/etcdutl/v3", "etcdutl").get(ANSWER_S).path
 
 
 def has_etcdutl(version: str) -> bool:
-    """Return whether `etcdutl` can be had for a release, or lies beside a server on this machine; fetches nothing."""
+    """Return whether `etcdutl` can be had for a release, or lies beside the user's server.
+
+    It downloads nothing: a URL gives True until it is in the cache. Of an image, capsize takes only the server.
+    """
     if is_release(version):
         return not is_before(version, 3, 5)
-    return (Path(version).expanduser().parent / "etcdutl").is_file()
+    if version.lower().startswith(IMAGE):
+        return False
+    try:
+        return needs_download(version) or etcdutl(version).is_file()
+    except AdapterError:  # if the server is missing, too, `prepare` says so
+        return False
 
 
 def nats(version: str) -> Program:

@@ -75,7 +75,7 @@ def test_the_adapter_says_from_which_releases_a_node_may_go_back(downgrades: str
     later = [Releases(version=version) for version in ("1.0.0", "1.0.7", "1.1.0")]
     for then in later:
         then.downgrades = downgrades
-    assert [then.version for then in later if not why_no_downgrade(Releases(), then)] == allowed
+    assert [then.version for then in later if not why_no_downgrade(then, then.version, Releases().version)] == allowed
 
 
 def test_each_value_of_an_option_keeps_the_files_of_its_own_build(tmp_path: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Generator
 
+from capsize.cluster.fetch.versions import is_older
 from capsize.cluster.loading.declarative import DescribedSystem, options_of
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import System
@@ -30,8 +31,24 @@ def make_upgraded(config: RunConfig, system: System) -> System | None:
             f"--then {name}={value}: changes nothing, because the nodes start with that; "
             f"name what they start with: --opt {name}=…"
         )
+    _check_direction(system, upgraded)
     keep_common_promises(system, upgraded)
     return upgraded
+
+
+def _check_direction(system: System, upgraded: System) -> None:
+    """Refuse an older release if the system cannot go back to it: its servers would stop, which counts as a crash."""
+    first, then = _version_of(system), _version_of(upgraded)
+    if not is_older(then, first):
+        return
+    if first.startswith(f"{then}."):
+        raise UsageError(f"--then version={then}: the nodes start with {first} of this series; name a release")
+    if why := why_no_downgrade(system, first, then):
+        raise Refused(f"--then version={then}: this is a downgrade from {first}, but {why}")
+
+
+def _version_of(system: System) -> str:
+    return str(option_value(system, "version") or "")
 
 
 @contextlib.contextmanager
@@ -67,5 +84,5 @@ def check_upgrades(config: RunConfig, system: System, upgraded: System | None, s
         if upgraded is None:
             example = "version" if "version" in system.options else next(iter(system.options), "NAME")
             raise Refused(f"{flag}: {step.kind} needs the options that change; add --then {example}=…")
-        if not step.fault.upgrades and (why := why_no_downgrade(system, upgraded)):
+        if not step.fault.upgrades and (why := why_no_downgrade(upgraded, _version_of(upgraded), _version_of(system))):
             raise Refused(f"{flag}: {step.kind} is impossible: {why}")

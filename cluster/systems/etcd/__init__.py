@@ -97,6 +97,8 @@ class Etcd(System):
         self.fsync = choice(options, "fsync", ("on", "off")) == "on"
         self.heartbeat_ms = number(options, "heartbeat_ms", 100, least=1, most=10_000)
         self.election_ms = number(options, "election_ms", 1000, least=5 * self.heartbeat_ms, most=50_000)
+        # A follower waits for one to two timeouts before it stands for election.
+        self.election_s = max(System.election_s, 3 * self.election_ms / 1000)
         self.snapshot_count = number(options, "snapshot_count", 10_000, least=1, most=10_000_000)
         self.lock_lease_s = self.lease_s = number(options, "lease_s", 2, least=0, most=3600)
         self._monitors: dict[str, tuple[Monitor, ...]] = {}
@@ -122,12 +124,17 @@ class Etcd(System):
 
     def prepare(self) -> None:
         self.binary()
+        self._has_etcdutl = releases.has_etcdutl(self.version)  # only now is it known for a URL
         if "restore" in self.planned_hooks:
             releases.etcdutl(self.version)
 
     def capabilities(self) -> frozenset[str]:
         hooks = super().capabilities()
-        return hooks if releases.has_etcdutl(self.version) else hooks - {"restore"}
+        return hooks if self._has_etcdutl else hooks - {"restore"}
+
+    @cached_property
+    def _has_etcdutl(self) -> bool:
+        return releases.has_etcdutl(self.version)
 
     @cached_property
     def catch_up_flag(self) -> tuple[str, ...]:

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.versions import version_option
+from capsize.cluster.fetch.versions import is_older, require_at_least, version_option
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, get_json
 from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, RareState, System, choice, number
@@ -41,6 +41,8 @@ MIN_FILLER = 100
 APPLIED_WITHIN_S = 2.0
 REQUEST_S = 5.0
 """How long capsize's own requests to JetStream may take."""
+HAS_RAFTZ, CHOOSES_LEADER, READS_BATCHES = "2.10.17", "2.11.0", "2.11.0"
+"""The first releases with what `status`, `transfer_leadership` and the digest of `replica` need."""
 
 MEMBERS = (
     "JetStream chooses the servers of a stream itself: it replaces a removed server by another one, "
@@ -85,11 +87,16 @@ class Nats(System):
     downgrades = "series"
     synced_files = {"data/*/tav.idx": "its term and vote"}  # noqa: RUF012
     known_bugs = KNOWN_BUGS
-    left_out = dict.fromkeys(("members", "add_member", "remove_member"), MEMBERS)
+    left_out = {  # noqa: RUF012
+        **dict.fromkeys(("members", "add_member", "remove_member"), MEMBERS),
+        "transfer_leadership": f"before {CHOOSES_LEADER}, a stream's leader cannot hand over to a chosen server",
+    }
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
         self.version = version_option(options, "2.15.4")
+        require_at_least(self.version, HAS_RAFTZ, "capsize needs the monitoring page /raftz")
+        self._reads_batches = not is_older(self.version, READS_BATCHES)
         self.direct = choice(options, "reads", ("leader", "direct")) == "direct"
         self.sync_interval = str(options.get("sync_interval", "default"))
         if not re.fullmatch(r"default|always|\d+(ms|s|m)", self.sync_interval):
@@ -128,6 +135,10 @@ class Nats(System):
 
     def prepare(self) -> None:
         self.binary()
+
+    def capabilities(self) -> frozenset[str]:
+        hooks = super().capabilities()
+        return hooks - {"transfer_leadership"} if is_older(self.version, CHOOSES_LEADER) else hooks
 
     def refuses(self, backend: str) -> Mapping[str, str]:
         return NO_CLOCK_IN_GO
@@ -186,9 +197,12 @@ class Nats(System):
         return stream == SetClient.stream or (stream == STREAM and self.history >= KEPT)
 
     def unchecked(self) -> Mapping[str, str]:
+        reasons: dict[str, str] = {}
         if self.chosen.get("publish") == "repeated" and not self._repeats.keys() & self._groups.keys():
-            return {"that repeated messages are ignored": f"that needs a set, or a bucket with history={KEPT} or more"}
-        return {}
+            reasons["that repeated messages are ignored"] = f"that needs a set, or a bucket with history={KEPT} or more"
+        if not self._reads_batches:
+            reasons["that replicas hold the same messages"] = f"before {READS_BATCHES}, only their counts are compared"
+        return reasons
 
     def ensure_stream(self, client: JetStreamClient) -> None:
         """Create the client's stream, but only once for each cluster: a stream that gets lost must stay lost."""
@@ -283,7 +297,7 @@ class Nats(System):
         if not replicas:
             raise LookupError(f"{node.name} has no replica of the stream")
         last, name, held = max(replicas, key=lambda replica: replica[:2])
-        if at is not None and self._creators[name].shape.get("allow_direct"):
+        if at is not None and self._reads_batches and self._creators[name].shape.get("allow_direct"):
             with self._client_of(name, node) as client:
                 held["digest"] = client.contents()
         return last, json.dumps(held)

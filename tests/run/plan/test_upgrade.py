@@ -58,12 +58,26 @@ def test_a_downgrade_takes_back_as_many_nodes_as_were_upgraded() -> None:
         ({"options": {"sync": "off"}, "then": {"sync": "off"}}, UsageError, "changes nothing"),
         ({"then": {}, "faults": ("upgrade",)}, Refused, "add --then version="),
         ({"then": {"version": "2.0.0"}, "faults": ("downgrade",)}, Refused, "not from 2.0.0 to 1.0.0"),
+        ({"system": "etcd", "then": {"version": "3.5.21"}}, Refused, "^--then version=3.5.21: .*downgrade from 3.7.5"),
+        ({"system": "openbao", "then": {"version": "2.7.1"}}, Refused, "^--then version=2.7.1: .*downgrade"),
+        ({"system": "nats", "then": {"version": "2.15"}}, UsageError, "^--then version=2.15: .*series"),
         ({"system": "raft", "then": {"pre_vote": "maybe"}}, UsageError, "^--then pre_vote"),
     ],
 )
 def test_what_cannot_work_is_refused(settings: dict[str, Any], error: type[Exception], message: str) -> None:
     with pytest.raises(error, match=message):
         plan_run(config(**settings))
+
+
+@pytest.mark.parametrize(("first", "then"), [("3.6.17", "3.7.5"), ("3.7.5", "3.7.1"), ("3.7.5", "./etcd")])
+def test_a_newer_release_a_binary_and_an_allowed_downgrade_are_planned(first: str, then: str) -> None:
+    plan = plan_run(config(system="etcd", options={"version": first}, then={"version": then}, faults=("upgrade",)))
+    assert rollout(plan.schedule) == ["upgrade"] * 3
+
+
+def test_an_upgrade_declares_no_election_time_that_the_adapter_left_open() -> None:
+    assert "election_s" not in vars(plan_run(config(system="nats", then={"history": "2"})).system)
+    assert plan_run(config(system="etcd", then={"election_ms": "2000"})).system.election_s == 6
 
 
 def test_a_release_that_cannot_be_had_is_refused_as_that_of_then() -> None:
