@@ -87,7 +87,7 @@ def check_frontier(
     for max_steps in (UNCOMPILED_STEPS, UNCOMPILED_STEPS * COMPILING_TAKES):
         limited = replace(budget, steps=min(budget.steps_or_all, max_steps))
         outcome = Frontier(automaton, limited, compiled=False).decide(legal_only)
-        if not _lacked_steps(outcome):
+        if not _lacked_steps(outcome) or budget.steps_or_all <= UNCOMPILED_STEPS:
             return outcome
         if kernel.ADVANCE.is_stored:  # asked only now, because it takes longer than most searches
             break

@@ -56,14 +56,22 @@ class Outcomes:
 
 
 def check_across_rollbacks(
-    history: History, model: Model[Any], rollbacks: Sequence[Rollback], budget: Budget
+    history: History,
+    model: Model[Any],
+    rollbacks: Sequence[Rollback],
+    budget: Budget,
+    shared: SharedBudget | None = None,
 ) -> Outcomes:
-    """Check all keys. Cost: that of the fast engines, and some runs of the general one for each other key."""
+    """Check all keys. Cost: that of the fast engines, and some runs of the general one for each other key.
+
+    These runs take their steps from `shared`.
+    """
+    shared = shared or SharedBudget.of(budget, len(history))
     parts = list(model.partition(history))
     first_era = {typed(item.key): item for item in check_keys(surviving(history, rollbacks, 0), model, budget)}
     easy = _check_easy_keys(history, parts, model, rollbacks, budget)
     windows = tuple(allowed_window(rollbacks, number) for number in range(len(rollbacks)))
-    outcomes, shared, legal = Outcomes(), SharedBudget.of(budget, len(history)), list[KeyAcrossRollbacks]()
+    outcomes, legal = Outcomes(), list[KeyAcrossRollbacks]()
     for key, part in parts:
         before = first_era.get(typed(key))
         if before is not None and not isinstance(before.outcome, Legal):

@@ -1,0 +1,95 @@
+"""The result of checking a history again: the assumptions that make it linearizable, as data."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from typing import Any, NamedTuple
+
+from capsize.history.json_object import JsonObject
+
+
+class Return(NamedTuple):
+    """The state went back to that of `to_ns`, at some time from `after_ns` to `before_ns`."""
+
+    to_ns: int
+    after_ns: int
+    before_ns: int
+
+
+@dataclass(frozen=True, slots=True)
+class Fit:
+    """One assumption under which all keys with an anomaly are linearizable. Operations are given by their rows."""
+
+    assumption: str
+    size: int
+    """How many separate things must have gone wrong: operations, nodes or returns to an earlier state."""
+    operations: tuple[int, ...] = ()
+    """Those that the assumption changes, or whose effect it loses; for a node's own state, its first own answer."""
+    nodes: tuple[str, ...] = ()
+    minimal: bool = True
+    """No operation can be left out. If the budget ran out, `operations` has only those of some keys."""
+    unique: bool = True
+    """False if other operations would do as well, as with equal additions to a counter."""
+    narrow: bool = False
+    """It changes single operations, and nothing after their answers."""
+    as_leader: bool = False
+    """`nodes` stands for all operations while it led, whichever node got them."""
+    contradicted: int | None = None
+    """The first operation of the common history that the own answers of `nodes` contradict."""
+    differing: tuple[int, ...] = ()
+    """Two reads of one key with different answers and no write between, one of them an own answer of `nodes`."""
+    returns: tuple[Return, ...] = ()
+
+    @classmethod
+    def from_json(cls, stored: JsonObject) -> Fit:
+        return cls(
+            assumption=stored.text("assumption"),
+            size=stored.whole("size") or 0,
+            operations=tuple(stored.array("operations")),
+            nodes=tuple(stored.texts("nodes")),
+            minimal=stored.get("minimal") is True,
+            unique=stored.get("unique") is True,
+            narrow=stored.get("narrow") is True,
+            as_leader=stored.get("as_leader") is True,
+            contradicted=stored.whole("contradicted"),
+            differing=tuple(stored.array("differing")),
+            returns=tuple(Return(*times) for times in stored.array("returns")),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """What all assumptions gave. verdict.json has it as the figure `assumptions`."""
+
+    fits: tuple[Fit, ...] = ()
+    """The smallest first."""
+    undecided: tuple[str, ...] = ()
+    """The assumptions for which the budget ran out."""
+    keys: int = 0
+    """The number of keys with an anomaly."""
+    whole: bool = True
+    """All other keys are known to be linearizable."""
+    steps: int = 0
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fields, with lists for tuples."""
+        stored: dict[str, Any] = _with_lists(asdict(self))
+        return stored
+
+    @classmethod
+    def from_json(cls, stored: JsonObject) -> Attempt:
+        return cls(
+            fits=tuple(map(Fit.from_json, stored.children("fits"))),
+            undecided=tuple(stored.texts("undecided")),
+            keys=stored.whole("keys") or 0,
+            whole=stored.get("whole") is True,
+            steps=stored.whole("steps") or 0,
+        )
+
+
+def _with_lists(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _with_lists(item) for name, item in value.items()}
+    if isinstance(value, tuple):
+        return [_with_lists(item) for item in value]
+    return value

@@ -1,0 +1,151 @@
+"""Assumptions about nodes: from some time on, a node or a group of nodes has a state of its own.
+
+Two histories must then be linearizable. In the first, the group's answers since that time are unknown. In the second
+they count, and the other operations count only up to the moment at which both states parted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import combinations, pairwise
+from typing import NamedTuple
+
+import numpy as np
+
+from capsize.checker.assumptions.fit import Fit
+from capsize.checker.assumptions.recheck import Key, Mask, Recheck, first_true
+from capsize.checker.models.model import same
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.columns import FAIL, History, Ints
+from capsize.history.edits import as_unknown
+
+MAX_NODES = 9
+"""Of more nodes, no groups are tried."""
+MAX_FITS = 2
+
+
+class Group(NamedTuple):
+    """`own` has the acknowledged operations of each key that the group answered."""
+
+    nodes: tuple[str, ...]
+    own: dict[Key, Mask]
+    as_leader: bool = False
+
+
+def own_state(recheck: Recheck) -> list[Fit]:
+    """Try each node with the answers that it gave; if none fits, with all answers while it led."""
+    return _fits(recheck, "own-state", _groups(recheck, 1)) or _fits(recheck, "own-state", _leaders(recheck))
+
+
+def two_groups(recheck: Recheck) -> list[Fit]:
+    """Try each group of up to half of the nodes, the small ones first."""
+    count = len(_servers(recheck))
+    for size in range(2, count // 2 + 1) if count <= MAX_NODES else ():
+        if fits := _fits(recheck, "two-groups", _groups(recheck, size)):
+            return fits[:1]
+    return []
+
+
+def wrong_node(recheck: Recheck) -> list[Fit]:
+    """Disregard the answers of one node, even if they do not agree with each other."""
+    fits: list[Fit] = []
+    for group in _groups(recheck, 1):
+        if (first := _first_own(recheck, group)) is not None:
+            fits.append(Fit("wrong-node", 1, (first,), group.nodes))
+    return fits[:MAX_FITS]
+
+
+def _servers(recheck: Recheck) -> list[str]:
+    return sorted({str(node) for key in recheck.keys for node in key.servers[key.ok]} - {""})
+
+
+def _groups(recheck: Recheck, size: int) -> Iterator[Group]:
+    servers = _servers(recheck)
+    for nodes in combinations(servers, size) if len(servers) > size else ():
+        yield Group(nodes, {key: key.ok & np.isin(key.servers, nodes) for key in recheck.keys})
+
+
+def _leaders(recheck: Recheck) -> Iterator[Group]:
+    """Yield each leader. Polls find a new one late, so an answer without a known leader counts for the next one."""
+    changes = Timeline.of(recheck.history).leaders
+    if not changes:
+        return
+    names = np.array([next((later.node for later in changes[at:] if later.node), "") for at in range(len(changes))])
+    times_ns = [change.time_ns for change in changes[1:]]
+    led = {key: names[np.searchsorted(times_ns, key.columns.return_ns, side="right")] for key in recheck.keys}
+    leaders = sorted({str(name) for key in recheck.keys for name in led[key][key.ok]} - {""})
+    for node in leaders if len(leaders) > 1 else ():
+        yield Group((node,), {key: key.ok & (led[key] == node) for key in recheck.keys}, as_leader=True)
+
+
+def _fits(recheck: Recheck, name: str, groups: Iterator[Group]) -> list[Fit]:
+    fits: list[Fit] = []
+    for group in groups:
+        if len(fits) < MAX_FITS and (fit := _fit(recheck, name, group)) is not None:
+            fits.append(fit)
+    return fits
+
+
+def _fit(recheck: Recheck, name: str, group: Group) -> Fit | None:
+    first = _first_own(recheck, group)
+    if first is None:
+        return None
+    since_ns = int(recheck.history.columns.call_ns[first])
+    own = {key: group.own[key] & (key.columns.call_ns >= since_ns) for key in recheck.keys}
+    if not all(recheck.holds(_disregarded(key, key.ok & ~own[key])) for key in recheck.keys):
+        return None
+    others = {key: key.ok & ~own[key] for key in recheck.keys}
+    contradicted = _latest_start(recheck, others, lambda key: key.columns.return_ns)
+    differing = next(filter(None, (_differing(key, own[key]) for key in recheck.keys)), ())
+    size = len(group.nodes)
+    return Fit(
+        name, size, (first,), group.nodes, as_leader=group.as_leader, contradicted=contradicted, differing=differing
+    )
+
+
+def _first_own(recheck: Recheck, group: Group) -> int | None:
+    """Return the row from which on the group's answers must be disregarded; None if that does not help."""
+    own = group.own
+    if not all(own[key].any() and recheck.holds(_disregarded(key, own[key])) for key in recheck.keys):
+        return None
+    return _latest_start(recheck, own, lambda key: key.columns.call_ns)
+
+
+def _latest_start(recheck: Recheck, doubted: dict[Key, Mask], times_of: Callable[[Key], Ints]) -> int | None:
+    """Return the row of the latest operation such that it is enough to disregard the `doubted` ones from then on.
+
+    Disregarding all of them must be enough.
+    """
+    start: tuple[int, int] | None = None
+    for key, mask in doubted.items():
+        times_ns = times_of(key)
+
+        def is_too_late(time_ns: int, key: Key = key, mask: Mask = mask) -> bool:
+            return not recheck.holds(_disregarded(key, mask & (times_of(key) >= time_ns)))
+
+        if start is None or is_too_late(start[0]):
+            starts = sorted(zip(times_ns[mask].tolist(), key.rows(mask), strict=True))
+            start = _last_in_time(starts, is_too_late)
+    return None if start is None else start[1]
+
+
+def _last_in_time(starts: Sequence[tuple[int, int]], is_too_late: Callable[[int], bool]) -> tuple[int, int]:
+    return starts[max(0, first_true(len(starts), lambda at: is_too_late(starts[at][0])) - 1)]
+
+
+def _disregarded(key: Key, mask: Mask) -> History:
+    """Return the history without the answers of these operations: a change may have happened or not."""
+    return as_unknown(key.history, mask).take(~(mask & key.observes))
+
+
+def _differing(key: Key, own: Mask) -> tuple[int, ...]:
+    """Return the rows of two reads with different answers, one of them own, while no write was sent or answered."""
+    columns = key.columns
+    changes = (columns.outcome != FAIL) & ~key.observes
+    last_ns = np.maximum(columns.call_ns, columns.return_ns)
+    for one, other in pairwise(np.flatnonzero(key.ok & key.reads).tolist()):
+        if own[one] != own[other] and not same(key.operations[one].result, key.operations[other].result):
+            end_ns = max(last_ns[one], last_ns[other])
+            if not (changes & (last_ns >= columns.call_ns[one]) & (columns.call_ns <= end_ns)).any():
+                return tuple(key.rows([one, other]))
+    return ()

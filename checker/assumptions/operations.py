@@ -1,0 +1,241 @@
+"""Assumptions about single operations: each names its candidates, and edits the history for the chosen ones."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, replace
+from functools import partial
+
+import numpy as np
+
+from capsize.checker.assumptions.fit import Fit
+from capsize.checker.assumptions.recheck import Key, Mask, OutOfSteps, Recheck, enough, smallest
+from capsize.checker.explain.effects import PLAIN_WRITES, observed, reads_and_writes_only, written
+from capsize.checker.models.model import typed
+from capsize.history.columns import FAIL, History
+from capsize.history.edits import as_unknown, backdated, merged, with_cells, without
+from capsize.history.operation import Operation, Value
+from capsize.history.value_table import NONE
+
+Edit = Callable[[Key, list[int]], History]
+Choice = dict[Key, list[int]]
+"""For each key, the operations whose edit makes it linearizable."""
+
+MAX_KEYS_FOR_OTHERS = 8
+"""On this many keys, the search asks whether other operations would do as well."""
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    """How to find the operations that an assumption needs. Editing more of them must never harm."""
+
+    candidates: Callable[[Key], Mask]
+    edit: Edit
+    fewest_nodes: bool = False
+    """Of several choices, prefer one whose answers came from few nodes."""
+
+    def run(self, recheck: Recheck, name: str) -> tuple[Fit, Choice] | None:
+        """Return the fit, and the operations of each key; None if the assumption does not fit some key."""
+        choice = self._for_all_keys(recheck, {}, ())
+        if choice is None:
+            return None
+        excluded: list[str] = []
+        reduced: list[Key] = []
+        unique = True
+        try:
+            for node in reversed(_nodes(choice)) if self.fewest_nodes else ():
+                if (fewer := self._for_all_keys(recheck, choice, (*excluded, node))) is not None:
+                    choice = fewer
+                    excluded.append(node)
+            for key in recheck.keys:
+                choice[key] = smallest(choice[key], partial(self._helps, recheck, key))
+                reduced.append(key)
+            unique = not any(self._others_help(recheck, key, choice[key]) for key in reduced[:MAX_KEYS_FOR_OTHERS])
+        except OutOfSteps:  # the assumption is proved, but perhaps for more operations than it needs
+            unique = False
+        rows = sorted(row for key in reduced for row in key.rows(choice[key]))
+        size = len(rows) + len(choice) - len(reduced)
+        nodes = tuple(sorted(_nodes(choice)))
+        return Fit(name, size, tuple(rows), nodes, len(reduced) == len(choice), unique, narrow=True), choice
+
+    def _for_all_keys(self, recheck: Recheck, known: Choice, excluded: Collection[str]) -> Choice | None:
+        """Return operations that help each key, none from an `excluded` node."""
+        choice: Choice = {}
+        for key in recheck.keys:
+            allowed = ~np.isin(key.servers, list(excluded))
+            chosen = known[key] if key in known and allowed[known[key]].all() else self._among(recheck, key, allowed)
+            if chosen is None:
+                return None
+            choice[key] = chosen
+        return choice
+
+    def _among(self, recheck: Recheck, key: Key, allowed: Mask) -> list[int] | None:
+        """Return candidates that help; those next to the contradiction are tried first."""
+        indexes = np.flatnonzero(self.candidates(key) & allowed)
+        ends_ns = np.maximum(key.columns.call_ns, key.columns.return_ns)[indexes]
+        nearest = indexes[np.argsort(np.abs(ends_ns - key.wrong_ns), kind="stable")]
+        return enough(nearest.tolist(), partial(self._helps, recheck, key))
+
+    def _helps(self, recheck: Recheck, key: Key, chosen: list[int]) -> bool:
+        return recheck.holds(self.edit(key, chosen))
+
+    def _others_help(self, recheck: Recheck, key: Key, chosen: list[int]) -> bool:
+        others = np.ones(len(key.history), dtype=bool)
+        others[chosen] = False
+        return self._among(recheck, key, others) is not None
+
+
+def _nodes(choice: Choice) -> list[str]:
+    """Return the nodes of the chosen operations; first those that most keys have as their nearest one."""
+    nearest = [str(key.servers[chosen[0]]) for key, chosen in choice.items()]
+    nodes = {str(node) for key, chosen in choice.items() for node in key.servers[chosen]} - {""}
+    return sorted(nodes, key=lambda node: (-nearest.count(node), node))
+
+
+# --- a write took effect twice ---
+
+
+def applied_twice(recheck: Recheck) -> Fit | None:
+    """Add a copy of a write, with an unknown outcome. It is narrow if both took effect before the answer."""
+    search = Search(_repeatable, _with_copies)
+    result = search.run(recheck, "applied-twice")
+    if result is None:
+        return None
+    fit, choice = result
+    recheck.left = max(recheck.left, 1)
+    try:
+        in_time = fit.minimal and all(recheck.holds(_with_timely_copies(key, choice[key])) for key in choice)
+    except OutOfSteps:
+        in_time = False
+    return replace(fit, narrow=in_time)
+
+
+def _repeatable(key: Key) -> Mask:
+    """Return the changes, except writes of a register whose value no answer shows."""
+    changes: Mask = (key.columns.outcome != FAIL) & ~key.reads
+    if not reads_and_writes_only(key.operations, key.model):
+        return changes
+    shown = _shown(key)
+    return changes & (key.observes | key.where(lambda op: any(typed(value) in shown for value in written(op))))
+
+
+def _with_copies(key: Key, chosen: list[int]) -> History:
+    return merged(key.history, as_unknown(key.history, chosen).take(chosen))
+
+
+def _with_timely_copies(key: Key, chosen: list[int]) -> History:
+    """Return the history with copies that succeed while their originals are open."""
+    results = np.where(key.history.has_f(["cas"]) & key.ok, key.history.table.code(True), NONE)
+    return merged(key.history, key.history.with_columns(result=results.astype(np.int32)).take(chosen))
+
+
+# --- a write that failed took effect ---
+
+
+def failed_but_applied(recheck: Recheck) -> Fit | None:
+    """Give a failed write an unknown outcome, and let a cas succeed that was answered false."""
+    result = Search(_refused, _as_applied).run(recheck, "failed-but-applied")
+    return None if result is None else result[0]
+
+
+def _refused(key: Key) -> Mask:
+    shown = _shown(key)
+    is_shown = key.where(lambda op: op.f == "cas" and isinstance(op.value, tuple) and typed(op.value[-1]) in shown)
+    refused: Mask = ((key.columns.outcome == FAIL) & ~key.observes) | (key.ok & key.observes & is_shown)
+    return refused
+
+
+def _as_applied(key: Key, chosen: list[int]) -> History:
+    swaps = [index for index in chosen if key.ok[index]]
+    failed = [index for index in chosen if not key.ok[index]]
+    return with_cells(as_unknown(key.history, failed), swaps, result=key.history.table.code(True))
+
+
+# --- an acknowledged write never happened ---
+
+
+def never_applied(recheck: Recheck) -> Fit | None:
+    """Leave out acknowledged writes. The search gives them an unknown outcome, as leaving out more could harm."""
+    search = Search(_unseen_changes, lambda key, chosen: as_unknown(key.history, chosen))
+    result = search.run(recheck, "never-applied")
+    if result is None:
+        return None
+    fit, choice = result
+    if not fit.minimal:
+        raise OutOfSteps
+    recheck.left = max(recheck.left, 1)
+    return fit if all(recheck.holds(without(key.history, chosen)) for key, chosen in choice.items()) else None
+
+
+def _unseen_changes(key: Key) -> Mask:
+    """Return the acknowledged changes, except those that alone can have made a value that an answer shows."""
+    shown = _shown(key)
+    changes = (key.columns.outcome != FAIL) & ~key.observes
+    values = [typed(written(op)) if is_change else None for op, is_change in zip(key.operations, changes, strict=True)]
+    is_seen = [
+        isinstance(value, tuple) and len(value) == 1 and value[0] in shown and values.count(value) == 1
+        for value in values
+    ]
+    is_amount = key.model.name == "counter" or key.history.has_f(["incr", "delete"])
+    unseen: Mask = key.ok & changes & (~np.array(is_seen, dtype=bool) | is_amount)
+    return unseen
+
+
+def _shown(key: Key) -> set[object]:
+    """Return the values that reads found, and their elements."""
+    answers = {typed(value) for op in key.operations if op.outcome == "ok" for value in observed(op)}
+    return {*answers, *(item for answer in answers if isinstance(answer, tuple) for item in answer)}
+
+
+# --- reads and comparisons used an old state ---
+
+
+def old_reads(recheck: Recheck) -> Fit | None:
+    """Let reads take effect before their calls. Final reads may not: they show what is left after the recovery."""
+    result = Search(_early_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")
+    return None if result is None else result[0]
+
+
+def old_comparisons(recheck: Recheck) -> Fit | None:
+    """Let a cas compare before its call, and write within its interval."""
+    result = Search(_comparisons, _with_old_answers, fewest_nodes=True).run(recheck, "old-comparisons")
+    return None if result is None else result[0]
+
+
+def old_answers(recheck: Recheck) -> Fit | None:
+    """Let both reads and comparisons use an old state."""
+    if not any(_comparisons(key).any() for key in recheck.keys):
+        return None
+    search = Search(lambda key: _early_reads(key) | _comparisons(key), _with_old_answers, fewest_nodes=True)
+    result = search.run(recheck, "old-answers")
+    return None if result is None else result[0]
+
+
+def _early_reads(key: Key) -> Mask:
+    return key.ok & key.reads & key.where(lambda op: not op.meta.get("final"))
+
+
+def _comparisons(key: Key) -> Mask:
+    return key.ok & key.history.has_f(["cas"] if key.model.name in PLAIN_WRITES else [])
+
+
+def _with_old_answers(key: Key, chosen: list[int]) -> History:
+    """Return the history in which these operations may observe any earlier state.
+
+    A cas that succeeded becomes two operations: an early read of its old value, and a plain write.
+    """
+    history = key.history
+    observing = [index for index in chosen if key.observes[index]]
+    swaps = [index for index in chosen if not key.observes[index]]
+    early = history
+    if swaps:
+        history = replace(history, words=tuple(dict.fromkeys((*history.words, "read", "write"))))
+        old, new = (history.table.codes([_pair(key.operations[index])[side] for index in swaps]) for side in (0, 1))
+        early = with_cells(history, swaps, f=history.words.index("read"), value=NONE, result=old)
+        history = with_cells(history, swaps, f=history.words.index("write"), value=new, result=NONE)
+    return merged(without(history, observing), backdated(early.take(chosen)))
+
+
+def _pair(cas: Operation) -> tuple[Value, ...]:
+    assert isinstance(cas.value, tuple)
+    return cas.value

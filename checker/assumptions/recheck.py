@@ -1,0 +1,185 @@
+"""Check edited histories within a budget of steps, and find the smallest edit that helps."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from capsize.checker.budget import Budget
+from capsize.checker.linearizability.engines import FRONTIER, UNIQUE, check_keys
+from capsize.checker.linearizability.one_by_one import KeyOutcome
+from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
+from capsize.checker.models.model import Model
+from capsize.checker.rollbacks.moments import SharedBudget
+from capsize.checker.rollbacks.objects import check_across_rollbacks
+from capsize.history.cluster.rollbacks import Rollback
+from capsize.history.columns import INFO, OK, History
+from capsize.history.edits import as_unknown
+from capsize.history.operation import Operation
+
+Mask = npt.NDArray[np.bool_]
+
+STEPS_EACH = 10_000
+"""Most steps of an engine for one key, so that a hard question leaves enough for the others."""
+STEPS_TO_BEGIN = 100
+"""The cost of any check, beside one step for each operation."""
+ELEMENTS_A_STEP = 30
+"""Reading this many elements of sets and lists costs a step."""
+PENDING_A_STEP = 16
+"""This many unknown outcomes cost one more step for each operation of a register with repeated values."""
+
+
+class OutOfSteps(Exception):
+    """An assumption has used up its share of the budget."""
+
+
+class Key:
+    """The operations of one key that is not linearizable. Masks and indexes refer to `history`."""
+
+    def __init__(self, history: History, model: Model[Any], wrong_ns: int) -> None:
+        self.history, self.columns, self.model = history, history.columns, model
+        self.wrong_ns = wrong_ns
+        """When the contradiction that the engine found was complete."""
+
+    @cached_property
+    def operations(self) -> list[Operation]:
+        return list(self.history)
+
+    @cached_property
+    def ok(self) -> Mask:
+        acknowledged: Mask = self.columns.outcome == OK
+        return acknowledged
+
+    @cached_property
+    def observes(self) -> Mask:
+        """The operations that change nothing: reads, and a cas that was answered false."""
+        return self.where(self.model.observes)
+
+    @cached_property
+    def reads(self) -> Mask:
+        return self.observes & ~self.history.has_f(["cas"])
+
+    @cached_property
+    def servers(self) -> npt.NDArray[np.str_]:
+        """The node that answered each operation if its answer names one, else the node that got it, else ""."""
+        return np.array([server_of(op) for op in self.operations])
+
+    def where(self, condition: Callable[[Operation], object]) -> Mask:
+        """Return the mask of the operations that meet `condition`."""
+        return np.array([bool(condition(op)) for op in self.operations], dtype=bool)
+
+    def rows(self, chosen: Sequence[int] | Mask) -> list[int]:
+        """Return the numbers of these operations in the whole history."""
+        rows: list[int] = self.columns.row[chosen].tolist()
+        return rows
+
+
+def server_of(op: Operation) -> str:
+    """Return the node that answered `op` if its answer names one, else the node that got it, else ""."""
+    return str(op.meta.get("served_by") or op.node or "")
+
+
+class Recheck:
+    """The checker with the steps that one assumption may use. A check without steps raises OutOfSteps."""
+
+    def __init__(self, history: History, model: Model[Any], keys: Sequence[Key], steps: int) -> None:
+        self.history, self.model, self.keys, self.left = history, model, keys, steps
+        self.was_undecided = False
+        """An engine gave up on some question, so "does not fit" is not proved."""
+
+    def outcomes(self, edited: History) -> list[KeyOutcome]:
+        """Return the outcome of each key."""
+        self._spend(STEPS_TO_BEGIN + len(edited) + self._elements(edited) // ELEMENTS_A_STEP)
+        outcomes = check_keys(edited, self.model, Budget(steps=STEPS_EACH)) if len(edited) else []
+        for item in outcomes:
+            if item.engine == FRONTIER:  # its first try counts no steps, and is slow with many unknown outcomes
+                self.left -= (
+                    len(edited) * int((edited.columns.outcome == INFO).sum()) // (PENDING_A_STEP * len(outcomes))
+                )
+            # The steps to a legal order of registers depend on whether machine code is loaded.
+            if item.engine not in (UNIQUE, FRONTIER) or not isinstance(item.outcome, Legal):
+                self.left -= item.outcome.steps
+            self.was_undecided |= isinstance(item.outcome, Exhausted)
+        return outcomes
+
+    def holds(self, edited: History) -> bool:
+        """Return whether `edited` is proved to be linearizable."""
+        return all(isinstance(item.outcome, Legal) for item in self.outcomes(edited))
+
+    def holds_across(self, history: History, rollbacks: Sequence[Rollback]) -> bool:
+        """Return whether `history` is proved to be linearizable if these rollbacks happened."""
+        self._spend(STEPS_TO_BEGIN + 4 * len(history))
+        each = Budget(steps=STEPS_EACH)
+        shared = SharedBudget(each, self.left)
+        outcomes = check_across_rollbacks(history, self.model, rollbacks, each, shared)
+        self.left = shared.left
+        if outcomes.anomalies or any(isinstance(item.outcome, Illegal) for item in outcomes.keys):
+            return False
+        is_decided = not outcomes.undecided and all(isinstance(item.outcome, Legal) for item in outcomes.keys)
+        self.was_undecided |= not is_decided
+        return is_decided
+
+    def first_wrong(self, history: History) -> int | None:
+        """Return the index of the first answer that no order explains; None if there is none."""
+        answered = np.flatnonzero(history.columns.outcome == OK)
+        answered = answered[np.argsort(history.columns.ret[answered])]
+        if self.holds(history) or not len(answered):
+            return None
+        last = first_true(len(answered) - 1, lambda at: not self.holds(until(history, int(answered[at]))))
+        return int(answered[last])
+
+    def _spend(self, steps: int) -> None:
+        if self.left <= 0:
+            raise OutOfSteps
+        self.left -= steps
+
+    def _elements(self, history: History) -> int:
+        """Return about how many elements all answers have, judged by a few of them."""
+        codes = history.columns.result
+        stride = max(1, len(codes) // 16)
+        answers = map(history.table.__getitem__, codes[::stride].tolist())
+        return stride * sum(len(answer) for answer in answers if isinstance(answer, tuple))
+
+
+def until(history: History, index: int) -> History:
+    """Return the history as it was when operation `index` returned."""
+    columns = history.columns
+    position = columns.ret[index]
+    return as_unknown(history, (columns.ret > position) & (columns.outcome == OK)).take(columns.call < position)
+
+
+def first_true(count: int, condition: Callable[[int], bool]) -> int:
+    """Return the first number below `count` from which on `condition` holds; `count` if there is none."""
+    return bisect_left(range(count), True, key=condition)
+
+
+def enough(candidates: Sequence[int], helps: Callable[[list[int]], bool]) -> list[int] | None:
+    """Return a beginning of `candidates` that helps; None if even all of them do not. Small edits are cheaper."""
+    for count in sorted({min(limit, len(candidates)) for limit in (8, 64, len(candidates))} - {0}):
+        if helps(chosen := list(candidates[:count])):
+            return chosen
+    return None
+
+
+def smallest(chosen: list[int], helps: Callable[[list[int]], bool]) -> list[int]:
+    """Return a part of `chosen` that helps, and from which nothing can be left out. Earlier items are preferred.
+
+    `chosen` must help, nothing must not, and more must never harm. This is QuickXplain (Junker 2004): about
+    2 k log(n / k) questions for k of n items.
+    """
+
+    def needed(given: list[int], has_grown: bool, items: list[int]) -> list[int]:
+        if has_grown and helps(given):
+            return []
+        if len(items) == 1:
+            return items
+        first, second = items[: len(items) // 2], items[len(items) // 2 :]
+        of_second = needed(given + first, True, second)
+        return needed(given + of_second, bool(of_second), first) + of_second
+
+    return needed([], False, chosen)
