@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -48,8 +49,8 @@ def choose_backend(
 ) -> tuple[Backend, str]:
     """Return the backend for the run `label`, and one sentence with the reason.
 
-    "auto" means ssh if there is a `nodes_file`, else docker if an engine answers and can have the node image, else
-    local.
+    "auto" means ssh if there is a `nodes_file`, else docker if an engine answers, else local. It also means local
+    once this process has failed to build the node image.
     `way` has the ssh settings `user`, `port`, `key`, `known_hosts`, `strict` (refuse unknown host keys) and `sudo`.
     Raises UsageError for an unknown name, BackendError if the named backend does not work here.
     """
@@ -60,10 +61,10 @@ def choose_backend(
     if name == "local":
         return LocalBackend(label, disk=disk), "local: processes on this machine"
     # Imported here, because it takes a quarter of a second, which a local run need not wait for.
-    from capsize.cluster.backends.docker_engine import engine_answers, why_no_node_image
+    from capsize.cluster.backends.docker_engine import engine_answers, image_problem
 
     answers, why = engine_answers(NAMED_S if name == "docker" else ANSWER_S)
-    if answers and name == "auto" and (problem := why_no_node_image()) is not None:
+    if answers and name == "auto" and (problem := image_problem()) is not None:
         return LocalBackend(label, disk=disk), f"local: {problem.removeprefix('docker: ')}"
     if answers:
         from capsize.cluster.backends.docker import DockerBackend
@@ -72,6 +73,15 @@ def choose_backend(
     if name == "docker":
         raise BackendError(f"--backend docker: {why}; start Docker on this machine, or use --backend local")
     return LocalBackend(label, disk=disk), f"local: {why}"
+
+
+def try_node_image(name: str, backend: Backend) -> None:
+    """Build the node image now if "auto" chose docker, so that all later clusters get the same backend at once."""
+    if name == "auto" and backend.name == "docker":
+        from capsize.cluster.backends.docker_engine import NO_IMAGE, connect, docker_errors, node_image
+
+        with suppress(BackendError), closing(connect()) as client, docker_errors(NO_IMAGE):
+            node_image(client)
 
 
 def fallback_backend(config: RunConfig, label: str, backend: Backend, error: BackendError) -> tuple[Backend, str]:

@@ -53,7 +53,6 @@ RUN_LABEL = "capsize.run"
 OWNER_LABEL = "capsize.owner"
 IMAGE_LABEL, BASE_LABEL = "capsize.image", "capsize.base"
 STDERR = 2
-BUILD_TIMEOUT_S = 600
 NO_IMAGE = "docker: cannot build the node image"
 
 logger = logging.getLogger(__name__)
@@ -128,8 +127,25 @@ def _reason(error: BaseException) -> str:
     return str(error).splitlines()[0] if str(error) else type(error).__name__
 
 
+_image_problems: dict[tuple[str, str], str] = {}
+"""The address of an engine and a base image -> why the node image could not be built."""
+
+
+def image_problem() -> str | None:
+    """Return why this process could not build the usual node image; None if it could, or has not tried."""
+    return _image_problems.get((engine_address(), BASE))
+
+
 def node_image(client: DockerClient, base: str = BASE) -> str:
-    """Return the tag of the node image; build the image unless Docker has it."""
+    """Return the tag of the node image; build the image unless Docker has it. Raises BackendError."""
+    try:
+        return _built_image(client, base)
+    except BackendError as error:
+        _image_problems[engine_address(), base] = str(error)
+        raise
+
+
+def _built_image(client: DockerClient, base: str) -> str:
     tag, files = _image_of(base)
     try:
         client.images.get(tag)
@@ -178,22 +194,6 @@ def _pull_if_missing(client: DockerClient, base: str) -> None:
             logger.info("cannot pull %s: %s", base, explanation(error))
             reason = explanation(error).rpartition(": ")[2]  # the engine puts the innermost error last
     raise BackendError(f"{NO_IMAGE}: {base} cannot be pulled ({reason}); `make image-base` builds it")
-
-
-_image_problems: dict[str, str] = {}
-"""Address of an engine -> why it cannot have the node image."""
-
-
-def why_no_node_image() -> str | None:
-    """Build the node image unless the engine has it; return why that failed. A process does not try again."""
-    address = engine_address()
-    if address not in _image_problems:
-        try:
-            with contextlib.closing(connect(BUILD_TIMEOUT_S)) as client, docker_errors(NO_IMAGE):
-                node_image(client)
-        except BackendError as error:
-            _image_problems[address] = str(error)
-    return _image_problems.get(address)
 
 
 def _image_of(base: str) -> tuple[str, dict[str, bytes]]:

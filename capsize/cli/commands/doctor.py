@@ -14,7 +14,7 @@ import click
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options
+from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options, try_node_image
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
@@ -84,6 +84,7 @@ def doctor(
         first = make(system, chosen)
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
         backend = backend_for(first, backend)
+        try_node_image(backend, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
         prepare_system(first, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
         backend_reasons: list[str] = []
 

@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 
 import pytest
 
+from capsize.campaign.matrix import where
 from capsize.cluster.backends.choose import choose_backend
 from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.local import LocalBackend
@@ -171,9 +172,10 @@ def test_without_a_registry_the_backend_is_decided_once_in_one_short_line(
 ) -> None:
     engine.has_images = False
     monkeypatch.setenv("CAPSIZE_MIRROR", mirror)
-    chosen = [choose_backend("auto", f"run-{number}") for number in range(3)]
+    configs = [RunConfig(seed=seed, nodes=1, faults=(), disk="plain") for seed in range(3)]
     problem = f"debian:bookworm-slim cannot be pulled ({reason}); `make image-base` builds it"
-    assert {(backend.name, why) for backend, why in chosen} == {
-        ("local", f"local: cannot build the node image: {problem}")
-    }
+    assert where(configs) == f"local: cannot build the node image: {problem}"
+    created = create_cluster(plan_run(configs[1]), "test-decided")
+    created.cluster.destroy()
+    assert (created.cluster.backend.name, created.why) == ("local", where(configs))
     assert engine.pulls == pulls
