@@ -68,6 +68,8 @@ def test_a_schedule_names_it_by_where_it_is_so_that_a_replay_finds_it() -> None:
         ("noises:Nois", "--faults: noises has no class 'Nois'; did you mean 'Noise'?"),
         ("noises.py:Noise", "--faults: unknown module 'noises.py'; did you mean noises:Noise?"),
         ("noise:Noise", "--faults: unknown module 'noise'; is it installed, or in this folder?"),
+        ("transfer:late", "did you mean 'transfer-leader:late'?"),
+        ("transfer-leader:Late", "did you mean 'transfer-leader:late'?"),
         ("transfer-leader:lat", "unknown fault 'transfer-leader:lat'; did you mean 'transfer-leader:late'?"),
         ("power-los:all", "unknown fault 'power-los:all'; did you mean 'power-loss:all'?"),
         ("partitions:Mine", "--faults: unknown module 'partitions'; is it installed, or in this folder?"),
