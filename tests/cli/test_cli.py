@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from dataclasses import replace
@@ -14,16 +15,18 @@ from typing import Any
 import pytest
 
 from capsize.campaign.matrix import RunOutcome, matrix
-from capsize.cli import invoke
+from capsize.cli import invoke, options
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.commands.campaign import not_tested, table
 from capsize.cli.commands.run import as_text, run_and_print
+from capsize.cli.commands.run import run as run_command
 from capsize.cli.progress import Progress, line
 from capsize.cluster.fetch.announce import announced
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history.store import write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe_code
+from capsize.run.plan.planner import plan_run
 from capsize.run.progress_listener import RunProgress
 from capsize.run.runner import Finished, OnFinished
 
@@ -294,17 +297,29 @@ def judged(folder: Path, valid: Validity) -> Finished:
     return Finished(RunConfig(seed=7), folder, Verdict("register", {Axis.SAFETY: Finding(valid)}, anomalies), None)
 
 
-def test_a_run_says_that_its_seed_does_not_repeat_the_timing(tmp_path: Path) -> None:
-    found = as_text(judged(tmp_path, False))
-    assert f"capsize replay {tmp_path}" in found
-    assert "not the timing" in found
-    assert "not the timing" not in as_text(judged(tmp_path, True))
-    earlier, later = tmp_path / "1-s7", tmp_path / "2-s7"
-    earlier.mkdir()
-    assert "not the timing" not in as_text(judged(later, True))
-    write_json(earlier / "verdict.json", {"valid": False})
-    assert "this seed gave INVALID before" in as_text(judged(later, True))
-    assert f"capsize replay {earlier}" in as_text(judged(later, True))
+def stored(folder: Path, config: RunConfig, valid: Validity, name: str = "raft") -> Finished:
+    folder.mkdir()
+    write_json(folder / "run.json", {"config": config.to_json(), "attributes": {"name": name}})
+    write_json(folder / "verdict.json", {"valid": valid})
+    (folder / "schedule.json").write_text(plan_run(replace(config, faults=("kill",))).schedule.to_text())
+    return replace(judged(folder, valid), config=plan_run(config).config)
+
+
+def test_the_advice_after_a_repair_tests_the_repaired_program_under_the_earlier_faults(tmp_path: Path) -> None:
+    broken = RunConfig(seed=7, time_limit_s=40, options={"mutant": "read.follower_local"})
+    earlier = stored(tmp_path / "1-s7", broken, False)
+    text = as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
+    assert "this seed gave INVALID before" in text
+    (command,) = [shlex.split(line) for line in text.splitlines() if "--schedule" in line]
+    with run_command.make_context("run", command[2:]) as context:
+        plan = plan_run(options.run_config(**options.only_given(context.params)))
+    assert "mutant" not in plan.config.options
+    assert (plan.config.schedule, plan.config.time_limit_s) == (str(earlier.folder / "schedule.json"), 40)
+
+
+def test_the_advice_after_a_repair_names_no_run_of_another_system(tmp_path: Path) -> None:
+    stored(tmp_path / "1-s7", RunConfig(seed=7), False, name="another")
+    assert "INVALID before" not in as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
 
 
 def test_a_campaign_counts_its_anomalies_and_explains_each_once(tmp_path: Path) -> None:

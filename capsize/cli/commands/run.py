@@ -7,6 +7,7 @@ import shlex
 import sys
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -15,10 +16,12 @@ import click
 from capsize.analysis.ignoring import Ignored
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
-from capsize.config import RunConfig
+from capsize.config import RunConfig, SchedulePattern
+from capsize.history.store import SCHEDULE
 from capsize.report.text import not_tested, render, unchecked
 
 if TYPE_CHECKING:
+    from capsize.report.stored_run import StoredRun
     from capsize.run.runner import Finished
 
 
@@ -122,24 +125,32 @@ def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
 
 
 def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
-    """Return a note that a seed does not repeat everything, and its commands.
+    """Return a note and its command for a valid run whose seed was invalid before: one valid run proves no repair.
 
-    Both are empty unless this run, or an earlier one of this seed, is invalid.
+    The command tests today's program and options under the earlier faults.
     """
     from capsize.report.stored_run import StoredRun
 
     folder, config = finished.folder, finished.config
-    if finished.verdict.valid is False:
-        note = "a seed repeats the faults and requests, but not the timing: the anomaly may need several tries"
-        if not config.faults:
-            return note, []
-        return f"{note}; to repeat its faults:", [f"capsize replay {folder}"]
-    earlier = sorted(folder.parent.glob(f"*-s{config.seed}"))
-    invalid = [path for path in earlier if path != folder and StoredRun.read(path).word == "invalid"]
-    if not invalid:
+    if finished.verdict.valid is not True:
         return "", []
-    command = f"capsize replay {invalid[-1]}" if config.faults else config.command()
-    return "this seed gave INVALID before, and one valid run can be luck; repeat this a few times:", [command]
+    now = StoredRun.read(folder)
+    for path in sorted(folder.parent.glob(f"*-s{config.seed}"), reverse=True):
+        earlier = StoredRun.read(path)
+        if path == folder or earlier.word != "invalid" or _system_of(earlier) != _system_of(now):
+            continue
+        if config.faults and (path / SCHEDULE).is_file():
+            limit_s = earlier.facts.child("config").number("time_limit_s") or config.time_limit_s
+            config = replace(config, schedule=str(path / SCHEDULE), pattern=SchedulePattern(), time_limit_s=limit_s)
+        note = "this seed gave INVALID before, and one valid run can be luck; repeat this a few times:"
+        return note, [config.command()]
+    return "", []
+
+
+def _system_of(run: StoredRun) -> tuple[object, ...]:
+    """Return what tells a run's system from others, whatever its release and its options."""
+    config, name = run.facts.child("config"), run.facts.child("attributes").get("name")
+    return config.get("system"), name, config.child("options").get("bin"), run.facts.array("nodes")
 
 
 def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
