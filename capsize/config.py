@@ -21,7 +21,7 @@ DISKS = ("auto", "ext4", "fuse", "plain")
 """plain: a folder of the host, on which disk faults are impossible."""
 DEFAULT = "default"
 """The name for those of `DEFAULT_FAULTS` that are possible; like "none", it cannot be combined with others."""
-USUAL = "kills, pauses, partitions, paused disks, snapshots and transfers, where possible"
+USUAL = "kills, pauses, partitions, slow disks, power losses, snapshots and transfers, where possible"
 """What the help says about "default"."""
 
 USUAL_RATE = 300.0

@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.analysis.ignoring import Ignored
 from capsize.campaign.workers import InProcess, Workers, in_order
-from capsize.cluster.backends.choose import backend_for_run
+from capsize.cluster.backends.choose import backend_for_run, try_node_image
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, RunConfig
@@ -48,6 +48,8 @@ class RunOutcome:
     error: CapsizeError | None = None
     ignore: Sequence[str] = ()
     """The names in --ignore."""
+    page: Path | None = None
+    """The page of its campaign."""
 
     @property
     def ignored(self) -> Ignored | None:
@@ -119,9 +121,12 @@ def options_of(system: str, systems: Sequence[str], options: Mapping[str, str], 
 
 def where(configs: Sequence[RunConfig]) -> str:
     """Return why the runs use their backend; raises Refused if it does not support one of them."""
-    backend, why = backend_for_run(plan_run(configs[0]).config, "campaign")
+    first = plan_run(configs[0]).config
+    backend, _ = backend_for_run(first, "campaign")
     for config in {(config.system, config.faults): config for config in configs}.values():
         check_backend(plan_run(config), backend)
+    try_node_image(first.backend, backend)
+    backend, why = backend_for_run(first, "campaign")
     for config in {config.system: config for config in configs if config.then}.values():
         prepare_systems(plan_run(config), backend)  # a release that cannot be had would fail every run
     return why
@@ -174,8 +179,7 @@ def execute(
                 folder = root / finished.folder.parent.name / finished.folder.name
                 report = finished.report and folder / finished.report.name
                 outcome = RunOutcome(config, replace(finished, folder=folder, report=report))
-            file.add(outcome)
-            yield outcome
+            yield replace(outcome, page=file.add(outcome))
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,13 +206,15 @@ class OneRun:
 
 
 class CampaignFile:
-    """A campaign's file in the store, `campaigns/<name>.json`, rewritten after every run.
+    """A campaign's file in the store, `campaigns/<name>.json`, and its pages, rewritten after every run.
 
     It also lists runs that failed to start, which have no folder. If the file cannot be written, the campaign warns and
     continues: each run has its own folder.
     """
 
     def __init__(self, root: Path, seed: int, argv: Sequence[str], planned: int) -> None:
+        from capsize.report.serve.campaign_pages import CampaignPages  # a single run imports this module, too
+
         started = datetime.now(UTC)
         self.root = root
         self.name = f"{started:%Y%m%dT%H%M%SZ}-s{seed}"
@@ -221,9 +227,10 @@ class CampaignFile:
             "owner": str(ProcessIdentity.this()),
             "runs": [],
         }
+        self._pages = CampaignPages(root, self.name)
 
-    def add(self, outcome: RunOutcome) -> None:
-        """Add the outcome of one run."""
+    def add(self, outcome: RunOutcome) -> Path | None:
+        """Add the outcome of one run, and return the campaign's page; None if it could not be written."""
         row: dict[str, Any] = {"repeat": outcome.config.command(), "exit_code": outcome.exit_code}
         if outcome.finished is not None:
             row["folder"] = outcome.finished.folder.relative_to(self.root).as_posix()
@@ -235,5 +242,7 @@ class CampaignFile:
             with store.store_errors(path.parent, "make the folder"):
                 path.parent.mkdir(parents=True, exist_ok=True)
             store.write_json(path, self._data)
+            return self._pages.write()
         except CapsizeError as error:
             logger.warning("%s", error)
+            return None

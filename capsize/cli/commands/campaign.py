@@ -20,7 +20,7 @@ from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
 from capsize.cli.commands.run import as_data
 from capsize.cli.progress import Progress
-from capsize.config import DEFAULT, DEFAULT_RUNS, USUAL, RunConfig
+from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.history.store import ISSUE
 from capsize.history.verdict import most_severe_code
 from capsize.run.interrupts import interruptible
@@ -42,7 +42,7 @@ VERDICT_BY_CODE = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
     "fault_sets",
     multiple=True,
     default=[DEFAULT],
-    show_default=f"{USUAL}; then power loss …",
+    show_default="the default sets in turn",
     help="A set of faults, as for `capsize run`; repeat the option for several sets.",
 )
 @click.option(
@@ -175,6 +175,8 @@ def table(
             explained |= names
     for note in notes:
         lines += _note_lines(note)
+    if outcomes and outcomes[-1].page is not None:
+        lines.append(f"  report  {outcomes[-1].page}")
     lines.append(f"  repeat  {repeat}")
     return "\n".join(lines)
 
