@@ -10,6 +10,7 @@ from capsize.checker.models import CasRegister, Counter, KeyValue, Model, Regist
 from capsize.checker.models.model import same
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value, freeze
+from capsize.history.previous import previous_in
 
 READS = frozenset({"read", "get"})
 NEVER = 1 << 62
@@ -63,6 +64,8 @@ def _value_seen(op: Operation, before: list[Operation]) -> list[Value]:
         value = op.result
     elif op.f == "cas" and op.result is not False and isinstance(op.value, tuple) and len(op.value) == 2:
         value = op.value[0]
+    elif (previous := previous_in(op)) and previous.is_exact:
+        value = previous.value
     else:
         return []
     for change in before:

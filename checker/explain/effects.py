@@ -8,6 +8,7 @@ from typing import Any
 
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 
 READS = frozenset({"read", "get"})
 PLAIN_WRITES = {"register": "write", "cas-register": "write", "kv": "put"}
@@ -33,7 +34,8 @@ def observed(op: Operation) -> tuple[Value, ...]:
     if op.f == "cas" and written(op):
         assert isinstance(op.value, tuple)
         return (op.value[0],)
-    return ()
+    previous = previous_in(op)
+    return (previous.value,) if previous is not None and previous.is_exact else ()
 
 
 def reads_and_writes_only(operations: Iterable[Operation], model: Model[Any]) -> bool:
@@ -43,5 +45,7 @@ def reads_and_writes_only(operations: Iterable[Operation], model: Model[Any]) ->
 
 
 def as_write(op: Operation, model: Model[Any]) -> Operation:
-    """Return a compare-and-set as a write of its new value, which is the weaker claim; other operations as they are."""
+    """Return a change without its claim about the value before it: a compare-and-set as a write of its new value."""
+    if previous_in(op):
+        return replace(op, result=None)
     return replace(op, f=PLAIN_WRITES[model.name], value=written(op)[0], result=None) if op.f == "cas" else op

@@ -18,6 +18,7 @@ from capsize.checker.explain.effects import PLAIN_WRITES, READS, observed, reads
 from capsize.checker.explain.minimize.ddmin import SearchBudget
 from capsize.checker.models.model import Model, plain, same
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 
 NOT_LINEARIZABLE = "not-linearizable"
 """The name of an anomaly that no pattern fits."""
@@ -135,7 +136,9 @@ def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *,
     """
     checked = [item.checked for item in case.proof]
     name, summary = NOT_LINEARIZABLE, _no_order(len(checked))
-    if is_register and not any(observed(op) and written(op) and op.ret is not None for op in checked):
+    if is_register and not any(
+        (observed(op) or previous_in(op)) and written(op) and op.ret is not None for op in checked
+    ):
         name = "stale-read"
         summary = "Whatever the order of these operations, a client read a value that had been replaced."
     reads = [item.shown for item in case.proof if item.shown.f in READS]

@@ -17,6 +17,7 @@ from capsize.checker.models import CasRegister, Counter, Inconsistent, KeyValue,
 from capsize.checker.models.maps import appended
 from capsize.checker.models.model import typed
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 
 ANY = -1
 """The state of a register with an unknown value."""
@@ -186,7 +187,7 @@ def _of_register(op: Operation) -> Transition | None:
         case "read" | "get":
             return reading((_ONE, op.result)) if is_known else Transition(changes=False)
         case "write" | "put" | "delete":
-            return Transition(writes=((_ONE, "to", None if op.f == "delete" else op.value),))
+            return Transition(_found_before(op), ((_ONE, "to", None if op.f == "delete" else op.value),))
         case "cas" if isinstance(op.value, tuple) and len(op.value) == 2:
             old, new = op.value
             if is_known and op.result is False:
@@ -195,9 +196,17 @@ def _of_register(op: Operation) -> Transition | None:
         case "incr" | "add" | "decr":
             return _moved(op, -1 if op.f == "decr" else 1)
         case "append":
-            return Transition(writes=((_ONE, "append", op.value),), changes=op.value is not None)
+            return Transition(_found_before(op), ((_ONE, "append", op.value),), changes=op.value is not None)
         case _:
             return None
+
+
+def _found_before(op: Operation) -> tuple[Precondition, ...]:
+    """Return what the answer to a write, an append or a delete says about the value before it."""
+    previous = previous_in(op)
+    if previous is None:
+        return ()
+    return ((_ONE, "is" if previous.is_exact else "not", previous.value),)
 
 
 def _moved(op: Operation, sign: int) -> Transition | None:

@@ -14,7 +14,7 @@ import numpy.typing as npt
 
 from capsize.checker.linearizability.jit.compiled import sealed, worth_compiling
 from capsize.checker.linearizability.kernels import strings as kernel
-from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, WRITE, KeyColumns, Slots
+from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, REPLACE, WRITE, KeyColumns, Slots
 from capsize.checker.linearizability.states import ABSENT, UNSEEN, Appends
 from capsize.checker.linearizability.strings import COMPILE_FROM, Texts, hash_table, texts_of, values_of
 from capsize.checker.models.model import plain
@@ -25,8 +25,8 @@ ROOM_AT_FIRST = 1 << 20
 """Room for this many prefixes of strings, and as many edges; it grows if they need more."""
 BYTES_PER_OPERATION = 8
 """This many bytes of strings count as one operation in deciding whether compiled code is worth loading."""
-ROLE = np.array([2, 1, 2, 2, 0], dtype=np.int64)
-"""Per kind of operation, what its `a` is: 0 an appended item, 1 a whole value written, 2 a value observed."""
+ROLE = np.array([2, 1, 2, 2, 0, 1], dtype=np.int64)
+"""Per kind of operation, what its `a` is: 0 an appended item, 1 a whole value, 2 a value observed."""
 NO_APPENDS = Appends._make(sealed(np.empty(0, dtype=np.int32)) for _ in Appends._fields)
 
 
@@ -51,9 +51,9 @@ class Automaton:
     def why(self, operation: int, state: int) -> str:
         """Return what `operation` needs, or that it is possible in `state`."""
         kind, wanted = int(self.columns.kind[operation]), int(self.columns.a[operation])
-        if kind == CAS_FAILED:
+        if kind == CAS_FAILED or (kind == REPLACE and wanted == state):
             return f"needs any value but {self.describe(wanted)}"
-        if kind in (WRITE, APPEND) or wanted == state:
+        if kind in (WRITE, APPEND, REPLACE) or wanted == state:
             return "possible, but no order continues from there"
         return f"needs {self.describe(wanted)}; the value was {self.describe(state)}"
 
@@ -82,7 +82,7 @@ def string_automaton(columns: KeyColumns, first: Value, table: ValueTable, room_
     roles = np.zeros((3, columns.slots), dtype=bool)
     roles.reshape(-1)[ROLE[kind] * columns.slots + columns.a] = True
     is_item, is_root, _ = roles
-    is_root[columns.b[kind == CAS]] = is_root[start] = True
+    is_root[columns.b[(kind == CAS) | (kind == REPLACE)]] = is_root[start] = True
     absent = [code for code in {NONE, start} if value(code) is None]
     if bool(is_item[absent].any()):
         return None

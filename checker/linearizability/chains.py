@@ -22,6 +22,7 @@ from capsize.checker.linearizability.key_columns import (
     CAS,
     CAS_FAILED,
     READ,
+    REPLACE,
     WRITE,
     Ints,
     KeyColumns,
@@ -50,7 +51,7 @@ def unchain(columns: KeyColumns, appends: Mask, table: ValueTable) -> Chained:
     """Rewrite the keys of `appends` whose items are unique strings that can be recognised inside the strings read."""
     in_chain = appends[columns.key]
     fits = appends.copy()
-    fits[columns.key[in_chain & ((columns.kind == CAS) | (columns.kind == CAS_FAILED))]] = False
+    fits[columns.key[in_chain & np.isin(columns.kind, (CAS, CAS_FAILED, REPLACE))]] = False
     fits &= np.array([table[int(code)] in (None, "") if code < len(table) else False for code in columns.initial])
     compiled = worth_compiling(kernel.SPLIT_READINGS, len(columns), COMPILE_FROM)
     flags = fits.astype(np.int8)

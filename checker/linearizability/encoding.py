@@ -5,12 +5,17 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
+import numpy.typing as npt
 
 from capsize.checker.linearizability.jit.compiled import sealed, worth_compiling
 from capsize.checker.linearizability.kernels import encoding as kernel
-from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, WRITE, KeyColumns, Mask, Slots
+from capsize.checker.linearizability.key_columns import APPEND, CAS, READ, REPLACE, WRITE, KeyColumns, Mask, Slots
+from capsize.checker.models.maps import appended
+from capsize.checker.models.model import Inconsistent
 from capsize.history.columns import History
-from capsize.history.operation import Value
+from capsize.history.operation import OK, Value
+from capsize.history.previous import CHANGES, previous_of
+from capsize.history.value_table import NONE, ValueTable
 
 KINDS = {"read": READ, "get": READ, "write": WRITE, "put": WRITE, "delete": WRITE, "cas": CAS, "append": APPEND}
 """The operation types that the fast engines know."""
@@ -67,6 +72,11 @@ def encode(history: History, initial: Value) -> tuple[KeyColumns, Mask] | None:
     )
     if kept < 0:
         return None
+    answered = history.has_f(CHANGES) & (columns.outcome == OK) & (columns.result != NONE)
+    if answered.any():
+        results = np.where(answered, columns.result, NONE)[row[:kept]]
+        if not _add_previous_values(kind, a, b, results, table):
+            return None
     found = table.find(initial)
     start = len(table) if found is None else found
     keys = tuple(table[code] for code in np.flatnonzero(number).tolist())
@@ -85,6 +95,30 @@ def encode(history: History, initial: Value) -> tuple[KeyColumns, Mask] | None:
         len(table) + 1,
         keys,
     ), appends
+
+
+def _add_previous_values(kind: npt.NDArray[np.int8], a: Slots, b: Slots, results: Slots, table: ValueTable) -> bool:
+    """Make a CAS or a REPLACE of each change whose result says what it found; return False if an append is neither."""
+    rows = np.flatnonzero(results)
+    for row, result, item, own in zip(
+        *(each.tolist() for each in (rows, results[rows], a[rows], kind[rows])), strict=True
+    ):
+        if (previous := previous_of(table[result])) is None:
+            continue
+        new = item
+        if own == APPEND:
+            longer = appended(previous.value, table[item])
+            if not previous.is_exact or isinstance(longer, Inconsistent):
+                return False
+            new = table.code(longer)
+        old = table.code(previous.value)
+        if not previous.is_exact:
+            kind[row], a[row], b[row] = REPLACE, NONE, new
+        elif old == new:
+            kind[row], a[row] = READ, old
+        else:
+            kind[row], a[row], b[row] = CAS, old, new
+    return True
 
 
 def slotted(columns: KeyColumns) -> KeyColumns:

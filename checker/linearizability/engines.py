@@ -21,7 +21,7 @@ from capsize.checker.linearizability.kernels.encoding import ENCODE_ROWS, NUMBER
 from capsize.checker.linearizability.kernels.frontier import ADVANCE
 from capsize.checker.linearizability.kernels.strings import GROW_STATES, SPLIT_READINGS, WRITTEN_ONCE
 from capsize.checker.linearizability.kernels.unique import CHECK_UNIQUE, ILLEGAL, UNPLACED, VALID
-from capsize.checker.linearizability.key_columns import Ints, KeyColumns, Mask
+from capsize.checker.linearizability.key_columns import REPLACE, WRITE, Ints, KeyColumns, Mask
 from capsize.checker.linearizability.one_by_one import GENERAL, HARD_KEYS, REGISTERS, KeyOutcome, check_apart
 from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
 from capsize.checker.linearizability.unique import check_unique
@@ -126,13 +126,20 @@ class _Keys:
                 return
             columns = chained.columns.only(possible[columns.key])
         self.in_slots = slotted(columns)
-        answer = check_unique(self.in_slots)
+        # Without their condition, replacements are writes: then only a contradiction proves something.
+        replaces, relaxed = self.in_slots.kind == REPLACE, self.in_slots
+        exact = np.ones(len(possible), dtype=bool)
+        if bool(replaces.any()):
+            exact[relaxed.key[replaces]] = False
+            kind, written = np.where(replaces, np.int8(WRITE), relaxed.kind), np.where(replaces, relaxed.b, relaxed.a)
+            relaxed = replace(relaxed, kind=kind, a=written)
+        answer = check_unique(relaxed)
         for number in np.flatnonzero(possible).tolist():
-            if answer.status[number] == VALID:
+            if answer.status[number] == VALID and exact[number]:
                 self._note(number, UNIQUE, Legal())
             elif answer.status[number] == ILLEGAL:
                 self._note(number, UNIQUE, answer.contradictions[number])
-        self.unplaced = possible & (np.array(answer.status) == UNPLACED)
+        self.unplaced = possible & exact & (np.array(answer.status) == UNPLACED)
         if bool(self.unplaced.any()):
             self.settled = _settled(self.in_slots, answer.seen_until, self.unplaced)
 

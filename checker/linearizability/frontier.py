@@ -11,7 +11,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.linearizability.automaton import Automaton
 from capsize.checker.linearizability.jit.compiled import compilation_allowed, sealed, worth_compiling
 from capsize.checker.linearizability.kernels import frontier as kernel
-from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ, Ints, distinct
+from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ, REPLACE, Ints, distinct
 from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
 
 COMPILE_FROM = 2_000
@@ -119,7 +119,8 @@ class Frontier:
         updates = np.flatnonzero((kind != READ) & (kind != CAS_FAILED))
         scale = int(max(a.max(initial=0), b.max(initial=0))) + 1
         # Pending classes are tried in this order, and those that lead to UNSEEN go last.
-        identity = (kind.astype(np.int64) * scale + (a - 1) % scale) * scale + np.where(kind == CAS, (b - 1) % scale, 0)
+        target = np.where((kind == CAS) | (kind == REPLACE), (b - 1) % scale, 0)
+        identity = (kind.astype(np.int64) * scale + (a - 1) % scale) * scale + target
         group = np.full(len(columns), -1, dtype=np.int32)
         _, first, group[updates] = np.unique(identity[updates], return_index=True, return_inverse=True)
         example, of_class = updates[first], distinct(group[ret < 0])

@@ -14,7 +14,7 @@ import numpy.typing as npt
 
 from capsize.history.operation import Value
 
-READ, WRITE, CAS, CAS_FAILED, APPEND = 0, 1, 2, 3, 4
+READ, WRITE, CAS, CAS_FAILED, APPEND, REPLACE = 0, 1, 2, 3, 4, 5
 
 Ints = npt.NDArray[np.int64]
 Slots = npt.NDArray[np.int32]
@@ -35,7 +35,8 @@ def distinct(values: npt.NDArray[Any]) -> npt.NDArray[Any]:
 class KeyColumns:
     """Operations of many keys, one row each, in the order of their calls.
 
-    kind      READ a · WRITE a · CAS a to b · CAS_FAILED (the state was not a) · APPEND a
+    kind      READ a · WRITE a · CAS a to b · CAS_FAILED (the state was not a) · APPEND a ·
+              REPLACE any state but a by b
     a, b      slots, or for APPEND the code of the appended item
     call      position of the call; all positions of calls and returns are distinct
     ret       position of the return, -1 for an operation that may have taken effect at any time or never

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from capsize.checker.linearizability.key_columns import CAS, WRITE
+from capsize.checker.linearizability.key_columns import CAS, REPLACE, WRITE
 
 UNSEEN = 0
 """The one state for all values that were never observed, and from which no append leads to an observed one."""
@@ -35,6 +35,8 @@ def follow(state: int, kind: int, a: int, b: int, appends: Appends) -> Any:
         return a
     if kind == CAS:
         return b if state == a else IMPOSSIBLE
+    if kind == REPLACE:
+        return b if state != a else IMPOSSIBLE
     edge = appends.first_out[state]
     while edge >= 0:
         if appends.item[edge] == a:

@@ -113,6 +113,8 @@ def infer_model(history: History) -> str | None:
     name = next((name for name, model in MODELS.items() if words <= model.words), None)
     if "append" in words and words <= AppendOnlyList.words | AppendOnlyList.aliases:
         return AppendOnlyList.name if _appends_items(history) else KeyValue.name
+    if name is None and words <= KeyValue.words | KeyValue.aliases:  # such as put and read
+        return KeyValue.name
     if name == "set" and words <= Counter.words and _answers_numbers(history, "read"):
         return Counter.name
     tokens = [token_of(answer) for answer in history.answers("acquire")]

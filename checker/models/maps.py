@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsize.checker.models.model import Inconsistent, answered, plain, same
-from capsize.checker.models.registers import Register, cas_observes, cas_step, read_step
+from capsize.checker.models.registers import Register, cas_observes, cas_step, read_step, wrong_previous
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
@@ -13,7 +13,7 @@ class KeyValue(Register):
     """get, put, delete, cas (old, new), append (of strings or arrays), incr n (the result is the new number).
 
     A get of an absent key answers None. An append to an absent key stores the item; an incr counts from 0.
-    `read` and `write` mean get and put.
+    `read` and `write` mean get and put. A put, an append or a delete may answer with the value before it.
     """
 
     name: str = "kv"
@@ -45,13 +45,13 @@ class KeyValue(Register):
             case "get" | "read":
                 return read_step(state, op)
             case "put" | "write":
-                return op.value
+                return wrong_previous(state, op) or op.value
             case "delete":
-                return None
+                return wrong_previous(state, op)
             case "cas":
                 return cas_step(state, op)
             case "append":
-                return appended(state, op.value)
+                return wrong_previous(state, op) or appended(state, op.value)
             case "incr":
                 return _increment(state, op)
             case _:

@@ -15,6 +15,7 @@ from typing import Any, Generic, TypeVar
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 
 S = TypeVar("S")
 
@@ -77,6 +78,8 @@ class Model(ABC, Generic[S]):
         request = f"{op.f} {plain(op.value)}" if op.value is not None else op.f
         if op.outcome == "info":
             return f"{request} -> ?"
+        if previous := previous_in(op):
+            return f"{request} -> found {plain(previous.value) if previous.is_exact else 'a value'}"
         return request if op.result is None and not self.observes(op) else f"{request} -> {plain(op.result)}"
 
     def describe_state(self, state: S) -> str:

@@ -8,10 +8,14 @@ from capsize.checker.models.model import Inconsistent, Model, Whole, answered, p
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 
 
 class Register(Model[Value]):
-    """One value. `write v`; `read`, whose result is the value, or None before the first write."""
+    """One value. `write v`; `read`, whose result is the value, or None before the first write.
+
+    A write may answer with the value that it replaced, or with whether there was one (`history.previous`).
+    """
 
     name: str = "register"
     words: frozenset[str] = frozenset({"read", "write"})
@@ -27,7 +31,7 @@ class Register(Model[Value]):
     def step(self, state: Value, op: Operation) -> Value | Inconsistent:
         """Write, or compare the value that was read with the state."""
         if op.f == "write":
-            return op.value
+            return wrong_previous(state, op) or op.value
         if op.f == "read":
             return read_step(state, op)
         return Inconsistent(f"a {self.name} has no operation {op.f!r}")
@@ -59,7 +63,7 @@ class CasRegister(Register):
     def step(self, state: Value, op: Operation) -> Value | Inconsistent:
         """Write, read, delete, or compare and set."""
         if op.f == "delete":
-            return None
+            return wrong_previous(state, op)
         return cas_step(state, op) if op.f == "cas" else super().step(state, op)
 
     def observes(self, op: Operation) -> bool:
@@ -146,6 +150,18 @@ def read_step(state: Value, op: Operation) -> Value | Inconsistent:
     if answered(op) and not same(op.result, state):
         return Inconsistent(f"read {plain(op.result)} but the value was {plain(state)}")
     return state
+
+
+def wrong_previous(state: Value, op: Operation) -> Inconsistent | None:
+    """Return `Inconsistent` if the answer to a write, an append or a delete contradicts the value before it."""
+    previous = previous_in(op)
+    if previous is None:
+        return None
+    if not previous.is_exact:
+        return Inconsistent(f"{op.f} found a value but there was none") if state is None else None
+    if same(previous.value, state):
+        return None
+    return Inconsistent(f"{op.f} found {plain(previous.value)} but the value was {plain(state)}")
 
 
 def cas_step(state: Value, op: Operation) -> Value | Inconsistent:

@@ -16,6 +16,7 @@ from capsize.checker.models.model import Inconsistent, Model, typed
 from capsize.checker.rollbacks.eras import floats
 from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 
 UNREAD = "capsize:unread"
 """Stands for every value that no answer shows."""
@@ -89,7 +90,8 @@ def without_unread(
     """Return operations and a model with the same verdict. A subclass of a built-in model may behave differently."""
     kind, asked = type(model), {op.f for op in operations}
     answers = [op.result for op in operations if op.outcome == "ok"]
-    if kind is KeyValue and asked <= {"append", *READS}:
+    answers += [previous.value for previous in map(previous_in, operations) if previous is not None]
+    if kind is KeyValue and asked <= {"append", *READS} and not any(map(previous_in, operations)):
         texts = {answer for answer in answers if isinstance(answer, str)}
         if all(isinstance(op.value, str) for op in operations if op.f == "append"):
             kept = [op for op in operations if op.outcome == "ok" or any(str(op.value) in text for text in texts)]

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from capsize.history.columns import History
 from capsize.history.operation import FAIL, OK, Value
+from capsize.history.previous import previous_of
 from capsize.history.value_table import NONE
 
 READS = frozenset({"read", "get"})
@@ -105,6 +106,11 @@ class Accesses:
                 needs = result
             elif word != "cas":
                 writes = NONE if word == "delete" else value
+                previous = previous_of(table[result]) if outcome == OK else None
+                if previous is not None and previous.is_exact:
+                    needs = table.code(previous.value)
+                elif previous is not None:
+                    avoids = NONE
             elif outcome == OK and result == false:
                 avoids = pairs[value][0]
             else:

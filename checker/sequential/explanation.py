@@ -10,6 +10,7 @@ from capsize.checker.sequential.accesses import NO, READS, Access, Accesses, Out
 from capsize.checker.sequential.precedence import INITIAL, Edge, Precedence
 from capsize.checker.sequential.search import find_order
 from capsize.history.columns import History
+from capsize.history.previous import previous_in
 from capsize.history.verdict import Anomaly
 
 NAME = "not-sequential"
@@ -173,4 +174,6 @@ def _describe_action(history: History, index: int) -> str:
         text += key and f" in {key}"
     else:
         text = f"deleted {key or 'the value'}" if op.f == "delete" else f"wrote {plain(op.value)}{key and f' to {key}'}"
+        if previous := previous_in(op):
+            text += f" and found {plain(previous.value) if previous.is_exact else 'a value'}"
     return f"{text} (#{_row(history, index)}{', no answer' if op.outcome == 'info' else ''})"

@@ -10,6 +10,7 @@ from capsize.checker.explain.anomalies.phrases import client, counted, server, s
 from capsize.checker.explain.anomalies.write_order import Evidence, WriteOrder, order_of
 from capsize.checker.explain.effects import READS, observed, written
 from capsize.history.operation import Operation
+from capsize.history.previous import CHANGES
 from capsize.trace.clocks.origin import log_position
 
 
@@ -128,8 +129,9 @@ def _stale_read(case: Case, overtaken: Overtaken, proof: Proof) -> Match:
     wrong: Operation | None = read
     if seen and overtaken.before and not (overtaken.order or newer_term or _lags(read, after)):
         replaced, wrong = f"{client(seen)} had already read {new} in its place", None
+    verb = f"called {read.f} and found" if read.f in CHANGES else "read"
     because = [
-        f"{case.opening(read, f'read {old}')}, but {replaced}.",
+        f"{case.opening(read, f'{verb} {old}')}, but {replaced}.",
         *_course(case, overtaken, replaced),
         *newer_term,
     ]

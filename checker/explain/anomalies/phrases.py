@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from capsize.checker.explain.effects import READS
 from capsize.checker.models.locks import token_of
 from capsize.checker.models.model import plain, typed
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_in
 from capsize.text.graphemes import head, tail
 from capsize.text.joining import joined
 
@@ -33,6 +35,11 @@ def action(op: Operation, key: Value = None) -> str:
         if succeeded and op.result is not False:
             return f"changed {change}"
         return f"tried to change {change}{f', but it was not {old}' if succeeded else ''}"
+    if previous := previous_in(op):
+        found = short(previous.value) if previous.is_exact else "a value"
+        if op.f == "delete" and previous.is_exact and previous.value is None:
+            return f"tried to delete {where or 'the key'} and found nothing"
+        return f"{action(replace(op, result=None), key)} and found {found} there"
     if op.f == "delete":
         return f"{'deleted' if succeeded else 'tried to delete'} {where or 'the key'}"
     if op.f == "dequeue" and succeeded and op.result is None:

@@ -23,7 +23,7 @@ from capsize.checker.explain.anomalies.sources import from_nowhere
 from capsize.checker.explain.anomalies.write_order import Evidence, in_log_order, order_of
 from capsize.checker.explain.effects import as_write, observed, reads_and_writes_only, written
 from capsize.checker.explain.minimize.ddmin import Item
-from capsize.checker.models.model import Model
+from capsize.checker.models.model import Model, same
 from capsize.history.operation import Operation
 
 MAX_COMPARED = 200_000
@@ -57,13 +57,19 @@ def argue(case: Case, model: Model[Any]) -> Match | None:
         return argument_of(case, overtaken, (case.proof, model))
     for (first, entry), (second, other) in combinations(found, 2):
         is_once = len(entry.puts) + (entry is case.register[model.init()]) <= 1
-        if first.f == second.f == "cas" and entry is other and is_once:
+        if _replaced(first) and _replaced(second) and entry is other and is_once:
+            how = " by compare-and-set" if first.f == second.f == "cas" else ""
             summary = (
-                f"{clients([first, second])} both replaced {short(entry.value)} by compare-and-set, but it was there "
-                "only once: one update is lost."
+                f"{clients([first, second])} both replaced {short(entry.value)}{how}, but it was there only once: one "
+                "update is lost."
             )
             return case.match("lost-update", summary, (case.proof, model), beside=entry.puts)
     return None
+
+
+def _replaced(op: Operation) -> bool:
+    """Return whether `op` wrote over the value that it found."""
+    return op.f == "cas" or (bool(written(op)) and not same(written(op), observed(op)))
 
 
 def _latest_values(case: Case) -> Iterator[Suspect]:

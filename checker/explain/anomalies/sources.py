@@ -10,12 +10,13 @@ from capsize.checker.explain.anomalies.ledger import Entry
 from capsize.checker.explain.anomalies.phrases import client, server, short
 from capsize.checker.models.model import kind_of, plain, same
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import CHANGES
 
 NO_ANSWER = re.compile(
     r"time.?out|timed out|deadline|connection (reset|closed|lost|aborted)|broken pipe|\bEOF\b|not answer", re.I
 )
 """Errors after which the outcome is unknown."""
-FOUND = {"cas": "found", "dequeue": "dequeued"}
+FOUND = {"dequeue": "dequeued"} | dict.fromkeys(("cas", *CHANGES), "found")
 
 
 def from_nowhere(

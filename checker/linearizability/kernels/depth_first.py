@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.jit.compiled import Kernel
-from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, WRITE
+from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, REPLACE, WRITE
 from capsize.checker.linearizability.states import IMPOSSIBLE, Appends, follow
 
 OPEN, DONE, COVERED = 0, 1, 2
@@ -531,14 +531,15 @@ def find_order(
         x = event[e] >> 1
         k = kind[x]
         blocked = k == READ or (k == CAS and a[x] != state)  # x needs the state `a[x]` first
-        if classes == 0 and status[x] == OPEN and not blocked and k != CAS_FAILED and is_only_update(x, ops):
+        avoids = k == CAS_FAILED or (k == REPLACE and a[x] == state)  # x needs any other state first
+        if classes == 0 and status[x] == OPEN and not blocked and not avoids and is_only_update(x, ops):
             chosen, state = x, follow(state, k, a[x], b[x], appends)
         else:
             goals = (a[x], NONE, NONE) if blocked else goals_after(e, a, events, strings)
-            detour = 0 if blocked else 10 if k == CAS_FAILED else 210
+            detour = 0 if blocked else 10 if avoids else 210
             best = best_open(x, state, idle, goals, detour, tried, attempts % MODES, ops, appends)
-            if best[0] >= 3 << COST and since > thrift and (blocked or k == CAS_FAILED or k == APPEND or tried >= 0):
-                any_will_do = k == CAS_FAILED or attempts >= MODES
+            if best[0] >= 3 << COST and since > thrift and (blocked or avoids or k == APPEND or tried >= 0):
+                any_will_do = avoids or attempts >= MODES
                 best = best_pending(
                     x, state, idle, goals[0], detour, tried, best, any_will_do, classes, pending, ops, appends
                 )
@@ -566,7 +567,7 @@ def find_order(
             pending.used[PENDING - chosen] += 1
             uses += weight(chosen)
         height, gained = settle(state, k == WRITE, height + 1, ops, trail)
-        idle = not (gained or (k == CAS and chosen >= 0))
+        idle = not (gained or ((k == CAS or k == REPLACE) and chosen >= 0))
     return False, spent, epoch
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from capsize.checker.linearizability.jit.compiled import Kernel
-from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ
+from capsize.checker.linearizability.key_columns import CAS, CAS_FAILED, READ, REPLACE
 from capsize.history.operation import FAIL, INFO, OK
 
 
@@ -118,7 +118,7 @@ def number_slots(
                 slots += 1
             out_a[i] = slot_of[code]
             out_b[i] = 0
-            if kind[i] == CAS:
+            if kind[i] == CAS or kind[i] == REPLACE:
                 code = b[i]
                 if owner[code] != k:
                     owner[code] = k

@@ -26,7 +26,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from capsize.checker.linearizability.jit.compiled import Kernel
-from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, WRITE
+from capsize.checker.linearizability.key_columns import APPEND, CAS, CAS_FAILED, READ, REPLACE, WRITE
 from capsize.checker.linearizability.states import IMPOSSIBLE, Appends, follow
 
 WORD = 60
@@ -119,7 +119,7 @@ def flip(x: int, words: int, ops: Operations, now: Open) -> None:
         now.fails_in[ops.a[x] * words + w] ^= bit
     else:
         now.updates[w] ^= bit
-        if kind != CAS:
+        if kind != CAS and kind != REPLACE:
             now.coverable[w] ^= bit
 
 
@@ -228,7 +228,7 @@ def use_once(rows: Any, at: int, kind: int, slot: int, pending_class: int, words
     if kind == WRITE:
         for w in range(words):
             rows[at + DONE + words + w] |= coverable[w] & ~rows[at + DONE + w]
-    return slot >= 0 and kind == CAS
+    return slot >= 0 and (kind == CAS or kind == REPLACE)  # noqa: SIM109 (compiled: no tuple)
 
 
 def use_relaxed(
