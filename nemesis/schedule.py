@@ -13,7 +13,8 @@ from typing import Any, TypeVar
 
 from capsize.config import SchedulePattern, is_given
 from capsize.errors import CapsizeError, UsageError, no_such
-from capsize.history.store import VERSION, check_version
+from capsize.history.store import SCHEDULE, VERSION
+from capsize.history.versions import check_version
 from capsize.nemesis import brisk
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import fault_from_json
@@ -249,7 +250,7 @@ def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
         raise UsageError(f"{where}: not JSON: {error}") from error
     if not isinstance(data, dict) or not isinstance(data.get("steps"), list):
         raise UsageError(f"{where}: expected an object with the key 'steps', a list of timed faults")
-    check_version(data, where)
+    check_version(data, where, name=SCHEDULE)
     counts: dict[str, int] = {}
     steps = [
         _step(item, counts, f"{where}: step {number}", nodes) for number, item in enumerate(data["steps"], start=1)

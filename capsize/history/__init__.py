@@ -3,7 +3,7 @@
 operation  one operation                 columns      `History`; `recording` has its fields, `value_table` its values
 recorder   writes a history in a run     formats/     reads histories; `assembly/` pairs and orders their events
 verdict    the result of a check         cluster/     the nemesis lines of a run: faults, status, upgrades, rollbacks
-store      the folder of a run
+store      the folder of a run           versions     which version a file states
 
 `History` and `load_history` are imported on first use, because they need numpy.
 """

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.errors import StoreError, UsageError
+from capsize.history.versions import FIRST, check_version
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -32,8 +33,8 @@ RUN, HISTORY, SCHEDULE, VERDICT, REPORT, ISSUE, LOG = (
 )
 RAFT_LOG = "raft-log.jsonl"
 """The entries of a node's Raft log at the end of the run: one for each line, the oldest first."""
-VERSION = 1
-"""Version of all JSON files in the store and of the output of `--json`. A file without `version` has version 1."""
+VERSION = FIRST
+"""Version of the output of `--json`, and of the files in the store unless `versions.py` gives them a later one."""
 LATEST = "latest"
 INDEX = "index.html"
 """The page of the newest campaign, at the top of the store."""
@@ -172,22 +173,6 @@ def write_text(path: Path, text: str) -> None:
 def write_json(path: Path, data: Mapping[str, Any]) -> None:
     """Write a JSON object completely or not at all, with its keys in order."""
     write_text(path, json.dumps(data, indent=1, ensure_ascii=False, default=str) + "\n")
-
-
-def check_version(data: Mapping[str, Any], where: str, *, newest: int = VERSION) -> None:
-    """Raise StoreError if a newer capsize wrote `data`; `where` names the file.
-
-    >>> check_version({"version": 2}, "run.json")
-    Traceback (most recent call last):
-    capsize.errors.StoreError: run.json: version 2 is newer than this capsize reads (1); install a newer capsize
-    """
-    version = data.get("version", 1)
-    if isinstance(version, bool) or not isinstance(version, int) or version < 1:
-        raise StoreError(f"{where}: version is {version!r}; expected a whole number from 1 to {newest}")
-    if version > newest:
-        raise StoreError(
-            f"{where}: version {version} is newer than this capsize reads ({newest}); install a newer capsize"
-        )
 
 
 def read_json(path: Path) -> dict[str, Any]:

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any
 from capsize.diagnosis.legacy_times import with_spans_in_ms
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
-from capsize.history.store import RUN, VERDICT, check_version
+from capsize.history.store import RUN, VERDICT
 from capsize.history.verdict import Verdict, validity_name
+from capsize.history.versions import check_version
 from capsize.text.formatting import visible
 
 if TYPE_CHECKING:
@@ -89,7 +90,7 @@ def read_stored(
     """Return the JSON in a file; None if it is missing, damaged, no `kind`, or too new, and add why to `problems`."""
     try:
         data = json.loads(files(name).decode("utf-8", "replace"))
-        check_version(JsonObject.of(data), where + name)
+        check_version(JsonObject.of(data), where + name, name=name)
         if isinstance(data, kind):
             return data
         problems.append(f"{where}{name} does not contain a JSON object")

@@ -143,7 +143,7 @@ class ClusterSession:
         self._first_members = ask_members(cluster)
         self.clock = MonotonicClock()
         self.record.add_clock(self.clock.origin_ns)
-        self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock)
+        self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock, model=self.record.metadata["model"])
         self._stack.callback(self.recorder.close)
         try:
             store.link_latest(self.record.folder)

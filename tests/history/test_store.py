@@ -158,7 +158,8 @@ def test_a_file_of_a_newer_capsize_is_refused_with_its_version(name: str, tmp_pa
     (tmp_path / name).write_text('{"version": 3, "more": []}')
     with pytest.raises(StoreError) as refused:
         read_json(tmp_path / name)
-    assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 3", "newer", "1", "install")
+    newest = "2" if name == "run.json" else "1"
+    assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 3", "newer", newest, "install")
 
 
 @pytest.mark.parametrize("version", ["0", "-1", '"1"', "true", "1.5", "null"])

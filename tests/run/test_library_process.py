@@ -13,6 +13,7 @@ from typing import Any
 
 import psutil
 import pytest
+from again import expect_same_verdict
 
 from capsize.analysis import library_verdict
 from capsize.campaign import library_runs
@@ -48,6 +49,7 @@ def test_a_mistake_of_the_library_is_a_finding_with_the_command_that_repeats_it(
     (found,) = verdict.anomalies
     assert found.name.startswith("library-")
     assert (tmp_path / library_verdict.FOLDER / store.REPORT).is_file()
+    expect_same_verdict(tmp_path / library_verdict.FOLDER)
     sums = json.loads((tmp_path / library_verdict.SUMS).read_text())
     assert sums["repeat"] in found.because[-1]
     assert found.because[0] in render(verdict, workload="register", seed=5, report=None, repeat="")
@@ -91,6 +93,7 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
     finished = run(config, tmp_path, open_backend=place, library_module=library_runs.__name__)
     assert bool(begun) is (faults == ("default",))
     assert ("runs" in finished.verdict.figures["library"]) is bool(begun)
+    expect_same_verdict(finished.folder)
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from again import expect_same_verdict
 from by_hand import load_lasts_until
 from fake_cluster import LOSSY_WRITES, FakeSystem, World, cluster_of
 from retry import expect_verdict
@@ -75,6 +76,7 @@ def test_a_run_under_faults_is_valid_and_leaves_everything_in_the_store(tmp_path
     assert told["repeat"] == finished.config.command()
     assert told["backend"]["why"] == "fake: this is a test"
     assert world.destroyed
+    expect_same_verdict(finished.folder)
 
 
 def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -163,9 +165,7 @@ def test_a_store_that_loses_writes_is_invalid_and_judging_again_says_the_same(tm
         finished = execute(tmp_path, world, faults=())
     expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
     assert finished.verdict.anomalies
-    again = check_stored_run(finished.folder)
-    assert again.valid is False
-    assert [anomaly.key for anomaly in again.anomalies] == [anomaly.key for anomaly in finished.verdict.anomalies]
+    assert expect_same_verdict(finished.folder)["valid"] is False
 
 
 class Hears:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from again import expect_same_verdict
 from fake_cluster import World, cluster_of
 
 from capsize.analysis.analyze import check_stored_run
@@ -54,6 +55,13 @@ def test_a_test_that_was_killed_says_what_is_missing_and_which_faults_there_were
     assert (step.kind, step.fault.target) == ("kill", "n2")
     run = json.loads((cluster.folder / "run.json").read_text())
     assert (run["kinds"], run["repeat"]) == (["kill"], "pytest test_it.py")
+
+
+def test_checking_the_run_of_a_test_again_gives_its_verdict(cluster: ClusterUnderTest) -> None:
+    cluster.client("n1").write("x", 1, within_s=60)
+    cluster.nemesis.strike("kill", on="n2")
+    verdict = cluster.finish()
+    assert expect_same_verdict(cluster.folder)["valid"] == verdict.valid
 
 
 def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> None:

@@ -13,7 +13,7 @@ from capsize.analysis.conclusion import conclude, explain
 from capsize.analysis.simulation.evidence import BACKEND, TRACE, SimulatedEvidence, write_simulated
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.history import store
+from capsize.history import store, versions
 from capsize.nemesis.schedule import Schedule
 from capsize.report.stored_run import FINDING
 from capsize.run.provenance import origin
@@ -36,7 +36,7 @@ def keep(
     repeat = repeat or f"capsize simulate --seed {seed}"
     store.write_text(folder / store.SCHEDULE, schedule.to_text())
     run: dict[str, Any] = {
-        "version": store.VERSION,
+        "version": versions.SIMULATED_RUN,
         "config": {
             "system": system,
             "workload": "kv",

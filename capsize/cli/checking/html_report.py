@@ -7,7 +7,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.analysis.analyze import write_verdict
-from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, store_errors
+from capsize.errors import StoreError
+from capsize.history.store import REPORT, RUN, SCHEDULE, VERDICT, read_json, store_errors
+from capsize.history.verdict import validity_name
 from capsize.report.html import page as html
 from capsize.report.issue import write_issue
 
@@ -51,11 +53,28 @@ def write_page(result: PathResult, path: Path) -> None:
 
 
 def write_run(result: PathResult) -> Path:
-    """Write verdict.json, issue.md and report.html of a run into its folder; return the report's path."""
+    """Write verdict.json, issue.md and report.html of a run into its folder; return the report's path.
+
+    Raises StoreError if that fails, or if "unknown" would replace a stored verdict that is valid or invalid.
+    """
     assert result.verdict is not None
     assert result.run is not None
+    stored = _stored_validity(result.run)
+    if result.verdict.valid == "unknown" and stored in ("valid", "invalid"):
+        raise StoreError(
+            f"--write: {result.run} keeps its verdict {stored.upper()}, because this check decided less; to store "
+            f"UNKNOWN, delete {result.run / VERDICT} first"
+        )
     with store_errors(result.run, "write the verdict"):
         write_verdict(result.run, result.verdict)
         write_issue(result.run)
     with store_errors(result.run / REPORT, "write the report"):
         return html.write_html(result.run)
+
+
+def _stored_validity(run: Path) -> str | None:
+    """Return "valid", "invalid" or "unknown" as verdict.json has it; None if that file is missing or damaged."""
+    try:
+        return validity_name(read_json(run / VERDICT).get("valid")) or None
+    except StoreError:
+        return None

@@ -1,4 +1,4 @@
-"""Read and write capsize's own `history.jsonl`, version 1 (docs/reference/history-format.md), block by block."""
+"""Read and write capsize's own `history.jsonl` (docs/reference/history-format.md), block by block."""
 
 from __future__ import annotations
 
@@ -19,9 +19,8 @@ from capsize.history.columns import History
 from capsize.history.extras import dump_json
 from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_object
 from capsize.history.operation import NEMESIS, Operation
-from capsize.history.store import check_version
-
-VERSION = 1
+from capsize.history.store import HISTORY
+from capsize.history.versions import check_version, version_of_history
 
 
 def load_history(path: str | Path, *, strict: bool = True) -> History:
@@ -144,7 +143,7 @@ def _check_header(path: Path, line: bytes) -> None:
 def check_history_version(header: Mapping[str, Any], where: str) -> None:
     """Raise HistoryError if a newer capsize wrote the history that begins with `header`."""
     try:
-        check_version(header, where, newest=VERSION)
+        check_version(header, where, name=HISTORY)
     except StoreError as error:
         raise HistoryError(str(error).removeprefix(f"{where}: "), where=where) from None
 
@@ -156,7 +155,7 @@ def write_jsonl(history: History, path: Path) -> None:
     """
     faults = sorted(({**fault, "process": NEMESIS} for fault in history.faults), key=itemgetter("time_ns"))
     with path.open("wb") as file:
-        file.write(orjson.dumps({"capsize": "history", "version": VERSION}) + b"\n")
+        file.write(orjson.dumps({"capsize": "history", "version": version_of_history(faults)}) + b"\n")
         for number, event in enumerate(merge(faults, _events(history), key=itemgetter("time_ns"))):
             file.write(_as_line({**event, "index": number}) + b"\n")
 

@@ -19,7 +19,7 @@ from urllib.parse import unquote_to_bytes
 
 from capsize.history.formats.blocks import parse_object
 from capsize.history.json_object import JsonObject
-from capsize.history.store import check_version
+from capsize.history.versions import check_version
 
 LONGEST_PATH = 32
 """Folders below the root."""

@@ -106,6 +106,10 @@ def test_a_run_of_a_core_without_a_trace_keeps_its_verdict(mistake: str, tmp_pat
         close(core)
 
 
+def test_readers_of_version_1_refuse_a_simulated_run(violation: Path) -> None:
+    assert json.loads((violation / "run.json").read_text())["version"] == 2
+
+
 def test_the_verdict_follows_from_the_facts_and_not_from_the_stored_one(run: Path) -> None:
     stored = (run / "verdict.json").read_text()
     (run / "verdict.json").unlink()

@@ -93,6 +93,20 @@ def test_a_run_is_written_only_when_that_was_asked_for(tmp_path: Path, capsys: p
     assert "is not a run in the store" in capsys.readouterr().err
 
 
+def test_unknown_does_not_replace_a_stored_verdict(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    run = run_folder(tmp_path)
+    assert check(run, "--write") == 1
+    stored = (run / "verdict.json").read_text()
+    history = run / "history.jsonl"
+    history.write_text(history.read_text().splitlines(keepends=True)[0])
+    assert check(run, "--write") == 2
+    assert "keeps its verdict INVALID" in capsys.readouterr().err
+    assert (run / "verdict.json").read_text() == stored
+    (run / "verdict.json").unlink()
+    assert check(run, "--write") == 2
+    assert json.loads((run / "verdict.json").read_text())["valid"] == "unknown"
+
+
 def test_faults_of_a_foreign_history_are_kept(tmp_path: Path) -> None:
     text = GOOD.replace("{:process 1", '{:process :nemesis, :type :info, :f :kill, :value "n1"}\n{:process 1', 1)
     (tmp_path / "one.edn").write_text(text)

@@ -1,0 +1,72 @@
+"""Which version a file states. docs/compatibility.md lists the versions.
+
+A file states the lowest version that is safe: it gets a later one only if an earlier capsize would misjudge it. So
+earlier releases go on reading all other files, and refuse these.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from capsize.errors import StoreError
+from capsize.history.cluster.fault_table import faults_where
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import NEMESIS
+
+FIRST = 1
+"""The version of a file that states none, and of every file that uses nothing below."""
+NEWEST = {"history.jsonl": 2, "run.json": 2}
+"""By the name of a file, the latest version that this capsize reads, unless that is the first."""
+
+SIMULATED_RUN = 2
+"""Of run.json. Readers of version 1 check a simulated run as a real one."""
+NEMESIS_LINES = {
+    "rollback": 2,
+    **dict.fromkeys(faults_where(lambda facts: facts.rolls_back_to is not None), 2),
+    "liveness-mode": 2,
+}
+"""By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
+capsize may be killed before the rollback is recorded."""
+OPERATIONS = {("cas-register", "delete"): 2}
+"""By the workload's model and `f`, the version of a history with such an operation."""
+
+
+def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
+    """Return the version of a history with this line. `model` is the name of the model that checks the run.
+
+    >>> delete = {"process": 0, "f": "delete"}
+    >>> version_of_event(delete, "cas-register"), version_of_event(delete, "kv")
+    (2, 1)
+    """
+    if event.get("process") != NEMESIS:
+        return OPERATIONS.get((model or "", event["f"]), FIRST)
+    value = JsonObject.of(event.get("value"))
+    if value.text("phase") == "skip":
+        return FIRST
+    names = str(event.get("f")), value.child("fault").text("fault")  # a schedule may rename a fault
+    return max(NEMESIS_LINES.get(name, FIRST) for name in names)
+
+
+def version_of_history(events: Iterable[Mapping[str, Any]]) -> int:
+    """Return the version of a history with these lines, if it belongs to no run."""
+    return max(map(version_of_event, events), default=FIRST)
+
+
+def check_version(data: Mapping[str, Any], where: str, *, name: str | None = None) -> None:
+    """Raise StoreError if a newer capsize wrote `data`.
+
+    `where` is the path of the file. `name` is the usual name of such a file, if the path may end in another.
+
+    >>> check_version({"version": 3}, "run.json")
+    Traceback (most recent call last):
+    capsize.errors.StoreError: run.json: version 3 is newer than this capsize reads (2); install a newer capsize
+    """
+    newest = NEWEST.get(name or where.rpartition("/")[2], FIRST)
+    version = data.get("version", FIRST)
+    if isinstance(version, bool) or not isinstance(version, int) or version < FIRST:
+        raise StoreError(f"{where}: version is {version!r}; expected a whole number from 1 to {newest}")
+    if version > newest:
+        raise StoreError(
+            f"{where}: version {version} is newer than this capsize reads ({newest}); install a newer capsize"
+        )

@@ -1,0 +1,71 @@
+"""A file states a later version only if an earlier capsize would misjudge it."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from capsize.errors import HistoryError
+from capsize.history import load_history
+from capsize.history.clock import Clock
+from capsize.history.cluster.rollbacks import Rollback, record_rollback
+from capsize.history.formats.jsonl import write_jsonl
+from capsize.history.operation import Invocation
+from capsize.history.recorder import Recorder
+
+
+def version_of(path: Path) -> int:
+    return json.loads(path.read_text().splitlines()[0])["version"]
+
+
+def fault(name: str, phase: str, kind: str | None = None):
+    return lambda recorder: recorder.nemesis(kind or name, {"id": 0, "fault": {"fault": name}, "phase": phase})
+
+
+def delete(recorder: Recorder) -> None:
+    recorder.invoke(1, Invocation("delete", "x"), "n1")
+
+
+LINES = {
+    "a kill": ("cas-register", fault("kill", "intend"), 1),
+    "a skipped restore": ("cas-register", fault("restore", "skip"), 1),
+    "a delete in a map": ("kv", delete, 1),
+    "a delete in a register": ("cas-register", delete, 2),
+    "a restore that has only begun": ("kv", fault("restore", "intend"), 2),
+    "a renamed recovery": ("kv", fault("recover-quorum", "intend", "mine"), 2),
+    "a rollback": ("kv", lambda recorder: record_rollback(recorder.nemesis, Rollback("restore", 1, 2, 3, 4)), 2),
+    "liveness mode": (None, lambda recorder: recorder.nemesis("liveness-mode", {}), 2),
+}
+
+
+@pytest.mark.parametrize("name", LINES)
+def test_a_history_has_its_version_as_soon_as_it_has_the_line(name: str, tmp_path: Path) -> None:
+    model, record, version = LINES[name]
+    recorder = Recorder(path := tmp_path / "history.jsonl", Clock(), model=model)
+    recorder.invoke(0, Invocation("write", "x", 1), "n1")
+    assert version_of(path) == 1
+    record(recorder)
+    assert version_of(path) == version, "capsize may be killed now"
+    recorder.complete(0, Invocation("write", "x", 1), "n1", "ok")
+    recorder.close()
+    assert load_history(path).operation(0).outcome == "ok"
+
+
+def test_a_copy_of_a_history_with_a_rollback_has_version_2(tmp_path: Path) -> None:
+    recorder = Recorder(tmp_path / "history.jsonl", Clock())
+    recorder.invoke(0, Invocation("write", "x", 1), "n1")
+    write_jsonl(load_history(recorder.path), copy := tmp_path / "copy.jsonl")
+    assert version_of(copy) == 1
+    record_rollback(recorder.nemesis, Rollback("restore", 1, 2, 3, 4))
+    recorder.close()
+    write_jsonl(load_history(recorder.path), copy)
+    assert version_of(copy) == 2
+    assert len(load_history(copy)) == 1
+
+
+def test_a_history_of_a_later_version_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "mine.jsonl").write_text('{"capsize":"history","version":3}\n')
+    with pytest.raises(HistoryError, match=r"version 3 is newer than this capsize reads \(2\)"):
+        load_history(tmp_path / "mine.jsonl")
