@@ -9,7 +9,7 @@ import pytest
 
 from capsize.errors import HistoryError
 from capsize.history import load_history
-from capsize.history.clock import Clock
+from capsize.history.clock import MonotonicClock
 from capsize.history.cluster.rollbacks import Rollback, record_rollback
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Invocation
@@ -43,7 +43,7 @@ LINES = {
 @pytest.mark.parametrize("name", LINES)
 def test_a_history_has_its_version_as_soon_as_it_has_the_line(name: str, tmp_path: Path) -> None:
     model, record, version = LINES[name]
-    recorder = Recorder(path := tmp_path / "history.jsonl", Clock(), model=model)
+    recorder = Recorder(path := tmp_path / "history.jsonl", MonotonicClock(), model=model)
     recorder.invoke(0, Invocation("write", "x", 1), "n1")
     assert version_of(path) == 1
     record(recorder)
@@ -54,7 +54,7 @@ def test_a_history_has_its_version_as_soon_as_it_has_the_line(name: str, tmp_pat
 
 
 def test_a_copy_of_a_history_with_a_rollback_has_version_2(tmp_path: Path) -> None:
-    recorder = Recorder(tmp_path / "history.jsonl", Clock())
+    recorder = Recorder(tmp_path / "history.jsonl", MonotonicClock())
     recorder.invoke(0, Invocation("write", "x", 1), "n1")
     write_jsonl(load_history(recorder.path), copy := tmp_path / "copy.jsonl")
     assert version_of(copy) == 1
