@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from types import ModuleType
 
 MODULES = {
+    "capsize.checker.deprecated_linearizations": "capsize.checker.linearizations",
     "capsize.client": "capsize.cluster.client",
     "capsize.formats": "capsize.history.formats",
     "capsize.op": "capsize.history.operation",

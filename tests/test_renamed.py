@@ -14,6 +14,7 @@ from capsize.history.operation import Operation
 from capsize.renamed import MODULES, NAMES
 
 DOCUMENTED = {
+    "capsize.checker.deprecated_linearizations": "PartialLinearization partial_linearizations",
     "capsize.op": "Operation Invocation Reply Value freeze",
     "capsize.scenario": "Asker Hand NotDone NotKnown NotLanded Record Scenario Struck Told",
     "capsize.formats": "read_history",
@@ -43,11 +44,12 @@ def fresh(name: str) -> Any:
     return importlib.import_module(name)
 
 
+@pytest.mark.filterwarnings("ignore:.* is superseded by:DeprecationWarning")
 @pytest.mark.parametrize("name", DOCUMENTED)
 def test_an_old_module_has_its_names_and_a_warning_with_the_new_one(name: str) -> None:
     with pytest.warns(DeprecationWarning, match=rf"^{name} is called capsize\.[a-z_.]+ now$") as warned:
         module = fresh(name)
-    today = importlib.import_module(str(warned[-1].message).split()[-2])
+    today = importlib.import_module(str(warned[0].message).split()[-2])
     for word in DOCUMENTED[name].split():
         assert getattr(module, word) is getattr(today, NAMES.get(name, {}).get(word, word))
 
@@ -80,7 +82,7 @@ def test_a_program_that_uses_no_old_name_imports_nothing_for_them() -> None:
 
 def test_partial_linearizations_are_still_orders_of_operations() -> None:
     with pytest.warns(DeprecationWarning, match="superseded by"):
-        old = fresh("capsize.checker.deprecated_linearizations")
+        old = fresh("capsize.checker.linearizations")
     write = Operation(0, "write", None, 1, 0, 1, "ok", None)
     read = Operation(1, "read", None, None, 2, 3, "ok", 2)
     model = MODELS["register"]()

@@ -18,7 +18,7 @@ from capsize.history.operation import Operation
 
 STEPS = 100_000
 warnings.warn(
-    "capsize.checker.deprecated_linearizations is superseded by capsize.checker.explain.linearizations",
+    "capsize.checker.linearizations is superseded by capsize.checker.explain.linearizations",
     DeprecationWarning,
     stacklevel=2,
 )
