@@ -14,6 +14,7 @@ from capsize.checker.invariants import RaftInvariants
 from capsize.errors import HistoryError, in_words
 from capsize.gc_pause import uncollected
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
+from capsize.history.cluster.roster import Roster
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.trace.election_log import RULES, election_traces, read_log
 from capsize.trace.events import TraceEvent
@@ -68,14 +69,14 @@ def _check_eras(traces: Sequence[Iterable[TraceEvent]], evidence: Evidence) -> V
 
 
 def _check_elections(evidence: Evidence) -> list[Verdict]:
-    lines_by_node, faults = evidence.election_logs(), evidence.timeline.intended()
+    lines_by_node, roster = evidence.election_logs(), Roster(evidence.timeline)
     if not lines_by_node:
         return []
-    if any(fault.facts.may("damages") for fault in faults):
+    if roster.ever("damages"):
         return [_skip_elections("a fault damaged a disk, which may then forget a vote")]
     offset_ns, origin_ns = evidence.wall_offset_ns(), evidence.origin_ns
     logs = [read_log(node, lines) for node, lines in lines_by_node.items()]
-    wiped = {node for fault in faults if fault.facts.may("forgets") for node in fault.targets}
+    wiped = roster.ever("forgets")
     logs_by_era = [logs]
     if rollbacks := rollbacks_of(evidence.timeline):
         if offset_ns is None or origin_ns is None or not all(line.wall for log in logs for line in log):

@@ -7,10 +7,11 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from capsize.checker.cluster.members import LINE, compare_members
+from capsize.checker.cluster.members import compare_members
 from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
+from capsize.history.cluster.roster import FINAL_MEMBERS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.recorder import Recorder
@@ -70,7 +71,7 @@ def record_members(
             break
         if interrupted.wait(AGAIN_S):
             return
-    recorder.nemesis(LINE, line)
+    recorder.nemesis(FINAL_MEMBERS, line)
 
 
 def _applied(active: ActiveFaults) -> dict[str, int]:

@@ -126,11 +126,16 @@ def compare_replicas(
     began = time.monotonic()
     farthest: int | None = None
     behind: dict[str, Behind] = {}
+    differences = 0
     while True:
         at = farthest
         answers = cluster.at_once(lambda node, at=at: cluster.system_of(node).replica(node, at))  # type: ignore[misc]
         states = {name: answer for name, answer in answers.items() if not isinstance(answer, Exception)}
         failed = {name: str(answer) for name, answer in answers.items() if isinstance(answer, Exception)}
+        if len(set(states.values())) > len({index for index, _ in states.values()}):
+            differences += 1
+        else:
+            differences = 0
         alike = not failed and len(set(states.values())) == 1
         if alike and at is not None:
             behind = {}
@@ -139,13 +144,18 @@ def compare_replicas(
             behind = _behind(cluster, at, states, behind)
         waited_s = time.monotonic() - began
         stuck = any(replica.still_s() >= STILL_S for replica in behind.values())
-        if waited_s >= (max(within_s, recovery_s) if stuck else within_s):
+        limit_s = max(within_s, recovery_s) if stuck else within_s
+        if differences == 1:  # ask once more
+            limit_s += STILL_S
+        if waited_s >= limit_s:
             break
         if interrupted.wait(0.0 if at is None else REPLICAS_AGAIN_S):  # the first answers only tell how far to compare
             behind = {}
             break
         farthest = max((index for index, _ in states.values()), default=farthest)
     value: dict[str, Any] = {"states": {name: list(state) for name, state in sorted(states.items())}}
+    if differences == 1:
+        value["differed_once"] = True
     if failed:
         value["failed"] = failed
     if behind:
@@ -175,6 +185,7 @@ def _behind(
     """Return the nodes that answer with an index below `farthest`; `before` is the previous result.
 
     Some systems refuse a digest for an index that they have not reached, so these are asked for their newest one.
+    A node that does not answer keeps its last answer.
     """
 
     def own(node: Node) -> int | None:
@@ -185,6 +196,8 @@ def _behind(
         if isinstance(at, int) and at < farthest:
             last = before.get(name)
             behind[name] = last if last is not None and last.at == at else Behind(at, time.monotonic())
+        elif isinstance(at, Exception) and name in before:
+            behind[name] = before[name]
     return behind
 
 

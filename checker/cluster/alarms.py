@@ -5,6 +5,8 @@
 A server that notices this usually fetches everything from its peers again, so clients seldom see it. The adapter names
 the lines (`System.alarms`). A sound node may log one after a disk fault, for instance about the torn end of its log.
 So a line is excused if such a fault can have reached the node, unless the line's own time shows that it came first.
+If only a fault with undeclared effects excuses it, the verdict is unknown. One line is enough: the adapter declares
+that a sound node never logs it, and a node that repairs itself logs it once.
 """
 
 from __future__ import annotations
@@ -14,9 +16,10 @@ from collections.abc import Callable, Iterable, Mapping
 
 from capsize.checker.checker import safety_verdict
 from capsize.history.cluster.active_faults import ActiveFault
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.verdict import Anomaly, Verdict
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 
 NAME = "alarms"
@@ -37,13 +40,14 @@ def check_alarms(
 
     `syncs` is False for a system that may lose acknowledged entries with its power. Cost: linear in the logs.
     """
-    faults = Timeline.of(history).intended()
+    timeline = Timeline.of(history)
+    faults, roster = timeline.intended(), Roster(timeline)
     has_true_times = not any(fault.facts.layer == "clock" or fault.facts.does is None for fault in faults)
     patterns = {re.compile(pattern): message for pattern, message in alarms.items()}
     found: dict[str, dict[str, str]] = {}
     excused: dict[str, ActiveFault] = {}
     for node, lines in logs.items():
-        cause = next((fault for fault in faults if _may_harm(fault, node, syncs=syncs)), None)
+        cause = roster.wrong_data_cause(node, syncs=syncs)
         for line in lines:
             for message in (message for pattern, message in patterns.items() if pattern.search(line)):
                 time_ns = logged_at_ns(line) if has_true_times else None
@@ -56,14 +60,11 @@ def check_alarms(
     if not excused:
         return Verdict(NAME, {})
     why = f"{joined(sorted({fault.name for fault in excused.values()}))} may explain them"
+    if undeclared := [node for node, fault in excused.items() if fault.facts.does is None]:
+        name = excused[undeclared[0]].name
+        reason = f"{joined(undeclared)} logged corruption; {name} may explain that, but does not declare what it `does`"
+        return Verdict(NAME, {Axis.SAFETY: Finding("unknown", (reason,))})
     return Verdict(NAME, {}, figures={"unchecked": {f"the reports of corruption from {joined(list(excused))}": why}})
-
-
-def _may_harm(fault: ActiveFault, node: str, *, syncs: bool) -> bool:
-    """Return whether the fault may have left wrong data on the node, also by way of another node."""
-    if fault.facts.may("damages") or fault.facts.fails_writes:
-        return True
-    return fault.facts.loses_unsynced and (node in fault.targets or not fault.targets or not syncs)
 
 
 def _anomaly(message: str, lines: Mapping[str, str]) -> Anomaly:

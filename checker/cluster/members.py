@@ -6,6 +6,9 @@
 Every fault gives back the members that it took, so the voters must be those of the start. A node is *open* if an order
 about it has an unknown outcome: it may be a voter, a learner or no member, and its own answer counts only if it names
 itself. Nodes learn of a change at different times, so only answers that stayed the same for `STILL_S` count.
+
+A system that declares `moves_votes` may end with other voters, but not with fewer. Without that declaration, a vote
+that only moved makes the verdict unknown. So does whatever a fault with undeclared effects may explain.
 """
 
 from __future__ import annotations
@@ -16,8 +19,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.cluster.readmission import refusals
 from capsize.checker.cluster.replica_digests import STILL_S
+from capsize.history.cluster.roster import FINAL_MEMBERS, Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -25,7 +28,8 @@ from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.text.joining import joined
 
 NAME = "members"
-LINE = "final-members"
+MOVED = "vote-moved"
+"""The kind of `wrong-members` in which the voters are as many as at the start, but other nodes."""
 
 
 class Members(NamedTuple):
@@ -50,29 +54,47 @@ class Orders:
 def check_members(history: History) -> Verdict | None:
     """Check the `final-members` line of a recording; None if it has none."""
     timeline = Timeline.of(history)
-    if not timeline.lines(LINE):
+    if not timeline.lines(FINAL_MEMBERS):
         return None
-    line = JsonObject.of(timeline.lines(LINE)[-1].value)
+    line = JsonObject.of(timeline.lines(FINAL_MEMBERS)[-1].value)
     answers, anomaly = compare_members(line, timeline)
-    figures = {"compared": len(answers), "not_compared": sorted(set(line.texts("nodes")) - answers.keys())}
+    figures: dict[str, Any] = {"compared": len(answers), "not_compared": sorted({*line.texts("nodes")} - {*answers})}
+    if not answers:
+        figures["unchecked"] = {"the members in the end": "no node that had caught up named them"}
+        return Verdict(NAME, {}, figures=figures)
     if anomaly is None:
-        return safety_verdict(NAME, [], figures) if answers else Verdict(NAME, {}, figures=figures)
-    if timeline.lines("starved"):
-        excuse = "the machine had hardly any free processor time"
-    elif (line.number("still_s") or 0.0) < STILL_S:
-        excuse = "the members were still changing when the run ended"
-    else:
+        return safety_verdict(NAME, [], figures)
+    if (doubt := _doubt(anomaly, line, timeline)) is None:
         return safety_verdict(NAME, [anomaly], figures)
-    reason = f"{anomaly.because[0].rstrip('.')}, but {excuse}"
+    reason = f"{anomaly.because[0].rstrip('.')}, but {doubt}"
     return Verdict(NAME, {Axis.SAFETY: Finding("unknown", (reason,))}, figures=figures)
+
+
+def _doubt(anomaly: Anomaly, line: JsonObject, timeline: Timeline) -> str | None:
+    """Return why a sound system may have given these answers; None if there is no reason."""
+    facts = anomaly.facts or Facts()
+    undeclared = [fault for fault in timeline.intended() if fault.facts.does is None]
+    if anomaly.name == "members-differ":
+        undeclared = [fault for fault in undeclared if set(facts.nodes) <= set(fault.targets)]
+    if timeline.lines("starved"):
+        return "the machine had hardly any free processor time"
+    if (line.number("still_s") or 0.0) < STILL_S:
+        return "the members were still changing when the run ended"
+    if facts.kind == MOVED:
+        return "another node has its vote; if the system moves votes by itself, declare moves_votes = true"
+    if undeclared:
+        return f"{undeclared[0].name} may explain that: it does not declare what it `does`"
+    return None
 
 
 def compare_members(line: JsonObject, timeline: Timeline) -> tuple[dict[str, Members], Anomaly | None]:
     """Return the answers that count, and what is wrong with them if they stay as they are."""
-    orders = _orders(line, timeline)
-    damaged = {node for fault in timeline.intended() if fault.facts.may("damages") for node in fault.targets}
-    given = {node: _members(line.child("answers").child(node)) for node in line.child("answers")}
-    answers = {node: members for node, members in given.items() if node not in {*damaged, *line.texts("behind")}}
+    roster = Roster(timeline)
+    orders = _orders(line, timeline, roster)
+    left_out = {*roster.ever("damages", declared=True), *line.texts("behind")}
+    answers = {
+        node: _members(line.child("answers").child(node)) for node in line.child("answers") if node not in left_out
+    }
     # A node that was removed need not know it.
     settled = [members for node, members in answers.items() if node not in orders.open] or list(answers.values())
     answers = {
@@ -82,24 +104,27 @@ def compare_members(line: JsonObject, timeline: Timeline) -> tuple[dict[str, Mem
     }
     if len(set(answers.values())) > 1:
         return answers, _differ(answers, line)
-    if answers and orders.members is not None:
-        return answers, _wrong(answers, orders.members, orders.open, line)
-    return answers, None
+    if not answers or orders.members is None:
+        return answers, None
+    anomaly = _wrong(answers, orders.members, orders.open, line)
+    if anomaly is not None and anomaly.facts is not None and anomaly.facts.kind == MOVED and roster.moves_votes:
+        return answers, None
+    return answers, anomaly
 
 
 def _members(listed: JsonObject) -> Members:
     return Members(tuple(sorted(listed.texts("voters"))), tuple(sorted(listed.texts("learners"))))
 
 
-def _orders(line: JsonObject, timeline: Timeline) -> Orders:
+def _orders(line: JsonObject, timeline: Timeline, roster: Roster) -> Orders:
     ordered, faults = line.child("ordered"), timeline.faults.values()
     unhealed = (fault for fault in faults if fault.errors or (fault.landed is not None and fault.healed is not True))
     unsettled = {node for fault in unhealed if "forgets" in (fault.facts.does or ()) for node in fault.aimed_at}
     if timeline.errors:  # the last attempt to add them may have failed
         unsettled.update(ordered.texts("removed"))
-    is_known = "by-hand" not in timeline.phases and all(fault.facts.does is not None for fault in timeline.intended())
+    is_known = "by-hand" not in timeline.phases  # a test may change the members as it likes
     members = _members(ordered) if is_known and "voters" in ordered else None
-    return Orders(members, frozenset({*ordered.texts("open"), *unsettled, *refusals(timeline)}))
+    return Orders(members, frozenset({*ordered.texts("open"), *unsettled, *roster.refused}))
 
 
 def _differ(answers: Mapping[str, Members], line: JsonObject) -> Anomaly:
@@ -117,6 +142,12 @@ def _wrong(answers: Mapping[str, Members], ordered: Members, open: Collection[st
     members = next(iter(answers.values()))
     listed = Counter((*members.voters, *members.learners))
     voters = [name for name in ordered.voters if name not in open]
+    demoted = [name for name in voters if name not in members.voters]
+    promoted = [name for name in members.voters if name not in ordered.voters]
+    # Without the hook `learners`, a node that lost its vote is not listed at all.
+    has_moved = len(promoted) >= len(demoted) and all(name in listed or not ordered.learners for name in demoted)
+    if has_moved:
+        voters = [name for name in voters if name not in demoted]
     problems = {
         "unknown-member": (
             [name for name in listed if name not in (*ordered.voters, *ordered.learners, *line.texts("nodes"))],
@@ -125,6 +156,7 @@ def _wrong(answers: Mapping[str, Members], ordered: Members, open: Collection[st
         "listed-twice": ([name for name, count in listed.items() if count > 1 and name not in open], "is there twice"),
         "voter-is-learner": ([name for name in voters if name in members.learners], "had been made a voter"),
         "missing-voter": ([name for name in voters if name not in listed], "should be a voter"),
+        MOVED: (demoted, "began as a voter"),
     }
     for kind, (names, problem) in problems.items():
         if names:

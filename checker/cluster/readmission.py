@@ -14,14 +14,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.checker.checker import safety_verdict
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 
 NAME = "readmission"
-LINE = "member-refused"
-"""The word of the nemesis line, and the name of the anomaly."""
 MIN_REFUSED_S = 10.0
 """A shorter refusal proves nothing: etcd refuses until its members have been connected for 5 s."""
 
@@ -42,7 +41,7 @@ def check_readmission(history: History) -> Verdict:
 
 def refusals(timeline: Timeline) -> dict[str, Mapping[str, Any]]:
     """Return what the history says about each removed node that the system refused to add again."""
-    return {str(line.value["node"]): line.value for line in timeline.lines(LINE) if "node" in line.value}
+    return Roster(timeline).refused
 
 
 def _excuse(line: Mapping[str, Any], *, starved: bool) -> str:
@@ -64,4 +63,4 @@ def _anomaly(line: Mapping[str, Any]) -> Anomaly:
         f"capsize repeated the request for {line.get('tried_s', 0):g} s. The last answer was: {line.get('error')}",
     )
     events = ({"node": node, "ev": "was removed, and not taken back", "at_s": None},)
-    return Anomaly(LINE, because, events=events, details={"node": node, "told": dict(line)})
+    return Anomaly("member-refused", because, events=events, details={"node": node, "told": dict(line)})

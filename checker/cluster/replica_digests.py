@@ -3,21 +3,22 @@
     diverged-replicas     the same applied entries gave different states (Raft paper §5.4.3)
     replica-left-behind   a node still lacked entries when the recovery timeout ended, and was not catching up
 
-Only nodes that have applied equally far can have diverged; those that did not answer are listed in the figures. A node
-counts as left behind only if the system answered, the node's own faults were healed, and its host was not starved.
+Only nodes that have applied equally far can have diverged, and only if the digests differed twice in a row. A note
+names the nodes that could not be compared. A node counts as left behind only if the system answered, the roster does
+not excuse the node, and its host was not starved. What remains open makes the verdict unknown.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.health import final_reads
-from capsize.checker.cluster.readmission import refusals
 from capsize.checker.models.model import typed
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import freeze
@@ -46,33 +47,56 @@ class ReplicaDigests:
         answers = lines[-1].value
         where = _by_digest(answers)
         differing = ((at, list(groups.values())) for at, groups in sorted(where.items()) if len(groups) > 1)
-        anomalies = tuple(_diverged(at, groups, answers) for at, groups in differing)
-        left, starved = _left_behind(answers, history), timeline.lines("starved")
-        if left and not starved:
-            anomalies += (_behind(left, answers),)
-        compared = sum(len(alike) for groups in where.values() for alike in groups.values())
+        anomalies = [_diverged(at, groups, answers) for at, groups in differing]
+        doubts: list[str] = []
+        if anomalies and answers.get("differed_once"):
+            doubts.append(f"{anomalies[0].because[0].rstrip('.')}, but they said so only once")
+            anomalies = []
+        stuck, excused, starved = _stuck(answers, history), Roster(timeline).excused(), timeline.lines("starved")
+        left: dict[str, Mapping[str, Any]] = {}
+        for node, position in stuck.items():
+            if node in excused:
+                if not excused[node].is_certain:
+                    doubts.append(f"{node} lacked entries in the end, but {excused[node].reason}")
+            elif starved:
+                machine = f"the machine of {starved[0].value.get('node')}"
+                doubts.append(f"{node} lacked entries in the end, but {machine} had hardly any free processor time")
+            else:
+                left[node] = position
+        if left:
+            anomalies.append(_behind(left, answers))
         figures = {
-            "compared": compared,
+            "compared": sum(len(alike) for groups in where.values() for alike in groups.values()),
             "points": len(where),
             "failed": dict(answers.get("failed", {})),
             "behind": dict(answers.get("behind", {})),
         }
-        if left and starved and not anomalies:
-            machine = f"the machine of {starved[0].value.get('node')}"
-            reason = f"{joined(list(left))} lacked entries in the end, but {machine} had hardly any free processor time"
-            return Verdict(NAME, {Axis.SAFETY: Finding("unknown", (reason,))}, figures=figures)
-        return safety_verdict(NAME, anomalies, figures)
+        if doubts and not anomalies:
+            return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts))}, figures=figures)
+        unchecked = {
+            f"the replica of {node}": excused[node].reason if node in excused else why
+            for node, why in _uncompared(answers).items()
+            if node not in left
+        }
+        return safety_verdict(NAME, anomalies, {**figures, "unchecked": unchecked} if unchecked else figures)
 
 
-def _left_behind(answers: Mapping[str, Any], history: History) -> dict[str, Mapping[str, Any]]:
+def _stuck(answers: Mapping[str, Any], history: History) -> dict[str, Mapping[str, Any]]:
     """Return the nodes that lack entries for good, and what the `replicas` line says about each."""
-    timeline = Timeline.of(history)
     stuck = {str(name): each for name, each in answers.get("behind", {}).items() if each["still_s"] >= STILL_S}
-    if not stuck or "not-recovered" in timeline.phases or not final_reads(history, ()).answered:
+    if not stuck or "not-recovered" in Timeline.of(history).phases or not final_reads(history, ()).answered:
         return {}  # without a leader no replica can catch up: that is another finding
-    unhealed = (fault for fault in timeline.faults.values() if fault.errors or fault.healed is False)
-    excused = {node for fault in unhealed for node in fault.targets} | refusals(timeline).keys()
-    return {name: each for name, each in stuck.items() if name not in excused}
+    return stuck
+
+
+def _uncompared(answers: Mapping[str, Any]) -> dict[str, str]:
+    """Return the nodes whose digest was compared with no other one, each with the reason."""
+    positions = {str(node): int(at) for node, (at, _) in answers.get("states", {}).items()}
+    reasons = {str(node): f"it gave no digest ({error})" for node, error in answers.get("failed", {}).items()}
+    nodes_at = Counter(positions.values())
+    if len(positions) + len(reasons) > 1:
+        reasons |= {node: f"no other node stood at {at}" for node, at in positions.items() if nodes_at[at] == 1}
+    return dict(sorted(reasons.items()))
 
 
 def _behind(left: Mapping[str, Mapping[str, Any]], answers: Mapping[str, Any]) -> Anomaly:

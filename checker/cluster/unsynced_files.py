@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.active_faults import may_have
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Verdict
@@ -35,11 +35,11 @@ class Unsynced:
 def check_synced_files(history: History, unsynced: Sequence[Unsynced], must: Mapping[str, str]) -> Verdict:
     """Check the files that the adapter has named; `must`: pattern for their paths -> what they hold."""
     timeline = Timeline.of(history)
-    faults = timeline.intended()
+    roster = Roster(timeline)
 
     def may_have_restarted(change: Unsynced) -> bool:
-        crashed = any(change.written_ns <= when for when in timeline.crashes_ns(change.node))
-        return crashed or may_have(faults, "restarts", change.node, change.written_ns, change.seen_ns)
+        crashed = any(change.written_ns <= when for when in timeline.crashes_ns(change.node))  # it is noticed late
+        return crashed or roster.may_have_restarted(change.node, change.written_ns, change.seen_ns)
 
     broken: dict[str, tuple[Unsynced, str]] = {}
     for change in sorted(unsynced, key=lambda change: change.written_ns):

@@ -25,6 +25,7 @@ class Learners(Core):
 @quirk(
     "members.moving_votes",
     "three nodes are voters; the leader gives the vote of one that is silent for 2 s to a learner",
+    declares={"moves_votes": True},
     without=("add_member", "remove_member"),
     slowdown=3,
     min_nodes=5,

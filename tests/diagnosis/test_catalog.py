@@ -17,14 +17,14 @@ from capsize.history.verdict import Anomaly, Verdict
 
 ROOT = Path(__file__).resolve().parents[2]
 IDENTIFIER = re.compile(r"[a-z]+(-[a-z]+)+")
-NAMING_CALLS = {"Anomaly", "Match", "match"}
+NAMING_CALLS = {"Anomaly", "Hint", "Match", "match"}
 """Calls whose first argument is the name of an anomaly."""
 
 
 def parse(*folders: str) -> list[ast.Module]:
     """Return the modules of these folders that may report anomalies."""
     sources = (path.read_text() for folder in folders for path in sorted((ROOT / folder).rglob("*.py")))
-    return [ast.parse(source) for source in sources if re.search("Anomaly|Match|Invariant", source)]
+    return [ast.parse(source) for source in sources if re.search("Anomaly|Hint|Match|Invariant", source)]
 
 
 def values_of(expression: ast.expr, module: ast.Module, depth: int = 3) -> Iterator[str]:
@@ -56,7 +56,7 @@ def reported_names(module: ast.Module) -> Iterator[str]:
         if not isinstance(node, ast.Call):
             continue
         function = getattr(node.func, "id", None) or getattr(node.func, "attr", "")
-        if function in NAMING_CALLS or function.endswith(("_anomaly", "_two_leaders")):
+        if function in NAMING_CALLS or function.endswith("_anomaly"):
             for name in (*node.args[:1], *(keyword.value for keyword in node.keywords if keyword.arg == "name")):
                 yield from values_of(name, module)
 

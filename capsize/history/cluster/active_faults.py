@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from capsize.history.cluster.fault_table import FaultFacts, Harm
+from capsize.history.cluster.fault_table import FaultFacts
 from capsize.text.formatting import duration, seconds
 
 
@@ -31,11 +31,6 @@ def faults_between(faults: Iterable[ActiveFault], start_ns: int, end_ns: int) ->
     return [
         fault for fault in faults if fault.start_ns <= end_ns and (fault.end_ns is None or fault.end_ns >= start_ns)
     ]
-
-
-def may_have(faults: Iterable[ActiveFault], harm: Harm, node: str, start_ns: int, end_ns: int) -> bool:
-    """Return whether a fault may have done this to the node at some time of the closed interval."""
-    return any(node in fault.targets and fault.facts.may(harm) for fault in faults_between(faults, start_ns, end_ns))
 
 
 def moment(time_ns: int) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from capsize.history.cluster.active_faults import faults_between
+from capsize.history.cluster.active_faults import ActiveFault, faults_between
 from capsize.history.cluster.fault_table import Harm
 from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.json_object import JsonObject
@@ -53,10 +53,7 @@ class Roster:
 
         A fault that does not declare its harm may have done anything; with `declared`, it does not count.
         """
-        return any(
-            node in fault.targets and fault.facts.may(harm) and not (declared and fault.facts.does is None)
-            for fault in faults_between(self._faults, start_ns, end_ns)
-        )
+        return any(node in fault.targets for fault in self._doing(harm, start_ns, end_ns, declared))
 
     def may_have_restarted(self, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
         """Return whether the node's process may have ended in the closed interval, by a fault or by itself."""
@@ -70,8 +67,25 @@ class Roster:
 
     def ever(self, harm: Harm, until_ns: int = END_NS, *, declared: bool = False) -> frozenset[str]:
         """Return the nodes to which a fault may have done this up to a time."""
-        targets = {node for fault in self._faults for node in fault.targets}
-        return frozenset(node for node in targets if self.may_have(harm, node, -END_NS, until_ns, declared=declared))
+        return frozenset(node for fault in self._doing(harm, -END_NS, until_ns, declared) for node in fault.targets)
+
+    def _doing(self, harm: Harm, start_ns: int, end_ns: int, declared: bool) -> list[ActiveFault]:
+        active = faults_between(self._faults, start_ns, end_ns)
+        return [fault for fault in active if fault.facts.may(harm) and not (declared and fault.facts.does is None)]
+
+    def wrong_data_cause(self, node: str, *, syncs: bool) -> ActiveFault | None:
+        """Return the first fault that may have left wrong data on the node, also by way of another node.
+
+        A fault that declares its harm comes before all that do not. `syncs` is False for a system that may lose
+        acknowledged entries with its power.
+        """
+        for fault in sorted(self._faults, key=lambda fault: fault.facts.does is None):
+            facts, hit = fault.facts, node in fault.targets or not fault.targets
+            if facts.may("damages") or facts.fails_writes or (facts.loses_unsynced and not syncs):
+                return fault
+            if hit and (facts.loses_unsynced or facts.layer == "files"):
+                return fault
+        return None
 
     @property
     def refused(self) -> dict[str, Mapping[str, Any]]:

@@ -58,6 +58,8 @@ POWER, FLIP = fault("power-loss", "restarts"), fault("bit-flip", "ends", "damage
         ("n1", 12, [POWER], True, False),
         ("n1", 12, [POWER], False, True),
         ("n1", 12, [FLIP], True, True),
+        ("n2", 12, [fault("torn-tail", "restarts")], True, True),
+        ("n1", 12, [fault("torn-tail", "restarts")], True, False),
         ("n2", 5, [FLIP], True, False),
     ],
 )
@@ -67,6 +69,11 @@ def test_a_disk_fault_excuses_only_what_it_can_explain(
     line = BAD if second is None else f"1970/01/01 00:00:{second:02} {BAD}"
     verdict = judged({node: [line]}, *faults, syncs=syncs)
     assert (bool(verdict.anomalies), "unchecked" in verdict.figures) == (not is_excused, is_excused)
+
+
+def test_an_alarm_after_a_fault_that_declares_nothing_gives_unknown() -> None:
+    mine = {"f": "mine:Mine", "value": {"id": 1, "phase": "intend", "targets": ["n2"]}}
+    assert judged({"n2": [BAD]}, mine).valid == "unknown"
 
 
 def test_a_power_loss_without_an_alarm_leaves_nothing_unchecked() -> None:

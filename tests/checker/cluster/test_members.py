@@ -89,10 +89,33 @@ def test_a_node_that_is_catching_up_is_not_compared() -> None:
     assert check(ALL, ALL, "n1 n2", behind=["n3"]).valid is True
 
 
-def test_a_fault_of_the_user_may_change_the_members_but_the_nodes_must_agree() -> None:
-    fault = (("mine:Shrink", {"id": 1, "phase": "intend", "targets": []}),)
-    assert check("n1 n2", "n1 n2", before=fault).valid is True
-    assert check("n1 n2", ALL, before=fault).valid is False
+def test_wrong_members_after_a_fault_that_declares_nothing_are_unknown_but_the_nodes_must_agree() -> None:
+    fault = (("mine:Shrink", {"id": 1, "phase": "intend", "targets": ["n3"]}),)
+    assert check("n1 n2", "n1 n2", before=fault).valid == "unknown"
+    assert check(ALL, ALL, "n1 n2", before=fault).valid == "unknown"
+    assert check("n1 n2", ALL, ALL, before=fault).valid is False
+
+
+@pytest.mark.parametrize(
+    ("answer", "learners", "undeclared", "declared"),
+    [
+        ("n1 n2 n4/n3 n5", ["n4", "n5"], "unknown", True),
+        ("n1 n2 n4", [], "unknown", True),  # the adapter does not name learners
+        ("n1 n2 n3 n4/n5", ["n4", "n5"], True, True),
+        ("n1 n2/n4 n5", ["n4", "n5"], False, False),
+        ("n1 n2/n3 n4 n5", ["n4", "n5"], False, False),
+        ("n1 n2 n4/n5", ["n4", "n5"], False, False),
+    ],
+)
+def test_a_system_may_move_a_vote_but_lose_neither_a_vote_nor_a_member(answer, learners, undeclared, declared):
+    ordered = {"voters": ALL.split(), "learners": learners, "open": ["n4", "n5"]}
+    facts = {"nodes": [*ALL.split(), "n4", "n5"], "ordered": ordered}
+    assert check(answer, answer, answer, **facts).valid == undeclared
+    assert check(answer, answer, answer, before=(("voters", {"moves_votes": True}),), **facts).valid == declared
+
+
+def test_without_an_answer_the_verdict_says_that_the_members_were_not_checked() -> None:
+    assert list(check().figures["unchecked"]) == ["the members in the end"]
 
 
 def test_members_that_still_change_or_a_starved_machine_give_unknown() -> None:

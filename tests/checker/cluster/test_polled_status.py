@@ -77,13 +77,68 @@ def test_without_polls_there_is_nothing_to_say() -> None:
     assert verdict.figures == {"polls": 0}
 
 
+def twice(node: str, role: str, term: int) -> list[dict[str, Any]]:
+    return [says(node, role, term, seen) for seen in (1, 2)]
+
+
+def falls(node: str, index: int, before: int, **more: Any) -> list[dict[str, Any]]:
+    """The node reports a lower commit index, takes a write, and reports that index again."""
+    first = says(node, "follower", 2, commit_index=index, before={"commit_index": before}, **more)
+    return [first, *write(node), says(node, "follower", 2, 2, commit_index=index)]
+
+
+RESTARTED_LEADER = [*leads("n1", 5), *fault("kill", "n1")]
+LOADED = twice("n1", "follower", 5)
+
+
 def test_a_node_that_led_in_a_term_must_not_forget_it() -> None:
-    verdict = judged(*leads("n1", 3), *fault("kill", "n1"), says("n1", "follower", 1))
+    verdict = judged(*RESTARTED_LEADER, *twice("n1", "follower", 0), *twice("n1", "candidate", 1))
     assert names(verdict) == ["term-forgotten"]
     (anomaly,) = verdict.anomalies
-    assert mentions_only(anomaly.because[0], "n1", "2.500 s", "leads", "term 3", "n1", "7.500 s", "follows", "term 1")
+    assert mentions_only(anomaly.because[0], "n1", "2.500 s", "leads", "term 5", "n1", "9.500 s", "election", "term 1")
     assert "kill of n1" in anomaly.because[-1]
-    assert [event["st"]["term"] for event in anomaly.events] == [3, 3, 1]
+    assert [event["st"]["term"] for event in anomaly.events] == [5, 1, 1]
+
+
+@pytest.mark.parametrize(
+    ("after", "valid"),
+    [
+        pytest.param([says("n1", "follower", 0), *LOADED], True, id="term 0 once"),
+        pytest.param([*twice("n1", "candidate", 0), *write("n1"), *LOADED], True, id="term 0 for a while"),
+        pytest.param(twice("n1", "follower", 0), "unknown", id="term 0 to the end"),
+        pytest.param([*twice("n1", "follower", 0), *fault("wipe-rejoin", "n1")], True, id="term 0 until a wipe"),
+        pytest.param([says("n1", "candidate", 2), *LOADED], "unknown", id="a lower term once"),
+        pytest.param([*twice("n1", "follower", 2), *LOADED], "unknown", id="idle in a lower term"),
+        pytest.param([says("n1", "candidate", 1), says("n1", "candidate", 2), *LOADED], False, id="two elections"),
+        pytest.param([says("n1", "follower", 2), *write("n1"), says("n1", "follower", 2, 2)], False, id="it serves"),
+        pytest.param([*twice("n1", "follower", 2), *twice("n2", "leader", 2), *LOADED], False, id="it has a leader"),
+    ],
+)
+def test_a_lower_term_is_a_hint_until_the_node_acts_in_it(after: list[dict[str, Any]], valid: object) -> None:
+    assert judged(*RESTARTED_LEADER, *after).valid == valid
+
+
+def index(value: int, before: int | None = None) -> dict[str, Any]:
+    return says("n1", "follower", 2, commit_index=value, **({"before": {"commit_index": before}} if before else {}))
+
+
+@pytest.mark.parametrize(
+    ("after", "valid"),
+    [
+        pytest.param([index(0, 9), *write("n1"), index(0), index(12)], True, id="0 while it loads a snapshot"),
+        pytest.param([index(0, 9), index(0)], "unknown", id="0 to the end"),
+        pytest.param([index(7, 9), *write("n1"), index(12)], "unknown", id="lower once"),
+        pytest.param([index(7, 9), index(7)], "unknown", id="lower twice, but idle"),
+        pytest.param([index(7, 9), *write("n1"), *fault("kill", "n1"), index(3, 8)], "unknown", id="then a restart"),
+        pytest.param([index(7, 9), *write("n1"), index(8)], False, id="it serves and stays lower"),
+        pytest.param([index(0, 9), index(2), *write("n1"), index(3)], False, id="it starts again from 0"),
+        pytest.param([index(7, 9), *write("n1"), index(20), index(25, 30)], False, id="it serves and falls again"),
+    ],
+)
+def test_a_lower_index_is_a_hint_until_the_node_serves_and_repeats_it(
+    after: list[dict[str, Any]], valid: object
+) -> None:
+    assert judged(index(9), *after).valid == valid
 
 
 def test_a_term_that_a_node_was_merely_in_may_be_lost_with_it() -> None:
@@ -94,7 +149,7 @@ def test_a_term_that_a_node_was_merely_in_may_be_lost_with_it() -> None:
 
 @pytest.mark.parametrize("word", ["wipe-rejoin", "remove-member", "shrink", "truncate", "bit-flip"])
 def test_a_node_that_was_wiped_begins_anew(word: str) -> None:
-    assert names(judged(*leads("n1", 3), *fault(word, "n1"), says("n1", "follower", 0))) == []
+    assert names(judged(*leads("n1", 3), *fault(word, "n1"), *twice("n1", "candidate", 1))) == []
 
 
 def test_two_leaders_of_one_term_are_told() -> None:
@@ -127,8 +182,7 @@ def test_a_leader_elected_in_a_term_of_the_past_is_told_and_a_deposed_one_is_not
 
 @pytest.mark.parametrize(("word", "expected"), [("halves", ["commit-went-back"]), ("kill", []), ("full-disk", [])])
 def test_a_commit_index_may_only_go_back_with_its_process(word: str, expected: list[str]) -> None:
-    back = says("n1", "follower", 2, commit_index=7, before={"commit_index": 9})
-    verdict = judged(says("n1", "follower", 2, commit_index=5), *fault(word, "n1"), back)
+    verdict = judged(says("n1", "follower", 2, commit_index=5), *fault(word, "n1"), *falls("n1", 7, 9))
     assert names(verdict) == expected
 
 
@@ -142,20 +196,20 @@ def test_a_fault_that_failed_on_its_way_may_have_restarted_the_node_all_the_same
     ]
     before = says("n2", "follower", 2, commit_index=10)
     assert names(judged(before, *failed)) == []
-    later = says("n2", "follower", 2, commit_index=3, before={"commit_index": 9})
-    assert names(judged(before, *failed, says("n2", "follower", 2, commit_index=9), later)) == ["commit-went-back"]
-    assert names(judged(before, failed[1])) == ["commit-went-back"]
+    later = falls("n2", 3, 9)
+    assert names(judged(before, *failed, says("n2", "follower", 2, commit_index=9), *later)) == ["commit-went-back"]
+    assert names(judged(before, *later)) == ["commit-went-back"]
 
 
 def test_what_a_fault_does_is_read_from_its_line_and_never_from_its_name() -> None:
     """A schedule by hand may call a wipe anything."""
     wiped = [{"f": "kill-leader", "value": line["value"]} for line in fault("wipe-rejoin", "n1")]
-    assert names(judged(*leads("n1", 3), *wiped, says("n1", "follower", 0))) == []
+    assert names(judged(*leads("n1", 3), *wiped, *twice("n1", "candidate", 1))) == []
     untold = [
         {"f": "kill-leader", "value": {word: value for word, value in line["value"].items() if word != "does"}}
         for line in fault("kill-leader", "n1")
     ]
-    verdict = judged(*leads("n1", 3), *untold, says("n1", "follower", 0))
+    verdict = judged(*leads("n1", 3), *untold, *twice("n1", "candidate", 1))
     assert verdict.valid == "unknown"
     assert verdict.axes[Axis.SAFETY].because[0].startswith("term-forgotten, unless it was caused by a fault")
 
@@ -167,12 +221,10 @@ def test_recordings_that_are_older_than_does_are_judged_by_the_name_of_the_fault
         told = {"id": 1, "kind": "by-hand", "fault": {"fault": word, "target": "leader"}, "targets": ["n1"]}
         return [{"f": "by-hand", "value": {**told, "phase": phase}} for phase in ("intend", "heal-probe")]
 
-    before, back = says("n1", "follower", 2, commit_index=33), says(
-        "n1", "follower", 2, commit_index=0, before={"commit_index": 33}
-    )  # fmt: skip
-    assert judged(before, *old("kill"), back).valid is True
-    assert names(judged(before, *old("pause-process"), back)) == ["commit-went-back"]
-    assert judged(before, *old("my_faults:Mine"), back).valid == "unknown"
+    before, back = says("n1", "follower", 2, commit_index=33), falls("n1", 4, 33)
+    assert judged(before, *old("kill"), *back).valid is True
+    assert names(judged(before, *old("pause-process"), *back)) == ["commit-went-back"]
+    assert judged(before, *old("my_faults:Mine"), *back).valid == "unknown"
 
 
 def test_an_answer_that_was_written_down_late_is_placed_where_it_was_given() -> None:
@@ -215,8 +267,8 @@ def test_a_commit_index_that_went_back_after_a_restart_is_told() -> None:
     """n1 came back, said that it was at 9, which was not worth a line, and then that it was at 7."""
     before = says("n1", "follower", 2, commit_index=5)
     killed = fault("kill", "n1")
-    back = says("n1", "follower", 2, commit_index=7, before={"commit_index": 9}, last_call_ns=(2 + len(killed)) * S)
-    assert names(judged(before, *killed, *write("n1"), back)) == ["commit-went-back"]
+    back = falls("n1", 7, 9, last_call_ns=(2 + len(killed)) * S)
+    assert names(judged(before, *killed, *write("n1"), *back)) == ["commit-went-back"]
 
 
 def test_a_new_cluster_may_use_a_term_again_but_only_once() -> None:

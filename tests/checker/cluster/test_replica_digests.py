@@ -48,7 +48,15 @@ def test_digests_that_look_alike_are_not_the_same() -> None:
 
 
 def test_replicas_at_different_points_prove_nothing() -> None:
-    assert judged(n1=(7, "a"), n2=(8, "b")).valid is True
+    verdict = judged(n1=(7, "a"), n2=(8, "b"), n3=(8, "b"))
+    assert verdict.valid is True
+    assert list(verdict.figures["unchecked"]) == ["the replica of n1"]
+
+
+def test_digests_that_differed_only_once_give_unknown() -> None:
+    value = {"states": {"n1": [7, "a"], "n2": [7, "b"]}, "differed_once": True}
+    line = {"time_ns": 1, "process": "nemesis", "type": "info", "f": "replicas", "value": value}
+    assert ReplicaDigests().check(History.from_events([line]), Budget()).valid == "unknown"
 
 
 def test_without_digests_there_is_nothing_to_say() -> None:
@@ -102,9 +110,16 @@ def test_a_node_on_a_starved_host_may_be_behind() -> None:
 def test_a_node_that_stays_behind_is_not_blamed_for_what_another_finding_explains() -> None:
     assert ended({"f": "phase", "value": {"phase": "not-recovered", "within_s": 30}}).valid is True
     assert ended(answered=False).valid is True
-    unhealed = {"id": 0, "kind": "partition", "targets": ["n3"], "phase": "error", "detail": {"error": "agent lost"}}
-    assert ended({"f": "partition", "value": unhealed}).valid is True
+    unhealed = {"id": 0, "does": [], "targets": ["n3"], "phase": "error", "detail": {"error": "agent lost"}}
+    assert ended({"f": "partition", "value": unhealed}).valid == "unknown"
     assert ended({"f": "partition", "value": {**unhealed, "targets": ["n1"]}}).valid is False
+
+
+@pytest.mark.parametrize(("word", "valid"), [("bit-flip", True), ("mine:Mine", "unknown"), ("kill", False)])
+def test_a_node_that_capsize_damaged_may_stay_behind(word: str, valid: object) -> None:
+    verdict = ended({"f": word, "value": {"id": 0, "fault": {"fault": word}, "targets": ["n3"], "phase": "intend"}})
+    assert verdict.valid == valid
+    assert ("unchecked" in verdict.figures) == (valid is True)
 
 
 class Clock:
@@ -206,6 +221,29 @@ def test_a_replica_that_catches_up_late_is_not_behind(monkeypatch: pytest.Monkey
 
     lines = recorded(replica, within_s=0.4, recovery_s=3600.0, clock=clock)
     assert lines == [{"states": {"n1": [9, "x"], "n2": [9, "x"]}}]
+
+
+def test_a_difference_at_the_deadline_is_asked_for_once_more() -> None:
+    clock = Clock()
+
+    def replica(name: str, at: int | None) -> tuple[int, str]:
+        if name == "n1" or clock.now_s > 0.7:
+            return 9, "x"
+        return (9, "half applied") if clock.now_s > 0.5 else (7, "y")
+
+    assert recorded(replica, clock=clock) == [{"states": {"n1": [9, "x"], "n2": [9, "x"]}}]
+
+
+def test_a_stuck_replica_that_misses_the_last_poll_is_still_behind() -> None:
+    clock = Clock()
+
+    def replica(name: str, at: int | None) -> tuple[int, str]:
+        if name == "n2" and clock.now_s > 0.5:
+            raise LookupError("busy")
+        return (9, "x") if name == "n1" else (7, "y")
+
+    (line,) = recorded(replica, clock=clock)
+    assert line["behind"]["n2"]["at"] == 7
 
 
 def test_equal_replicas_are_asked_twice_and_never_waited_for() -> None:
