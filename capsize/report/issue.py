@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,12 +14,15 @@ from capsize.diagnosis.kinds import FROM_DRIVERS
 from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause import Problem, RootCause
 from capsize.history import store
+from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.github_summary import plain
+from capsize.report.logs import quoted, relevant_lines
 from capsize.report.stored_run import Files, StoredRun, files_in
 from capsize.report.text import counted_names, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
+from capsize.trace.logs.reader import NodeLog, open_logs
 from capsize.version import __version__
 
 REPEAT = "## To repeat"
@@ -38,10 +41,20 @@ def write_issue(folder: Path) -> None:
         return
     config = RunConfig.from_json(stored.facts.child("config")) if _ran_on_real_nodes(stored.facts) else None
     needed = _own_files(config, stored.facts.child("client").text("command")) if config else {}
-    store.write_text(folder / store.ISSUE, issue_text(stored, files_in(folder), needed))
+    logged: list[str] = []
+    if any(folder.glob("nodes/*/*.log*")) and (folder / store.HISTORY).is_file():
+        history = read_history(folder / store.HISTORY, problems=[])
+        logged = log_excerpt(stored, open_logs(folder, stored.facts, history))
+    store.write_text(folder / store.ISSUE, issue_text(stored, files_in(folder), needed, logged))
 
 
-def issue_of_page(stored: StoredRun, files: Files) -> str:
+def log_excerpt(stored: StoredRun, logs: Sequence[NodeLog]) -> list[str]:
+    """Return the lines of the nodes' logs that are quoted for the run's first anomaly."""
+    order = stored.root_cause.order
+    return quoted(relevant_lines(logs, order[0])) if order else []
+
+
+def issue_of_page(stored: StoredRun, files: Files, logged: Sequence[str] = ()) -> str:
     """Return the text that a page offers for copying; "" without anomalies or an invalid verdict.
 
     It is the run's `issue.md` if that is about this verdict. Only that has the user's files: a page reads nothing
@@ -49,7 +62,7 @@ def issue_of_page(stored: StoredRun, files: Files) -> str:
     """
     if stored.verdict.valid is not False and not stored.verdict.anomalies:
         return ""
-    text = issue_text(stored, files)
+    text = issue_text(stored, files, logged=logged)
     with contextlib.suppress(OSError):
         written = files(store.ISSUE).decode("utf-8", "replace")
         if written.partition(REPEAT)[0] == text.partition(REPEAT)[0]:
@@ -57,8 +70,13 @@ def issue_of_page(stored: StoredRun, files: Files) -> str:
     return text
 
 
-def issue_text(stored: StoredRun, files: Files, needed: Mapping[str, str] | None = None) -> str:
-    """Return the issue about a run, a simulated run or a checked history; `needed` are the user's files, by name."""
+def issue_text(
+    stored: StoredRun, files: Files, needed: Mapping[str, str] | None = None, logged: Sequence[str] = ()
+) -> str:
+    """Return the issue about a run, a simulated run or a checked history.
+
+    `needed` are the user's files, by name. `logged` are the lines to quote from the nodes' logs.
+    """
     run, config = stored.facts, stored.facts.child("config")
     if not _ran_on_real_nodes(run):
         system = visible(config.text("system") or Path(config.text("history")).name or "A history", 200)
@@ -73,7 +91,7 @@ def issue_text(stored: StoredRun, files: Files, needed: Mapping[str, str] | None
     else:
         repeat = to_repeat(chosen.command(), others=needed)
     upgraded = [f"- upgrade {text}"] if (text := upgrade_text(stored.verdict)) else []
-    return "\n".join([*_problems(system, stored), *repeat, *where(system, run), *upgraded]) + "\n"
+    return "\n".join([*_problems(system, stored), *_logs(logged), *repeat, *where(system, run), *upgraded]) + "\n"
 
 
 def _ran_on_real_nodes(run: JsonObject) -> bool:
@@ -98,6 +116,14 @@ def _problems(system: str, stored: StoredRun) -> list[str]:
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
         lines += ["", "Whether these problems have the same cause is unknown."]
     return lines + _after_that(stored.verdict)
+
+
+def _logs(logged: Sequence[str]) -> list[str]:
+    """Return the section with quoted lines. Each begins with its time, so none can end the block of code."""
+    if not logged:
+        return []
+    about = "Lines from before the anomaly, chosen by time and level, each after its time in the run and its node:"
+    return ["", "## What the nodes logged", "", about, "", "```", *logged, "```"]
 
 
 def known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:

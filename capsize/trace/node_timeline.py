@@ -10,16 +10,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from capsize.history.cluster.node_status import Status
 from capsize.history.cluster.timeline import Timeline
-from capsize.history.cluster.upgrades import list_changes
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import count, visible
 from capsize.trace.events import ROLES
-from capsize.trace.outages import ended_process
+from capsize.trace.polled_roles import Period, downtimes, layered, polled_spans, state_of
+from capsize.trace.polled_roles import Span as Span
 from capsize.trace.reader import read_changes
 from capsize.trace.seeking_reader import Traces
 
@@ -28,10 +28,6 @@ MAX_POINTS = 4_000
 TURN_US = 1_000
 SILENT_US = 1_500_000
 """A node whose trace ends this long before the run's end was down from then on."""
-SILENT_POLLED_NS = 5_000_000_000
-"""After this long without an answer to a poll, a node's role is unknown."""
-MAX_GAP_WITH_CHANGE_NS = 1_000_000_000
-"""The same if the next poll shows another role or term: it may have changed at any time in between."""
 
 MARKS = {
     "recover": "started",
@@ -46,15 +42,6 @@ MARKS = {
 }
 
 
-class Span(NamedTuple):
-    """A period in which a node had one role, or was "down". `term` is -1 if it is unknown."""
-
-    start_us: int
-    end_us: int
-    role: str
-    term: int
-
-
 @dataclass(slots=True)
 class NodeTimeline:
     """One node: its `spans`, `commits` of (time, index), `marks` of (time, event, text)."""
@@ -64,6 +51,10 @@ class NodeTimeline:
     commits: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
     marks: list[tuple[int, str, str]] = field(default_factory=list[tuple[int, str, str]])
     source: str = "none"
+    unconfirmed: list[Period] = field(default_factory=list[Period])
+    """Periods whose span is only assumed. Each begins with the last poll or event that showed the node."""
+    has_all_commits: bool = False
+    """Whether `commits` has every change. Otherwise an index is true only at its own time."""
 
     def commit(self, at_us: int, index: Any) -> None:
         """Add a commit index if it is known and has changed."""
@@ -118,6 +109,8 @@ def _read_trace(
                 before = next((at for at in stops_us or () if before <= at <= now), before)  # it may have been idle
                 node.spans.append(Span(opened[0], before, opened[1], opened[2]))
                 node.spans.append(Span(before, now, "down", opened[2]))
+                if stops_us is None:
+                    node.unconfirmed.append((before, now))
             opened, state = None, {}
         changes = event.get("st")
         if isinstance(changes, dict):
@@ -143,7 +136,10 @@ def _read_trace(
         node.spans.append(Span(opened[0], max(ended, now), opened[1], opened[2]))
         if ended != last_us:
             node.spans.append(Span(ended, last_us, "down", opened[2]))
-    if len(node.commits) > MAX_POINTS:
+            if stops_us is None:
+                node.unconfirmed.append((ended, last_us))
+    node.has_all_commits = len(node.commits) <= MAX_POINTS
+    if not node.has_all_commits:
         step = len(node.commits) / MAX_POINTS
         node.commits = [node.commits[int(i * step)] for i in range(MAX_POINTS)] + node.commits[-1:]
     if broken:
@@ -175,58 +171,28 @@ def _term(term: int) -> str:
 
 def _from_timeline(node: NodeTimeline, timeline: Timeline, last_us: int) -> None:
     """Fill in downtimes from the faults that ended the process, and roles from the polls or else from the leaders."""
-    down = [
-        # Only after the injection is the process certainly gone: some faults cut links for seconds before they kill.
-        Span(
-            (fault.time_ns("inject") or fault.start_ns) // 1000,
-            (fault.time_ns("heal") or 1000 * last_us) // 1000,
-            "down",
-            -1,
-        )
-        for fault in timeline.faults.values()
-        if ended_process(fault, node.name) and fault.facts.layer != "release"
-    ]
-    changes = [change for change in list_changes(timeline) if change.node == node.name]
-    down += [Span(change.stopped_ns // 1000, change.time_ns // 1000, "down", -1) for change in changes]
+    down = downtimes(node.name, timeline, last_us)
     statuses = [status for status in timeline.statuses if status.node == node.name]
     if statuses:
-        for (start, role, term), (end, _, _) in pairwise([*_read_polls(node, statuses), (last_us, "", 0)]):
-            node.spans += _around(start, end, role, term, down)
+        _mark_polls(node, statuses)
+        node.spans, node.unconfirmed = polled_spans(statuses, down, last_us)
     else:
         leaders = [(at_ns // 1000, leader, _number(term)) for at_ns, leader, term in timeline.leaders]
         for (start, leader, term), (end, _, _) in pairwise([*leaders, (last_us, None, 0)]):
             if leader == node.name:
                 node.spans.append(Span(start, end, "leader", term))
                 node.marks.append((start, "become_leader", f"seen as the leader{_term(term)}"))
-    node.spans = sorted(node.spans + down)
+        node.spans = layered(node.spans, down)
     if node.spans:
         node.source = "recording"
 
 
-def _read_polls(node: NodeTimeline, statuses: list[Status]) -> list[tuple[int, str, int]]:
-    """Fill in marks and commit indexes from a node's statuses; return each change of its (time, role, term)."""
-    changes: list[tuple[int, str, int]] = []
+def _mark_polls(node: NodeTimeline, statuses: list[Status]) -> None:
+    """Fill in marks and commit indexes from a node's statuses."""
+    before: tuple[str, int] | None = None
     for status in statuses:
-        at, role, term = status.time_ns // 1000, visible(status.role or "unknown", 30), _number(status.term)
-        if role in ("leader", "candidate") and (not changes or changes[-1][1:] != (role, term)):
-            node.marks.append((at, f"become_{role}", f"reported role {role}{_term(term)}"))
-        changed = bool(changes) and changes[-1][1:] != (role, term)
-        max_gap_ns = MAX_GAP_WITH_CHANGE_NS if changed else SILENT_POLLED_NS
-        if changes and status.last_call_ns and status.call_ns - status.last_call_ns >= max_gap_ns:
-            changes.append((max(status.last_call_ns // 1000, changes[-1][0]), "unknown", -1))
-        if not changes or changes[-1][1:] != (role, term):
-            changes.append((at, role, term))
-        node.commit(at, status.line.get("commit_index"))
-    return changes
-
-
-def _around(start: int, end: int, role: str, term: int, down: list[Span]) -> list[Span]:
-    """Return the span without the times when the node was down. After one, the role is unknown until the next poll."""
-    parts: list[Span] = []
-    for from_, until, _, _ in sorted(down):
-        if until <= start or from_ >= end:
-            continue
-        if from_ > start:
-            parts.append(Span(start, from_, role, term))
-        start, role, term = max(start, until), "unknown", -1
-    return [*parts, Span(start, end, role, term)] if start < end else parts
+        at_us, (role, term) = status.time_ns // 1000, state_of(status)
+        if role in ("leader", "candidate") and (role, term) != before:
+            node.marks.append((at_us, f"become_{role}", f"reported role {role}{_term(term)}"))
+        before = role, term
+        node.commit(at_us, status.line.get("commit_index"))

@@ -87,7 +87,7 @@ def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
     for fault in faults:
         start_ns = fault.time_ns("inject")
         if fault.landed and start_ns is not None and not fault.facts.cuts_vary:
-            down = frozenset(node for node in fault.targets if ended_process(fault, node))
+            down = frozenset(node for node in fault.targets if ended_process(fault, node) and stays_down(fault))
             paused = frozenset(fault.targets if fault.facts.state == "paused" else ())
             if (cut := _links(JsonObject(fault.detail("probe")))) or down or paused:
                 spans.append((Outage(start_ns, cut, down, paused), fault.time_ns("heal")))
@@ -110,6 +110,11 @@ def ended_process(fault: RecordedFault, node: str) -> bool:
     processes = fault.detail("probe").get("processes", fault.detail("probe"))
     state = processes.get(node) if fault.landed and isinstance(processes, dict) else None
     return isinstance(state, dict) and state.get("alive") is False
+
+
+def stays_down(fault: RecordedFault) -> bool:
+    """Return whether the processes that a fault has ended start again only at its heal. Other faults restart them."""
+    return fault.recorded or fault.facts.state == "down"
 
 
 def cut_text(cut: frozenset[Link]) -> str:

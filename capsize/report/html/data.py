@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import fields
 from typing import Any
 
 import numpy as np
@@ -21,7 +22,7 @@ from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.report.html.imported import file_columns, file_data, own_fields
 from capsize.report.html.timeline.bands import bands
-from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.faults import READS, FaultRow
 from capsize.report.html.timeline.lanes import lay_out
 from capsize.report.html.timeline.releases import release_spans
 from capsize.text.formatting import LONGEST, answer_text, name_text, value_text, visible
@@ -110,10 +111,8 @@ def page_data(
         "key_orders": key_orders,
         "first_us": _first_us(history, faults),
         "last_us": history.last_ns / 1000 if is_imported(history) else history.last_ns // 1000,
-        "nodes": [
-            {"name": n.name, "spans": n.spans, "commits": n.commits, "marks": n.marks, "source": n.source}
-            for n in nodes
-        ],
+        "nodes": [{field.name: getattr(node, field.name) for field in fields(node)} for node in nodes],
+        "reads": sorted(READS),
         "releases": release_spans(run or {}, history),
         "bands": bands(faults, history.last_ns // 1000),
         "phases": [
@@ -127,6 +126,7 @@ def page_data(
                 "operations": [bar.row for bar in a.bars if bar.row is not None],
                 "bars": len(a.bars),
                 "moments": a.moments,
+                "focus": _focus(a),
                 "orders": _orders(drawn),
                 "wrong": _wrong_row(a),
             }
@@ -140,6 +140,14 @@ def _first_us(history: History, faults: list[FaultRow]) -> float:
     if not is_imported(history) or not len(history):
         return 0
     return min([int(history.columns.call_ns.min()) / 1000, *(fault.start_us for fault in faults)])
+
+
+def _focus(anomaly: ShownAnomaly) -> dict[str, Any] | None:
+    focus = anomaly.focus
+    if focus is None:
+        return None
+    nodes = [visible(node) for node in focus.nodes]
+    return {"start": focus.start_ns / 1000, "at": focus.at_ns / 1000, "end": focus.end_ns / 1000, "nodes": nodes}
 
 
 def _wrong_row(anomaly: ShownAnomaly) -> int:

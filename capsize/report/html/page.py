@@ -36,6 +36,7 @@ from capsize.report.html.data import chosen, page_data
 from capsize.report.html.file_terms import in_file_times, use_file_terms
 from capsize.report.html.imported import length_text, time_text
 from capsize.report.html.key_orders import key_orders
+from capsize.report.html.logs import shown_logs
 from capsize.report.html.sources import TEMPLATES, joined_sources
 from capsize.report.html.summary.first_screen import (
     difference_of,
@@ -46,20 +47,21 @@ from capsize.report.html.summary.first_screen import (
 from capsize.report.html.summary.groups import ShownGroup, counted, groups_to_show
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, fault_rows
 from capsize.report.html.timeline.view import shown_timeline
-from capsize.report.issue import issue_of_page
+from capsize.report.issue import issue_of_page, log_excerpt
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked, upgrade_text
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
+from capsize.trace.logs.reader import open_logs
 from capsize.trace.node_timeline import node_timelines
 from capsize.trace.seeking_reader import open_traces
 
 DID_NOT_RECOVER = "did-not-recover"
 """The anomaly of a simulated run that `shown_unavailability` explains."""
-STYLES = ("report.css", "scene.css", "messages.css", "timeline.css")
+STYLES = ("report.css", "scene.css", "messages.css", "timeline.css", "logs.css")
 SCRIPTS = (
-    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "marks.js", "order-line.js", "overview.js",
-    "plots.js", "cursor.js", "faults.js",
+    "data.js", "times.js", "view.js", "paint.js", "timeline.js", "quiet.js", "marks.js", "order-line.js",
+    "overview.js", "plots.js", "cursor.js", "faults.js", "logs.js",
     "details.js", "orders.js", "scene.js", "filters.js", "pointer.js", "steps.js", "keys.js", "main.js",
 )  # fmt: skip
 MAX_PROBLEMS = 5
@@ -89,7 +91,7 @@ def write_html(folder: Path) -> Path:
     Raises OSError if the folder cannot be written, and nothing for its contents.
     Cost: linear in the history and the traces; about 20 µs an operation.
     """
-    page = render(folder)
+    page = render(folder, in_folder=True)
     path = folder / REPORT
     path.write_text(page, encoding="utf-8", errors="backslashreplace")
     return path
@@ -100,8 +102,11 @@ def template() -> Template:
     return templates(TEMPLATES).get_template("report.html.j2")
 
 
-def render(folder: Path, files: Files | None = None, history: History | None = None) -> str:
-    """Return the page for the store folder `folder`; `files` and `history` stand in for those in the folder."""
+def render(folder: Path, files: Files | None = None, history: History | None = None, *, in_folder: bool = False) -> str:
+    """Return the page for the store folder `folder`; `files` and `history` stand in for those in the folder.
+
+    A page that is written `in_folder` links to the nodes' logs.
+    """
     files = files or files_in(folder)
     run = StoredRun.of(files)
     verdict, problems = run.verdict, list(run.problems)
@@ -143,7 +148,11 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     first = [(by_cause[index], anomalies[index]) for group in shown_groups[:1] for index in group.open]
     lanes = partial(small_timeline, first, nodes, faults, traces, history.last_ns // 1000)
     scene, network = tried(lanes, notes, "The small timeline is not drawn") or ([], "")
-    issue = tried(partial(issue_of_page, run, files), notes, "The text for an issue is not written")
+    node_logs = open_logs(folder, run.facts, history)
+    at_ns = next((anomaly.focus.at_ns for anomaly in anomalies if anomaly.focus), history.last_ns // 2)
+    logs = tried(partial(shown_logs, node_logs, at_ns), notes, "The logs are not shown")
+    logged = tried(partial(log_excerpt, run, node_logs), notes, "No log is quoted") or []
+    issue = tried(partial(issue_of_page, run, files, logged), notes, "The text for an issue is not written")
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     page = partial(
@@ -154,6 +163,10 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders, run.facts))),
         summary=_summary(folder, run, history, faults, anomalies),
         opening=lines_under_the_headline(run, diagnosis, history, anomalies),
+        logs=logs,
+        log_data=Markup(embedded(logs.data if logs else [])),
+        logged=logged,
+        in_folder=in_folder,
         scene=scene,
         network=network,
         differences=differences,

@@ -102,7 +102,7 @@ def test_a_fault_says_what_the_clients_felt(build: Callable[..., Path], tmp_path
     assert kill.targets == ["n2"]
     assert kill.silence_us is not None
     assert kill.silence_us > 300_000
-    assert kill.answered < kill.called
+    assert kill.writes.ok < kill.writes.called
     assert kill.recovery_us is not None
     assert kill.recovery_us < 500_000
     assert kill.leader_after_us == 410_000, "from the line `intend`, 10 ms before `inject`"

@@ -17,6 +17,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.report.logs import Focus, focus_of
 from capsize.text.formatting import (
     DECIMALS,
     answer_text,
@@ -126,6 +127,7 @@ class ShownAnomaly:
     last_lines: str = ""
     """What a server wrote before it crashed."""
     short_key: str = ""
+    focus: Focus | None = None
 
     @property
     def moments(self) -> list[tuple[int, str]]:
@@ -209,6 +211,7 @@ def _shown(anomaly: Anomaly, rows: Mapping[tuple[int, int], int], traces: Traces
         left_out=len(anomaly.operations) - len(bars),
         ends=[_end(end) for end in details.children("last")[:8]],
         last_lines=several_lines(details.get("last_lines")),
+        focus=focus_of(anomaly),
     )
 
 

@@ -76,7 +76,7 @@ def scene(
         ]
         since = min(first, last_us - 1)  # a step at the very end of the run still has the bands that last until then
         roles, bands = ([b for b in row if b.start_us <= last and b.end_us > since] for row in (all_roles, all_faults))
-        if its or len(nodes) <= MAX_LANES or any(band.kind == "leader" for band in roles):
+        if its or len(nodes) <= MAX_LANES or any(band.kind.startswith("leader") for band in roles):
             lanes.append(Lane(node.name, roles, _in_rows(bands), [Placed(step, 0, 0) for step in its]))
     every = [band for lane in lanes for row in (lane.roles, *lane.faults) for band in row]
     if not every:

@@ -8,8 +8,10 @@ from typing import NamedTuple
 
 from capsize.diagnosis.traces.step import Step
 from capsize.report.html.timeline.faults import FaultRow
+from capsize.text.formatting import seconds
 from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import Link, Outage, UnprobedCut, listed
+from capsize.trace.polled_roles import DOWN_AT_TIMES, Period
 
 
 class Band(NamedTuple):
@@ -39,9 +41,14 @@ def roles_of(node: NodeTimeline, hits: Sequence[FaultRow], outages: Sequence[Out
             if bands and bands[-1].end_us == start and bands[-1].kind != "down":
                 bands[-1] = bands[-1]._replace(end_us=died)
             downs += [] if exact else [(died, end)]
+        elif role == DOWN_AT_TIMES:
+            during = [fault for fault in hits if fault.start_us <= start < _end(fault, last_us)]
+            names = ", ".join(dict.fromkeys(fault.name for fault in during if fault.facts.kills))
+            bands.append(Band(start, end, "down assumed", f"{role}: {names}" if names else role, "down?"))
         elif role != "unknown" and (end > start or role == "leader"):
             text, short = (f"{role}, term {term}", f"{role[0].upper()}{term}") if term >= 0 else (role, role[0].upper())
-            bands.append(Band(start, end, role.removeprefix("pre-"), text, short, term=term))
+            band = Band(start, end, role.removeprefix("pre-"), text, short, term=term)
+            bands += _split_at_last_polls(band, node.unconfirmed)
     up_us = 0  # a fault that struck before the node's last start has not ended it this time
     for start, end in _joined(downs):
         bands = [part for band in bands for part in _outside(band, start, end)]
@@ -50,6 +57,20 @@ def roles_of(node: NodeTimeline, hits: Sequence[FaultRow], outages: Sequence[Out
         names = ", ".join(dict.fromkeys(fault.name for fault in during if fault.facts.kills))
         bands.append(Band(start, end, "down", f"down: {names}" if names else "down", "down"))
     return sorted(bands)
+
+
+def _split_at_last_polls(band: Band, unconfirmed: Iterable[Period]) -> Iterator[Band]:
+    """Yield the parts of a role's band. One that no later poll confirms says when the node was polled."""
+    start_us = band.start_us
+    for polled_us, until_us in unconfirmed:
+        if start_us <= polled_us < band.end_us:
+            if start_us < polled_us:
+                yield band._replace(start_us=start_us, end_us=polled_us)
+            start_us = min(until_us, band.end_us)
+            text = f"{band.text}, when polled at {seconds(polled_us * 1000)}"
+            yield Band(polled_us, start_us, f"{band.kind} assumed", text, f"{band.short}?", term=band.term)
+    if start_us < band.end_us or start_us == band.start_us:
+        yield band._replace(start_us=start_us)
 
 
 def until_newer_terms(bands: Iterable[Band], responses: Iterable[tuple[int, int]]) -> list[Band]:

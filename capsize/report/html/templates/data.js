@@ -2,7 +2,7 @@
 const raw = JSON.parse(document.getElementById('data').textContent);
 const N = raw.count;
 const OUTCOME = ['ok', 'fail', 'info'];
-const READS = new Set(['read', 'get', 'watch', 'replay']);
+const READS = new Set(raw.reads);
 const BEGIN = raw.first_us;
 const END = raw.last_us > BEGIN ? raw.last_us : BEGIN + 1;
 const LENGTH = END - BEGIN;
@@ -143,14 +143,27 @@ function spanAt(node, t) {                              // a node's role at time
   return found;
 }
 
-function commitAt(node, t) {
+function commitAt(node, t) {                            // the last commit index that is known at time t: [time, index]
   let low = 0;
   let high = node.commits.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if (node.commits[middle][0] <= t) low = middle + 1; else high = middle;
   }
-  return low ? node.commits[low - 1][1] : null;
+  return low ? node.commits[low - 1] : null;
+}
+
+function stateAt(node, t) {                             // a node's state in words; what is polled or assumed says so, with its age
+  const [, , role, term] = spanAt(node, t) ?? [0, 0, 'unknown', -1];
+  const since = node.unconfirmed.find(([from, to]) => from <= t && t < to)?.[0];
+  const isDown = role.startsWith('down');
+  let source = '';
+  if (isDown && node.source === 'trace') source = since === undefined ? '' : `assumed: its last event was ${length(t - since)} earlier`;
+  else if (role === 'down at times') source = 'a fault kills and restarts it';
+  else if (!isDown && role !== 'unknown' && node.source !== 'trace') source = since === undefined ? 'polled before and after' : `polled ${length(t - since)} earlier`;
+  const known = isDown ? null : commitAt(node, t);
+  const commit = known ? `commit index ${known[1]}${node.has_all_commits ? '' : ` (${length(t - known[0])} earlier)`}` : '';
+  return { role, text: `${role}${term >= 0 && !isDown ? `, term ${term}` : ''}${source && ` (${source})`}`, commit };
 }
 
 const faultsAt = (from, to) => raw.bands.filter((band) => band.landed && band.start <= to && band.end >= from);

@@ -52,7 +52,7 @@ function openPanel() {
 function fillDetails(row) {
   if (row < 0) {
     panel.classList.remove('open');
-    panel.replaceChildren(el('p', `Select an operation${bands.length ? ' or a fault' : ''} to see its details.`, 'quiet'));
+    panel.replaceChildren();
     return;
   }
   openPanel();
@@ -92,12 +92,11 @@ function clusterAt(t) {
   const table = el('table', undefined, 'then');
   table.append(el('caption', `The nodes at ${time(t)}`));
   for (const node of raw.nodes) {
-    const span = spanAt(node, t);
-    const commit = commitAt(node, t);
-    if (!span && commit === null) continue;
+    const { role, text, commit } = stateAt(node, t);
+    if (role === 'unknown' && !commit) continue;
     const line = el('tr');
-    line.append(el('th', node.name), el('td', span ? span[2] : '–'), el('td', span && span[3] >= 0 ? `term ${span[3]}` : ''), el('td', commit === null ? '' : `commit ${commit}`));
-    if (span && span[2] === 'leader') line.className = 'leads';
+    line.append(el('th', node.name), el('td', `${text}${commit && `, ${commit}`}`));
+    if (role === 'leader') line.className = 'leads';
     table.append(line);
   }
   return table.rows.length ? table : el('span');
@@ -109,6 +108,7 @@ function neighbours(row) {
     box.append(button('◂ same key', () => stepKey(-1), 'key k'), button('same key ▸', () => stepKey(1), 'key j'));
     box.append(button('only this key', () => { form.key.value = word(ops.key[row]); applyFilters(); }));
   }
+  if (logBox) box.append(button('logs', () => goToLogs(ops.end_us[row])));
   box.append(button('zoom to it', () => glide(...windowOf([row]))), button('close', () => { select(-1); board.focus(); }, 'Escape'));
   return box;
 }
@@ -137,7 +137,7 @@ function stepLane(direction) {                          // the next shown operat
 function changeLane(direction) {                        // the operation nearest in time, one lane up or down
   const from = view.selected;
   if (from < 0) { stepLane(1); return; }
-  const lanes = rows.filter((row) => row.kind === 'lane');
+  const lanes = fullRows.filter((row) => row.kind === 'lane');
   let place = lanes.findIndex((row) => row.lane === ops.lane[from]) + direction;
   for (; place >= 0 && place < lanes.length; place += direction) {
     const list = laneRows[lanes[place].lane];

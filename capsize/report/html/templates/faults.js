@@ -4,6 +4,7 @@ const MAX_NAMED = 12;
 function faultAt(x, y) {                                // the band under a point of the board, -1 if none
   const lane = Math.floor((y - AXIS) / BAND);
   if (x < gutter()) return -1;
+  if (view.quiet) return hitAt(x, y);
   return bands.findLastIndex((band) => band.lane === lane && x >= band.left - 2 && x <= band.right + 2);
 }
 
@@ -31,6 +32,7 @@ function selectFault(number, options = {}) {
   const around = Math.max((band.end - band.start) * 0.15, LENGTH * 0.01);
   const zoomTo = () => glide(band.start - around, band.end + around);
   const box = el('div', undefined, 'buttons');
+  if (logBox) box.append(button('logs', () => goToLogs(band.start)));
   box.append(button('zoom to it', zoomTo), button('close', () => { select(-1); board.focus({ preventScroll: true }); }, 'Escape'));
   panel.append(box);
   said.textContent = `Fault ${band.text}, from ${time(band.start)}; ${failed.length} of ${all} operations without ok`;

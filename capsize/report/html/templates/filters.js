@@ -22,6 +22,7 @@ function applyFilters() {
   view.filtered = view.shown !== N;
   shownCount.textContent = view.filtered ? `${thousands(view.shown)} of ${thousands(N)} operations shown` : `${thousands(N)} operations`;
   document.getElementById('clear').disabled = !view.filtered && !form.search.value;
+  chooseRows();
   density = null;
   quantiles = null;
   redraw();

@@ -11,14 +11,31 @@ function toggleTheme(to) {
 
 const paintAll = () => { for (const [, paint] of painters) paint(); placeCursor(); };
 
+function periodOf(anomaly) {                            // the seconds around an anomaly; null if it has no time
+  const times = anomaly.moments.map(([t]) => t);
+  if (!anomaly.rows.length && !times.length && anomaly.focus) times.push(anomaly.focus.start, anomaly.focus.end);
+  if (!anomaly.rows.length && !times.length) return null;
+  const [from, to] = anomaly.rows.length ? windowOf(anomaly.rows) : [Math.min(...times), Math.max(...times)];
+  if (raw.file && anomaly.rows.length) return [from, to];
+  const before = anomaly.rows.length ? 1_200_000 : Math.max(1_200_000, (to - from) / 2);     // causes come first
+  return [from - before, to + before / 3];
+}
+
 function showAnomaly(a) {
   const anomaly = raw.anomalies[a];
-  if (!anomaly.rows.length && !anomaly.moments.length) return;
+  if (!periodOf(anomaly)) return;
   view.anomaly = a;
+  showLogsAt(anomalyTime());
   nextAnomaly = (a + 1) % raw.anomalies.length;
   if (view.filtered) clearFilters();
   document.getElementById('timeline').scrollIntoView();
   board.focus({ preventScroll: true });
+  if (!anomaly.rows.length && !anomaly.moments.length) {  // a stall or a crash
+    glide(...periodOf(anomaly));
+    view.moment = anomaly.focus.at;
+    moveCursor(null);
+    return;
+  }
   if (!anomaly.rows.length) {                           // a violated invariant: show its time on the node's lane
     const times = anomaly.moments.map(([t]) => t);
     glide(Math.min(...times) - 150_000, Math.max(...times) + 150_000);
@@ -62,6 +79,7 @@ document.querySelectorAll('[data-copy]').forEach((node) => node.addEventListener
 }));
 const tools = { 'zoom-in': () => zoom(0.5), 'zoom-out': () => zoom(2), left: () => pan(-0.4), right: () => pan(0.4), fit, theme: () => toggleTheme(), keys: () => help.showModal() };
 for (const [id, action] of Object.entries(tools)) document.getElementById(id).addEventListener('click', action);
+document.getElementById('to-anomaly')?.addEventListener('click', () => glide(...(periodOf(raw.anomalies[view.anomaly]) ?? WHOLE)));
 
 try { root.dataset.theme = localStorage.getItem('capsize-theme') || ''; } catch { /* as above */ }
 if (!root.dataset.theme) delete root.dataset.theme;
@@ -77,8 +95,9 @@ layOut();
 painters.push([board, paintTimeline], [strip, paintOverview]);
 if (latency) painters.push([latency, paintLatency], [rate, paintRate]);
 setWindow(...WHOLE);
-const first = raw.anomalies.find((anomaly) => anomaly.rows.length) || raw.anomalies.find((anomaly) => anomaly.moments.length);
-if (first) { view.anomaly = raw.anomalies.indexOf(first); const [from, to] = first.rows.length ? windowOf(first.rows) : [first.moments[0][0] - 400_000, first.moments[0][0] + 400_000]; setWindow(from, to); }
+const first = raw.anomalies.find(periodOf);
+if (first) { view.anomaly = raw.anomalies.indexOf(first); setWindow(...periodOf(first)); }
+openLogs();
 applyFilters();
 fillDetails(-1);
 paintAll();
@@ -95,7 +114,8 @@ const tests = {
   },
   pointOfFault: (number) => {
     const box = board.getBoundingClientRect();
-    return [box.left + Math.max(xOf(bands[number].start, board.clientWidth), gutter()) + 2, box.top + AXIS + (bands[number].lane + 0.5) * BAND];
+    const quiet = view.quiet && quietRows.find((row) => row.hits?.includes(bands[number]));
+    return [box.left + Math.max(xOf(bands[number].start, board.clientWidth), gutter()) + 2, box.top + (quiet ? quiet.y + QUIET.role + 2 : AXIS + (bands[number].lane + 0.5) * BAND)];
   },
   order: () => { const order = shownOrder(); return order && { ...order, times: timesOf(order.rows) }; },
   ticks: () => ticks(view.t0, view.t1, 8).map(([, text]) => text),
@@ -120,8 +140,8 @@ const tests = {
   roles: () => ['leader', 'follower', 'candidate', 'down'].map((role) => tests.inOneColour((pen) => {
     pen.translate(-gutter(), 0);
     const [t0, t1] = [view.t0, view.t1];
-    [view.t0, view.t1] = [0, 1000];
-    try { paintNode(pen, { node: { spans: [[0, 40, role, 3]], commits: [], marks: [] } }, 2, gutter() + 1000); } finally { [view.t0, view.t1] = [t0, t1]; }
+    [view.t0, view.t1, view.quiet] = [0, 1000, false];
+    try { paintNode(pen, { node: { spans: [[0, 40, role, 3]], commits: [], marks: [], unconfirmed: [] } }, 2, gutter() + 1000); } finally { setWindow(t0, t1); }
   })),
 };
-window.capsize = { ...tests, orders: (a) => raw.anomalies[a].orders, moments: (a) => raw.anomalies[a].moments, rows, view, showMoment, zoom, pan, setWindow, paint: paintAll, count: N };
+window.capsize = { ...tests, orders: (a) => raw.anomalies[a].orders, moments: (a) => raw.anomalies[a].moments, get rows() { return rows; }, stateAt: (name, t) => stateAt(raw.nodes.find((node) => node.name === name), t), view, showMoment, zoom, pan, setWindow, paint: paintAll, count: N };

@@ -25,6 +25,16 @@ function paintMarks(pen, width) {                       // search matches, the p
       pen.stroke();
     }
   });
+  const { focus, rows: proof, moments } = raw.anomalies[view.anomaly] ?? {};
+  if (focus && !proof.length && !moments.length) {        // a stall or a crash: a frame around its nodes and its time
+    pen.strokeStyle = ink.accent;
+    pen.lineWidth = 2;
+    for (const name of focus.nodes) {
+      const its = rows.filter((row) => row.name === name);
+      const x = xOf(focus.start, width);
+      if (its.length) pen.strokeRect(x, its[0].y, Math.max(xOf(focus.end, width) - x, 2), its.at(-1).y + its.at(-1).h - its[0].y + 1);
+    }
+  }
   const named = [];                                       // names only for the anomaly that is being looked at
   for (const [i, list] of proves) {
     const mine = list.includes(view.anomaly);

@@ -15,17 +15,16 @@ function readTheme() {
   probe.remove();
   ink.infoHatch = hatch(ink.info, ink.info_soft, 1);
   ink.downHatch = hatch(ink.down, 'transparent', -1);
-  ink.faultHatch = hatch(ink.fault, 'transparent', 1, 14, 0.35);
 }
 
-function hatch(stroke, fill, direction, size = 6, alpha = 1) {
+function hatch(stroke, fill, direction) {
+  const size = 6;
   const tile = document.createElement('canvas');
   tile.width = tile.height = size;
   const pen = tile.getContext('2d');
   if (fill !== 'transparent') { pen.fillStyle = fill; pen.fillRect(0, 0, size, size); }
   pen.strokeStyle = stroke;
-  pen.globalAlpha = alpha;
-  pen.lineWidth = size > 8 ? 1.2 : 1.6;
+  pen.lineWidth = 1.6;
   for (const shift of [-size, 0, size]) {
     pen.beginPath();
     pen.moveTo(shift, direction > 0 ? size : 0);

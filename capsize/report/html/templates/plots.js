@@ -113,22 +113,25 @@ function paintRate() {
   const bins = Math.max(1, Math.floor(Math.min((width - left) / 6, Math.max(12, calls / 5))));     // not single calls
   const step = (width - left) / bins;
   const span = (view.t1 - view.t0) / bins;
-  const counts = [0, 1, 2].map(() => new Float64Array(bins));
+  const counts = [0, 1, 2, 3].map(() => new Float64Array(bins));
   for (let i = firstCall(view.t0); i < N && ops.call_us[i] < view.t1; i++) {
-    if (view.mask[i]) counts[ops.outcome[i]][Math.min(bins - 1, Math.floor((ops.call_us[i] - view.t0) / span))]++;
+    if (view.mask[i]) counts[ops.category[i]][Math.min(bins - 1, Math.floor((ops.call_us[i] - view.t0) / span))]++;
   }
-  const most = Math.max(1, ...counts[0], ...counts[1], ...counts[2]);
+  const loaded = ops.final.indexOf(1);                  // the burst of final reads does not set the scale
+  const scaled = loaded >= 0 && ops.call_us[loaded] > view.t0 + 2 * span ? Math.floor((ops.call_us[loaded] - view.t0) / span) : bins;
+  const most = Math.max(1, ...counts.flatMap((each) => [...each.slice(0, scaled)]));
   const perSecond = 1e6 / span;
   pen.fillStyle = ink.muted;
   pen.fillText(`${thousands(Number((most * perSecond).toPrecision(2)))}/s`, 4, 7);
   pen.fillText('0', 4, bottom - 3);
-  [[0, ink.ok, []], [1, ink.fail, [2, 2]], [2, ink.info, [6, 3]]].forEach(([o, colour, dash]) => {
+  [[1, ink.ok, []], [0, ink.ok, []], [2, ink.fail, [2, 2]], [3, ink.info, [6, 3]]].forEach(([o, colour, dash]) => {
+    pen.globalAlpha = o === 1 ? 0.35 : 1;
     pen.strokeStyle = colour;
     pen.lineWidth = 1.6;
     pen.setLineDash(dash);
     pen.beginPath();
     for (let b = 0; b < bins; b++) {
-      const y = bottom - counts[o][b] / most * (bottom - 6);
+      const y = bottom - Math.min(1.1, counts[o][b] / most) * (bottom - 6);
       if (b === 0) pen.moveTo(left, y); else pen.lineTo(left + b * step, y);
       pen.lineTo(left + (b + 1) * step, y);
     }

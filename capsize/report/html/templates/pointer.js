@@ -41,7 +41,7 @@ function choose(x, y) {                                 // a fault, an operation
   const fault = faultAt(x, y);
   const row = opAt(x, y);
   if (fault >= 0) selectFault(fault); else select(row);
-  if (fault < 0 && row < 0 && x >= gutter()) { view.moment = tOf(x); moveCursor(null); }
+  if (fault < 0 && row < 0 && x >= gutter()) { view.moment = tOf(x); moveCursor(null); showLogsAt(view.moment); }
   if (fault >= 0 && window.innerWidth <= 1000) panel.scrollIntoView({ block: 'nearest' });
 }
 
@@ -65,7 +65,7 @@ function hover(event) {
     const client = `${clientOf(i)}${ops.node[i] < 0 ? '' : ` on ${brief(word(ops.node[i]))}`}`;
     const facts = [OUTCOME[ops.outcome[i]], length(ops.took_us[i]), client, raw.timed && `at ${time(ops.call_us[i])}`, ops.file[i] < 0 ? linesOf(i) : placeOf(i)];
     text = `${nameOf(i)} ${brief(describe(i, true), 200)}\n${facts.filter(Boolean).join(' · ')}`;
-  } else if (band) text = `${brief(band.text, 200)}\nfrom ${time(band.start)}; click for details`;
+  } else if (band) text = `${brief(band.text, 200)}\nfrom ${time(band.start)} to ${time(band.end)}; click for details`;
   else if (row && row.kind === 'node' && row.node) text = nodeText(row.node, tOf(x), x);
   tip.hidden = !text;
   if (!text) return;
@@ -76,10 +76,9 @@ function hover(event) {
 }
 
 function nodeText(node, t, x) {
-  const span = spanAt(node, t);
-  const commit = commitAt(node, t);
+  const { text: state, commit } = stateAt(node, t);
   const near = (view.t1 - view.t0) / (board.clientWidth - gutter()) * 6;
-  const lines = [`${node.name} at ${time(t)}: ${span ? `${span[2]}${span[3] >= 0 ? `, term ${span[3]}` : ''}` : 'unknown'}${commit === null ? '' : `, commit index ${commit}`}`];
+  const lines = [`${node.name} at ${time(t)}: ${state}${commit && `, ${commit}`}`];
   for (const [at, , text] of node.marks) if (Math.abs(at - t) <= near && lines.length < 6) lines.push(`${time(at)}  ${text}`);
   return x < gutter() ? '' : lines.join('\n');
 }

@@ -6,10 +6,12 @@ const LANE = 17;
 const AXIS = raw.phases.length ? 34 : 22;
 const BAND = 17;
 const ROOM = 620;                                       // for the board; beyond it, the last shared lanes of a node are thin
-const rows = [];                                        // {kind: 'node' | 'lane', node, lane, y, h}
+const fullRows = [];                                    // {kind: 'node' | 'lane', node, lane, y, h}
+let rows = fullRows;                                    // those that are drawn: these, or the ones of quiet.js
 const rowOfLane = [];
-const laneOf = (i) => rowOfLane[ops.lane[i]];
-let boardHeight = 0;
+const laneOf = (i) => (view.quiet ? quietRows.find((row) => row.kind === 'answers' && row.name === raw.lanes[ops.lane[i]]) : rowOfLane[ops.lane[i]]);
+const heights = { full: 0, quiet: 0 };
+const fade = document.getElementById('fade');
 const bands = raw.bands;
 const bandLanes = [];
 const releasesOf = (name) => (Object.hasOwn(raw.releases, name) ? raw.releases[name] : []);
@@ -35,18 +37,21 @@ function laneHeights(counts, room) {                    // how many lanes of a n
 }
 
 function layOut() {
-  for (const band of bands) {
+  const isMinor = (band) => band.request || band.skipped;
+  for (const band of bands.filter((each) => !isMinor(each))) {
     band.lane = bandLanes.findIndex((busy) => busy <= band.start);
     if (band.lane < 0) band.lane = bandLanes.length < 8 ? bandLanes.push(0) - 1 : bandLanes.indexOf(Math.min(...bandLanes));
-    bandLanes[band.lane] = Math.max(bandLanes[band.lane], band.end + LENGTH * 0.02);
+    bandLanes[band.lane] = Math.max(bandLanes[band.lane], band.end + LENGTH * 0.002);
   }
+  if (bands.some(isMinor)) bandLanes.push(0);             // snapshots, transfers and skipped faults share the last row
+  for (const band of bands.filter(isMinor)) band.lane = bandLanes.length - 1;
   bands.forEach((band, k) => { band.next = bands.find((other, j) => j > k && other.lane === band.lane)?.start ?? Infinity; });
   const known = raw.nodes.filter((node) => node.spans.length || node.commits.length);
   const names = [...new Set([...raw.nodes.map((node) => node.name), ...raw.lanes])]
     .filter((name) => raw.lanes.includes(name) || known.some((node) => node.name === name));
   const [full, thin] = laneHeights(names.map((name) => raw.lanes.filter((owner) => owner === name).length), ROOM - headHeight() - names.length * (NODE + 5));
   let y = headHeight() + 4;
-  const add = (row) => { rows.push({ ...row, y, shaded: shadedPeriods(row.name) }); y += row.h; return rows.at(-1); };
+  const add = (row) => { fullRows.push({ ...row, y, shaded: shadedPeriods(row.name) }); y += row.h; return fullRows.at(-1); };
   for (const name of names) {
     const node = known.find((item) => item.name === name);
     if (name || names.length > 1) add({ kind: 'node', name: name || 'clients', node, h: (node ? NODE : 20) + (releasesOf(name).length ? RELEASE : 0) });
@@ -54,26 +59,35 @@ function layOut() {
     raw.lanes.forEach((owner, lane) => { if (owner === name) rowOfLane[lane] = add({ kind: 'lane', name, lane, first: lane === first, h: lane - first < full ? LANE : thin }); });
     y += 5;
   }
-  boardHeight = y + 4;
+  heights.full = y + 4;
+  heights.quiet = layOutQuietly(names);
 }
 
-const headHeight = () => AXIS + bandLanes.length * BAND + 3;
+function chooseRows() {
+  view.quiet = isCrowded();
+  rows = view.quiet ? quietRows : fullRows;
+  document.getElementById('crowded').hidden = !view.quiet;
+  document.getElementById('legend').classList.toggle('few', view.quiet);
+}
+
+const headHeight = () => AXIS + (view.quiet ? 0 : bandLanes.length * BAND) + 3;
 const xOf = (t, width) => gutter() + (t - view.t0) / (view.t1 - view.t0) * (width - gutter());
 const tOf = (x) => view.t0 + (x - gutter()) / (board.clientWidth - gutter()) * (view.t1 - view.t0);
 
 function paintTimeline() {
+  const boardHeight = view.quiet ? heights.quiet : heights.full;
   const { pen, width } = prepare(board, boardHeight);
   const left = gutter();
   paintHead(pen, width, headHeight());
   axis(pen, left, width, headHeight(), boardHeight);
-  paintFaultShades(pen, width);
-  for (const row of rows) paintLabel(pen, row, row.y, left);
+  if (!view.quiet) paintFaultShades(pen, width);
+  for (const row of rows) if (row.kind !== 'answers') paintLabel(pen, row, row.y, left);
   pen.save();
   pen.beginPath();
   pen.rect(left, 0, width - left, boardHeight);
   pen.clip();
   paintOrder(pen, width, false);
-  for (const row of rows) (row.kind === 'node' ? paintNode : paintLane)(pen, row, row.y, width);
+  for (const row of rows) ({ node: paintNode, lane: paintLane, answers: paintAnswers })[row.kind](pen, row, row.y, width);
   paintMarks(pen, width);
   pen.restore();
 }
@@ -101,7 +115,7 @@ function paintHead(pen, width, head) {
   const left = gutter();
   axis(pen, left, width, AXIS - 4, head, AXIS - 11);
   pen.fillStyle = ink.muted;
-  if (bands.length) pen.fillText('faults', 4, AXIS + BAND / 2);
+  if (bands.length && !view.quiet) pen.fillText('faults', 4, AXIS + BAND / 2);
   pen.save();
   pen.beginPath();
   pen.rect(left, 0, width - left, head);
@@ -113,7 +127,7 @@ function paintHead(pen, width, head) {
     pen.fillRect(x, 2, 1.5, 14);
     if (x > left - 2) pen.fillText(fits(pen, name, room), x + 5, 9);
   });
-  for (const band of bands) {
+  for (const band of view.quiet ? [] : bands) {
     const { text: label, start, end, landed, shades, lane, next } = band;
     const x0 = band.left = xOf(start, width);
     const x1 = band.right = Math.max(xOf(end, width), x0 + 4);
@@ -143,20 +157,19 @@ function paintFaultShades(pen, width) {
       const x0 = Math.max(gutter(), xOf(start, width));
       const x1 = Math.min(width, xOf(end, width));
       if (x1 <= x0) continue;
-      pen.globalAlpha = 0.13;
+      pen.globalAlpha = 0.1;
       pen.fillStyle = ink.fault;
       pen.fillRect(x0, row.y, x1 - x0, row.h);
       pen.globalAlpha = 1;
-      if (row.kind === 'node') { pen.fillStyle = ink.faultHatch; pen.fillRect(x0, row.y, x1 - x0, row.h); }
     }
   }
 }
 
 const mostCommitted = Math.max(1, ...raw.nodes.map((node) => (node.commits.length ? node.commits[node.commits.length - 1][1] : 0)));
-const ROLE_BOX = { leader: [3, 16], down: [3, 16], candidate: [7, 10], 'pre-candidate': [9, 6] };
+const ROLE_BOX = { leader: [3, 16], down: [3, 16], 'down at times': [7, 8], candidate: [7, 10], 'pre-candidate': [9, 6] };
 
 function markersOf(row, width) {                        // [from, to] of each glyph and ring on a node's lane, from left to right
-  const glyphs = row.node.marks.map(([t]) => [xOf(t, width) - 7, xOf(t, width) + 8]);
+  const glyphs = (view.quiet ? [] : row.node.marks).map(([t]) => [xOf(t, width) - 7, xOf(t, width) + 8]);
   const moments = raw.anomalies.flatMap((anomaly) => anomaly.moments).filter(([, name]) => name === row.name);
   const rings = moments.map(([t]) => [xOf(t, width) - 12, xOf(t, width) + 12]);
   return [...glyphs, ...rings].filter(([from, to]) => to > 0 && from < width).sort((a, b) => a[0] - b[0]);
@@ -194,32 +207,41 @@ function paintReleases(pen, row, width) {               // hollow before the upg
 function paintNode(pen, row, y, width) {
   const left = gutter();
   paintReleases(pen, row, width);
+  if (row.hits) paintHits(pen, row, width);
   if (!row.node) { pen.fillStyle = ink.line; pen.fillRect(left, y + 11, width - left, 1); return; }
-  paintCommits(pen, row.node, y, width, left);
+  if (!view.quiet) paintCommits(pen, row.node, y, width, left);
   const markers = row.markers = markersOf(row, width);
   row.labels = [];
   for (const [from, to, role, term] of row.node.spans) {
     const x0 = Math.max(left, xOf(from, width));
     const x1 = Math.min(width, xOf(to, width));
-    if (x1 < left || x0 > width || x1 - x0 < 0.4) continue;
+    if (x1 < left || x0 > width || x1 - x0 < 0.4 || role === 'unknown') continue;
     const box = ROLE_BOX[role] || [16, 3];
     const stands = role.endsWith('candidate');
-    pen.fillStyle = role === 'leader' ? ink.leader : role === 'down' ? ink.downHatch : stands ? ink.candidate : ink.follower;
+    const isDown = role.startsWith('down');
+    pen.fillStyle = role === 'leader' ? ink.leader : isDown ? ink.downHatch : stands ? ink.candidate : ink.follower;
     pen.fillRect(x0, y + box[0], Math.max(x1 - x0, 1), box[1]);
+    const assumed = row.node.unconfirmed.filter(([since]) => from <= since && since < to).map((period) => period.map((t) => Math.min(Math.max(xOf(t, width), x0), x1)));
+    pen.fillStyle = ink.card;
+    pen.globalAlpha = 0.6;
+    for (const [start, end] of assumed) pen.fillRect(start, y + box[0], end - start, box[1]);
+    pen.globalAlpha = 1;
     if (role === 'down') { pen.lineWidth = 1; pen.strokeStyle = ink.down; pen.strokeRect(x0 + 0.5, y + 3.5, x1 - x0 - 1, 15); }
-    if (x1 - x0 < 40) continue;
-    const label = role === 'down' || term < 0 ? role : `${role} · term ${term}`;
-    const [start, end] = freeRoom(markers, x0 + 9, x1 - 3, pen.measureText(label).width + 6);
+    if (view.quiet || x1 - x0 < 40) continue;
+    const sure = assumed.find(([since, until]) => until > since)?.[0] ?? x1;     // the label stands on the part that is confirmed
+    const isSure = sure - x0 >= 40;
+    const label = `${isDown || term < 0 ? role : `${role} · term ${term}`}${isSure ? '' : '?'}`;
+    const [start, end] = freeRoom(markers, x0 + 9, (isSure ? sure : x1) - 3, pen.measureText(label).width + 6);
     const text = end - start < 28 ? '' : fits(pen, label, end - start - 6);
     if (!text) continue;
     row.labels.push([start + 3, start + 3 + pen.measureText(text).width]);
     const middle = y + (ROLE_BOX[role] ? 11.5 : 9);
-    if (role === 'down' || stands) { pen.fillStyle = ink.card; pen.fillRect(start, y + 5, pen.measureText(text).width + 6, 12); }
-    pen.fillStyle = role === 'leader' ? ink.leader_ink : role === 'down' ? ink.ink : ink.muted;
+    if (isDown || stands) { pen.fillStyle = ink.card; pen.fillRect(start, y + 5, pen.measureText(text).width + 6, 12); }
+    pen.fillStyle = role === 'leader' && isSure ? ink.leader_ink : isDown || role === 'leader' ? ink.ink : ink.muted;
     pen.fillText(text, start + 3, middle);
   }
   let lastX = -10;
-  for (const [t, event] of row.node.marks) {
+  for (const [t, event] of view.quiet ? [] : row.node.marks) {
     const x = xOf(t, width);
     if (x < left - 4 || x > width + 4 || x - lastX < 3) continue;
     lastX = x;
@@ -231,6 +253,7 @@ function paintCommits(pen, node, y, width, left) {      // a fine step line; it 
   if (!node.commits.length) return;
   pen.strokeStyle = ink.muted;
   pen.lineWidth = 1;
+  pen.setLineDash(node.source === 'trace' ? [] : [1, 3]);  // polled
   pen.beginPath();
   let before = null;
   const alive = node.spans.filter((span) => span[2] !== 'down');
@@ -243,6 +266,7 @@ function paintCommits(pen, node, y, width, left) {      // a fine step line; it 
   }
   if (before) line(Math.min(until, width), before[1]);
   pen.stroke();
+  pen.setLineDash([]);
 }
 
 function glyph(pen, event, x, y) {                      // a shape for each kind of event, whatever its colour
@@ -259,7 +283,16 @@ function glyph(pen, event, x, y) {                      // a shape for each kind
   pen.fill();
 }
 
-function paintLane(pen, row, y, width) {
+function paintLane(pen, row, y, width) {                // operations on other keys than the anomaly's are faded
+  const keys = new Set(fade?.checked ? raw.anomalies[view.anomaly]?.rows.map((i) => ops.key[i]) : []);
+  const matters = (i) => !keys.size || keys.has(ops.key[i]) || (view.selected >= 0 && ops.key[i] === ops.key[view.selected]);
+  pen.globalAlpha = 0.25;
+  if (keys.size) paintOperations(pen, row, y, width, (i) => !matters(i));
+  pen.globalAlpha = 1;
+  paintOperations(pen, row, y, width, matters);
+}
+
+function paintOperations(pen, row, y, width, wanted) {
   const list = laneRows[row.lane];
   const left = gutter();
   const scale = (width - left) / (view.t1 - view.t0);
@@ -269,7 +302,7 @@ function paintLane(pen, row, y, width) {
   for (let j = firstAt(list, ops.end_us, view.t0); j < list.length; j++) {
     const i = list[j];
     if (ops.call_us[i] > view.t1) break;
-    if (!view.mask[i]) continue;
+    if (!view.mask[i] || !wanted(i)) continue;
     const x0 = left + (ops.call_us[i] - view.t0) * scale;
     const x1 = left + (ops.end_us[i] - view.t0) * scale;
     if (x1 - x0 >= 5 && row.h === LANE) { wide.push(i, x0, x1); continue; }

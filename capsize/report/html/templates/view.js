@@ -4,7 +4,7 @@ const AROUND_US = raw.file ? LENGTH / Math.max(N, 10) : 20_000;      // the leas
 const view = {
   t0: BEGIN, t1: END, selected: -1, hover: -1, cursor: null, moment: null, fault: -1, failed: [],
   mask: new Uint8Array(N).fill(1), shown: N, filtered: false,
-  matches: [], isMatch: null, match: -1, cameFrom: null, anomaly: 0,
+  matches: [], isMatch: null, match: -1, cameFrom: null, anomaly: 0, quiet: false,
 };
 const painters = [];
 let frame = 0;
@@ -27,6 +27,7 @@ function setWindow(t0, t1) {
   tip.hidden = true;
   view.t0 = start;
   view.t1 = start + span;
+  chooseRows();
   redraw();
 }
 

@@ -52,13 +52,16 @@ def _band(group: Sequence[FaultRow], last_us: int) -> dict[str, Any]:
         text = f"✗ {first.state}: {text}"
     # What lasts for most of the run is no event: its shade would hide those of the others.
     quiet = _disturbs_messages(first) and 2 * (end_us - first.start_us) > last_us
+    is_request = first.facts.layer == "request"  # such as a snapshot: normal work, and there are many
     return {
         "name": name,
         "text": text,
         "start": first.start_us,
         "end": end_us,
         "landed": first.landed,
-        "shades": first.landed and not quiet,
+        "skipped": first.state == "skipped",
+        "request": is_request,
+        "shades": first.landed and not quiet and not is_request,
         "targets": sorted({node for fault in group for node in fault.targets}),
     }
 

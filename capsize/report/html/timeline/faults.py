@@ -1,7 +1,8 @@
 """The faults of a run as rows: what was planned, what landed, and how clients were affected.
 
 All effects are measured from the beginning of the fault's injection to its heal, except recovery: the time from the
-heal to the first ok answer of an operation called after it, for all clients and for the clients of the faulted nodes.
+heal to the first ok answer of a write called after it, for all clients and for the clients of the faulted nodes. Reads
+and writes are counted apart, because a cluster that commits nothing may still answer reads.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -21,6 +22,15 @@ from capsize.text.formatting import visible
 
 RECORDED = "recorded"
 """Another tool's history names the fault; no probe checked that it landed."""
+READS = frozenset({"read", "get", "watch", "replay"})
+"""Operations that change nothing. All others count as writes."""
+
+
+class Share(NamedTuple):
+    """How many operations were called during a fault, and how many of them were answered ok."""
+
+    called: int = 0
+    ok: int = 0
 
 
 @dataclass(slots=True)
@@ -36,12 +46,10 @@ class FaultRow:
     plan: Mapping[str, Any]
     details: list[tuple[str, Any]]
     facts: FaultFacts = field(default_factory=FaultFacts)
-    called: int = 0
-    """Operations called during the fault."""
-    answered: int = 0
-    """How many of them were answered ok."""
+    writes: Share = field(default_factory=Share)
+    reads: Share = field(default_factory=Share)
     silence_us: int | None = None
-    """The longest time during the fault without an ok answer."""
+    """The longest time during the fault in which no write succeeded."""
     recovery_us: int | None = None
     target_recovery_us: int | None = None
     leader_after_us: int | None = None
@@ -96,14 +104,18 @@ def measure_effects(faults: list[FaultRow], history: History) -> None:
     """Fill in how clients were affected by each fault that landed."""
     columns = history.columns
     calls, ends, ok = columns.call_ns // 1000, columns.return_ns // 1000, columns.outcome == OK
-    answered = np.flatnonzero(ok)
+    is_read = np.isin(columns.f, [code for code, word in enumerate(history.words) if word in READS])
+    answered = np.flatnonzero(ok & ~is_read)
     answered = answered[np.argsort(ends[answered], kind="stable")]
     for fault in faults:
         if not fault.landed:
             continue
         start, stop = fault.start_us, fault.healed_us if fault.healed_us is not None else history.last_ns // 1000
         first, last = (int(row) for row in np.searchsorted(calls, [start, stop]))
-        fault.called, fault.answered = last - first, int(np.count_nonzero(ok[first:last]))
+        fault.writes, fault.reads = (
+            Share(int(np.count_nonzero(kind)), int(np.count_nonzero(kind & ok[first:last])))
+            for kind in (~is_read[first:last], is_read[first:last])
+        )
         inside = [end for end in ends[answered].tolist() if start <= end < stop]
         fault.silence_us = max((after - before for before, after in pairwise([start, *inside, stop])), default=0)
         if fault.healed_us is not None:

@@ -21,9 +21,9 @@ STATES = {
     RECORDED: "recorded, not proven",
 }
 EFFECTS = {
-    "silence_us": "longest gap without ok",
+    "silence_us": "longest gap without a write",
     "leader_after_us": "new leader after",
-    "recovery_us": "first ok after heal",
+    "recovery_us": "first write after heal",
     "target_recovery_us": "… on these nodes",
 }
 

@@ -70,7 +70,23 @@ def lanes(folder: Path) -> dict[str, str]:
 
 
 def bands(lane: str) -> list[str]:
-    return re.findall(r'title="([^"]*), [\d.]+ s to [\d.]+ s"', lane)
+    """Return the texts of a lane's bands, without the time of a poll."""
+    return re.findall(r'title="([^"]*?)(?:, when polled at [\d.]+ s)?, [\d.]+ s to [\d.]+ s"', lane)
+
+
+def test_a_role_that_no_later_poll_confirms_says_when_it_was_polled(tmp_path: Path) -> None:
+    polls = [poll(5.6, "n2", "leader", 3, last_s=4.9), poll(5.6, "n3", "follower", 2, last_s=4.9)]
+    shown = lanes(store(tmp_path, polls))
+    assert re.findall(r'<span class="follower assumed"[^>]*><b>([^<]*)', shown["n2"]) == [
+        "follower, term 2, when polled at 4.900 s"
+    ]
+    assert "assumed" not in shown["n3"]
+
+
+@pytest.mark.parametrize(("name", "text"), [("kill", "down: kill"), ("kill-again", "down at times: kill-again")])
+def test_a_node_is_shown_down_only_if_its_fault_keeps_it_down(name: str, text: str, tmp_path: Path) -> None:
+    kill = fault(name, "n1", 3, 3.1, 8, probed={"n1": {"alive": False}})
+    assert bands(lanes(store(tmp_path, kill))["n1"]) == [text]
 
 
 def test_a_step_that_names_its_time_shows_it_once(tmp_path: Path) -> None:

@@ -2,12 +2,13 @@
 
 import re
 
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
 
 
 def row(start, end, state="healed", **plan):
-    return FaultRow(plan["fault"], ["n1"], state, state == "healed", start, end, plan, [])
+    return FaultRow(plan["fault"], ["n1"], state, state == "healed", start, end, plan, [], fault_facts(plan["fault"]))
 
 
 def test_lasting_faults_of_messages_are_one_band_that_shades_nothing():
