@@ -15,10 +15,6 @@ from capsize.cluster.node import Node
 
 LISTS = sorted(Path(__file__).with_name("public_names").glob("*.txt"))
 LINE = re.compile(r"([\w.]+):(\w+)(?:\.(\w+))?(?:\((.*)\))?")
-NEVER_PROMISED = {
-    "capsize.history.formats.jsonl:LINES_AT_ONCE",  # a buffer's size; b3e406e had no list of public modules yet
-    "capsize.workloads:History(paired, *, source)",  # checkers are given a history; programs use `History.of`
-}
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
@@ -52,7 +48,7 @@ def what_broke(line: str) -> str | None:
 def test_no_public_name_is_lost(names: Path) -> None:
     lines = names.read_text().splitlines()
     assert lines
-    assert {line: why for line in set(lines) - NEVER_PROMISED if (why := what_broke(line))} == {}
+    assert {line: why for line in lines if (why := what_broke(line))} == {}
 
 
 def test_each_state_with_a_kit_has_a_list() -> None:

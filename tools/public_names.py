@@ -34,6 +34,8 @@ MODULES = (
     "capsize.workloads",
 )
 DEPRECATED = ("capsize.checker.deprecated_linearizations", "capsize.checker.linearizations")
+HANDED_OUT = ("ClusterUnderTest", "History", "InjectedFault", "LiveHistory", "ManualNemesis", "Node", "RecordedClient")
+"""Programs get such objects from capsize, and never call their constructors."""
 IMPORT = re.compile(r"from (capsize[\w.]*) import (\([^)]*\)|[\w, ]+)")
 CODE = re.compile(r"```.*?```|`[^`]+`", re.DOTALL)
 
@@ -49,7 +51,8 @@ def list_names(root: Path) -> Iterator[str]:
     for module_name, name in names:
         module = import_module(module_name)
         value = getattr(module, name) if hasattr(module, name) else import_module(f"{module_name}.{name}")
-        yield f"{module_name}:{name}{_arguments(value)}"
+        arguments = "" if name in HANDED_OUT else _arguments(value)
+        yield f"{module_name}:{name}{arguments}"
         if inspect.isclass(value):
             for member in _members(value) & mentioned:
                 yield f"{module_name}:{name}.{member}{_arguments(getattr(value, member, None))}"

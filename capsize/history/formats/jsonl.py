@@ -20,7 +20,10 @@ from capsize.history.extras import dump_json
 from capsize.history.formats.blocks import blocks_of_lines, in_blocks, parse_json, parse_object
 from capsize.history.operation import NEMESIS, Operation
 from capsize.history.store import HISTORY
-from capsize.history.versions import check_version, version_of_history
+from capsize.history.versions import FIRST, check_version, version_of_history
+
+VERSION, LINES_AT_ONCE = FIRST, 10_000
+"""Public names of earlier releases; capsize itself no longer uses them."""
 
 
 def load_history(path: str | Path, *, strict: bool = True) -> History:
