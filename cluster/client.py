@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import reprlib
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from capsize.errors import AdapterError, in_words
 from capsize.history.operation import Invocation, Reply
@@ -50,13 +51,36 @@ class Client(ABC):
         return
 
 
+class GuardedClient(Client):
+    """Wraps an adapter's client, so that an answer that is no Reply raises AdapterError with the client's name."""
+
+    def __init__(self, client: Client) -> None:
+        self.timeout_s, self.start_s, self.keeps_s = client.timeout_s, client.start_s, client.keeps_s
+        self._client = client
+
+    def open(self) -> None:
+        self._client.timeout_s = self.timeout_s
+        self._client.open()
+
+    def invoke(self, op: Invocation) -> Reply:
+        self._client.timeout_s = self.timeout_s
+        reply: Any = self._client.invoke(op)
+        if not isinstance(reply, Reply):
+            name = type(self._client).__name__
+            raise AdapterError(f"{name} returned {reprlib.repr(reply)} from invoke({op.f!r}); expected a Reply")
+        return reply
+
+    def close(self) -> None:
+        self._client.close()
+
+
 class BoundedClient(Client):
     """Wraps a client so that every call returns in time: a call that hangs stays behind in its thread."""
 
     def __init__(self, client: Client, timeout_s: float) -> None:
         self.timeout_s = client.timeout_s = timeout_s
         self.start_s = client.start_s
-        self._client = client
+        self._client = GuardedClient(client)
 
     def open(self) -> None:
         """Connect; raises TimeoutError if the client hangs."""

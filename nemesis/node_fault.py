@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import logging
 import shlex
 from abc import abstractmethod
@@ -10,6 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsize.cluster.node import Completed, Node
+from capsize.cluster.node_view import view_of
 from capsize.nemesis.active import ActiveFaults, Errors, State
 from capsize.nemesis.fault import Observer, Plan, Probe, StateFault, probe_each
 
@@ -20,8 +20,7 @@ WITHIN_S = 3.0
 
 
 def _with_logged_errors(node: Node) -> Node:
-    """Return a copy of `node` that logs failed commands: a user's fault may not check them."""
-    logging_node = copy.copy(node)
+    """Return a view of `node` that logs failed commands: a user's fault may not check them."""
 
     def run(argv: Sequence[str], *, timeout_s: float = 30.0) -> Completed:
         done = node.run(argv, timeout_s=timeout_s)
@@ -29,8 +28,7 @@ def _with_logged_errors(node: Node) -> Node:
             log.warning("%s: `%s` ended with code %d: %s", node.name, shlex.join(argv), done.code, done.err.strip())
         return done
 
-    logging_node.run = run  # type: ignore[method-assign]
-    return logging_node
+    return view_of(node, run=run)
 
 
 class NodeFault(StateFault):

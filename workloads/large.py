@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capsize.cluster.client import Client
+from capsize.cluster.client import Client, GuardedClient
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.workloads.register import Registers
 
@@ -30,7 +30,7 @@ class LargeRegisters(Registers):
         make = system.client
 
         def client(node: Node, process: int) -> Client:
-            return Enlarging(make(node, process))
+            return Enlarging(GuardedClient(make(node, process)))
 
         system.client = client  # type: ignore[method-assign]
         return system

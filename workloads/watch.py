@@ -13,7 +13,7 @@ from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.workloads.watch import every_change_once
-from capsize.cluster.client import Client
+from capsize.cluster.client import Client, GuardedClient
 from capsize.cluster.cluster import READY_KEY
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.workloads.framework.workload import Workload
@@ -72,7 +72,7 @@ class Watches(Workload):
         make = system.client
 
         def client(node: Node, process: int) -> Client:
-            return Watcher(self, make(node, process))
+            return Watcher(self, GuardedClient(make(node, process)))
 
         system.client = client  # type: ignore[method-assign]
         return system

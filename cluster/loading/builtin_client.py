@@ -8,7 +8,6 @@ disappears without `command` was one of the user's own client.
 from __future__ import annotations
 
 import contextlib
-import copy
 import functools
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -19,6 +18,7 @@ from capsize.cluster.loading.declarations import REQUESTS, Hook
 from capsize.cluster.loading.declarative import LEFT_OUT, DescribedSystem
 from capsize.cluster.loading.installed import load_checked
 from capsize.cluster.node import Command, Node
+from capsize.cluster.node_view import view_of
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError
 
@@ -98,13 +98,10 @@ class WithKnownClients(DescribedSystem):
         return self._renamed(node)
 
     def _renamed(self, node: Node) -> Node:
-        seen = copy.copy(node)
-
         def reach(port: str, *, frm: Node | None = None) -> tuple[str, int]:
             return node.reach(self._port(port), frm=frm)
 
-        seen.reach = reach  # type: ignore[method-assign]
-        return seen
+        return view_of(node, reach=reach)
 
     def _port(self, name: str) -> str:
         """Return how the description calls a port: by this name, or by its number. The first one is for clients."""

@@ -1,9 +1,12 @@
-"""Wraps an adapter's hooks, so that an error, a wrong result or a hang gives one line with the hook and the node."""
+"""Wraps an adapter's hooks, so that an error, a wrong result or a hang gives one line with the hook and the node.
+
+The wrappers replace the methods of the adapter itself. An object around it would not do: capsize asks adapters for
+their class and their attributes, and an adapter's own calls of its hooks are guarded, too.
+"""
 
 from __future__ import annotations
 
 import functools
-import logging
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
@@ -12,9 +15,7 @@ from capsize.cluster.loading.check import HOOKS, brief
 from capsize.cluster.node import Command, Node
 from capsize.cluster.system import Library, NodeStatus, System, is_hook
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words, line_of
-from capsize.history.operation import Reply
 
-log = logging.getLogger(__name__)
 S = TypeVar("S", bound=System)
 
 WITHIN_S: Mapping[str, float] = {
@@ -91,8 +92,6 @@ def _guard_hook(system: System, name: str, hook: Callable[..., Any]) -> Callable
         expected = RETURNS.get(name)
         if expected is not None and not expected[1](result):
             raise AdapterError(f"{where} returned {brief(result)}; expected {expected[0]}")
-        if isinstance(result, Client):
-            _guard_client(result, adapter)
         return result
 
     guarded.__dict__["capsize_guarded"] = True
@@ -118,34 +117,6 @@ def _bounded(where: str, name: str, hook: Callable[..., Any], args: tuple[Any, .
         if not answer.done():
             raise AdapterError(f"{where} did not return within {WITHIN_S[name]:g} s") from None
         raise AdapterError(f"{where} raised {in_words(error)}{line_of(error)}") from error
-
-
-def _guard_client(client: Client, adapter: str) -> None:
-    """Make `invoke` raise AdapterError if it returns no Reply, and `close` never raise."""
-    invoke, close = client.invoke, client.close
-    if _guarded(invoke):
-        return
-
-    @functools.wraps(close)
-    def closed() -> None:
-        try:
-            close()
-        except Exception:  # the client may never have been open
-            log.debug("%s's client could not be closed", adapter, exc_info=True)
-
-    @functools.wraps(invoke)
-    def guarded(op: Any) -> Any:
-        reply: Any = invoke(op)
-        if not isinstance(reply, Reply):
-            raise AdapterError(f"{adapter}'s client returned {brief(reply)} from invoke({op.f!r}); expected a Reply")
-        return reply
-
-    guarded.__dict__["capsize_guarded"] = True
-    try:
-        client.invoke = guarded  # type: ignore[method-assign]
-        client.close = closed  # type: ignore[method-assign]
-    except AttributeError:  # a class with __slots__ cannot be wrapped
-        return
 
 
 def _guarded(hook: Any) -> bool:

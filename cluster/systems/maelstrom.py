@@ -13,7 +13,6 @@ import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
-from types import MethodType
 from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
@@ -65,6 +64,17 @@ class Maelstrom(System):
     )
     election_s = 8.0  # Maelstrom's own Raft takes up to 4 s
 
+    # The program answers these hooks; `capabilities` has those that --opt hooks names.
+    transfer_leadership = requested("transfer_leadership")
+    members = requested("members")
+    add_member = requested("add_member")
+    remove_member = requested("remove_member")
+    snapshot = requested("snapshot")
+    replica = requested("replica")
+    release = requested("release")
+    set_up_cluster = requested("set_up_cluster")
+    learners = requested("learners")
+
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
         self.argv = [_absolute(argument) for argument in shlex.split(str(options.get("bin", "")))]
@@ -76,8 +86,6 @@ class Maelstrom(System):
         for hook in sorted(self.hooks - set(HOOKS)):
             raise no_such("hook", hook, HOOKS, flag="--opt hooks")
         self.hook_requests = HookRequests(self, lambda node: MaelstromClient(self.routes[node.name][1], node.name))
-        for hook in self.hooks:
-            setattr(self, hook, MethodType(requested(hook), self))
 
     def prepare(self) -> None:
         """Check that `bin` names a program."""
@@ -112,7 +120,8 @@ class Maelstrom(System):
         """Return the hooks. Once the programs run, `status` is one of them only if their messages show a leader."""
         if self.routes and not self._has_led:
             self._has_led = any(role == "L" for role, _ in self._states(self.nodes[0]).values())
-        return self.hooks | super().capabilities() - (set() if self._has_led or not self.routes else {"status"})
+        unnamed = {hook for hook in HOOKS if getattr(type(self), hook) is getattr(Maelstrom, hook)} - self.hooks
+        return super().capabilities() - unnamed - (set() if self._has_led or not self.routes else {"status"})
 
     @staticmethod
     def _states(node: Node) -> Mapping[str, Sequence[Any]]:

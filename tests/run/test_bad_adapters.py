@@ -126,9 +126,7 @@ def ended(words: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, st
             marks=LONG,
         ),
         pytest.param("RaisesInClient", "RaisesInClient.client(n1, 1000000000) raised OSError: no licence", marks=LONG),
-        pytest.param(
-            "AnswersNonsense", "AnswersNonsense's client returned 7 from invoke('write'); expected a Reply", marks=LONG
-        ),
+        pytest.param("AnswersNonsense", "returned 7 from invoke('write'); expected a Reply", marks=LONG),
         pytest.param("EndsAtOnce", "every node's process has ended; n1 has ended (code 3): no such flag", marks=LONG),
     ],
 )

@@ -20,7 +20,7 @@ from capsize.workloads.framework.on_map import OnMap
 
 if TYPE_CHECKING:
     from capsize.checker.models import Model
-    from capsize.cluster.client import Client
+    from capsize.cluster.client import Client, GuardedClient
     from capsize.cluster.node import Node
     from capsize.cluster.system import System
 
@@ -151,7 +151,7 @@ class Workload(ABC):
             if lacking := sorted(self.needs & self.lacks):
                 raise Refused(f"--workload: {self.name} needs {', '.join(lacking)}, which {system.name} lacks")
             of_map = client_of_map(node, process)
-            return OnMap(self, of_map, process) if self.built_on_map else of_map
+            return OnMap(self, GuardedClient(of_map), process) if self.built_on_map else of_map
 
         system.client = client  # type: ignore[method-assign]
         return system

@@ -7,12 +7,12 @@ twice.
 from __future__ import annotations
 
 import contextlib
-import copy
 import socket
 import threading
 from typing import Literal
 
 from capsize.cluster.node import Node
+from capsize.cluster.node_view import view_of
 
 Mode = Literal["pass", "cut", "silent"]
 """cut: close the connection as soon as the server answers; silent: drop the answers."""
@@ -97,17 +97,15 @@ class InterceptedNode:
 
     def __init__(self, node: Node) -> None:
         self.proxies: dict[str, InterceptingProxy] = {}
-        self.node = copy.copy(node)
-        reach = node.reach
+        self._real = node
+        self.node = view_of(node, reach=self._reach)
 
-        def proxied(port: str, *, frm: Node | None = None) -> tuple[str, int]:
-            if frm is not None:
-                return reach(port, frm=frm)
-            if port not in self.proxies:
-                self.proxies[port] = InterceptingProxy(reach(port))
-            return self.proxies[port].address
-
-        self.node.reach = proxied  # type: ignore[method-assign]
+    def _reach(self, port: str, *, frm: Node | None = None) -> tuple[str, int]:
+        if frm is not None:
+            return self._real.reach(port, frm=frm)
+        if port not in self.proxies:
+            self.proxies[port] = InterceptingProxy(self._real.reach(port))
+        return self.proxies[port].address
 
     def arm(self, mode: Mode) -> None:
         for proxy in self.proxies.values():

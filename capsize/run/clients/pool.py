@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import itertools
 
-from capsize.cluster.client import Client
+from capsize.cluster.client import Client, GuardedClient
 from capsize.cluster.cluster import Cluster
 from capsize.errors import CapsizeError, DefiniteError
 from capsize.history.clock import MonotonicClock
@@ -72,7 +72,7 @@ class ClientPool:
         close_clients(self._workers)
 
     def _connect(self, node: str, process: int) -> Client:
-        client = self._plan.system.client(self._cluster.node(node), process)
+        client = GuardedClient(self._plan.system.client(self._cluster.node(node), process))
         return HeldBackClient(client, self._cluster) if self._plan.system.restores_online else client
 
 

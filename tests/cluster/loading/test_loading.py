@@ -11,7 +11,7 @@ from typing import Any, cast
 
 import pytest
 
-from capsize.cluster.client import Client
+from capsize.cluster.client import BoundedClient, Client
 from capsize.cluster.loading import guard as guard_file
 from capsize.cluster.loading.check import HOOKS, validate
 from capsize.cluster.loading.find import load, make
@@ -177,8 +177,8 @@ def test_a_hook_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_a_client_that_answers_nonsense_is_named_and_closing_never_raises() -> None:
-    client = guard(Fine()).client(NODE, 1)
-    with pytest.raises(AdapterError, match=r"client returned 'yes' from invoke\('read'\); expected a Reply"):
+    client = BoundedClient(guard(Fine()).client(NODE, 1), 30.0)
+    with pytest.raises(AdapterError, match=r"Nonsense returned 'yes' from invoke\('read'\); expected a Reply"):
         client.invoke(Invocation("read", 1))
     client.close()
 

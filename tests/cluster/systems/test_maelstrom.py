@@ -28,7 +28,7 @@ from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.network import router
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
-from capsize.cluster.systems.maelstrom import Maelstrom
+from capsize.cluster.systems.maelstrom import HOOKS, Maelstrom
 from capsize.cluster.systems.maelstrom_client import Indefinite
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, DefiniteError, Refused, UsageError
@@ -483,6 +483,11 @@ def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_pa
     assert not any(step.until for step in followed.schedule.steps)
     (left_out,) = followed.left_out
     assert re.match(r"isolate-leader: no message.*leader.*docs/how-to/maelstrom\.md", left_out)
+
+
+@pytest.mark.parametrize("hook", HOOKS)
+def test_a_program_has_exactly_the_hooks_that_are_named(hook: str) -> None:
+    assert Maelstrom(hooks=hook).capabilities() - Maelstrom().capabilities() == {hook}
 
 
 def test_the_repeated_command_names_a_timeout_that_is_not_the_usual_one() -> None:
