@@ -1,4 +1,4 @@
-"""From the results of the checkers to the final verdict: explain, match known bugs, order by cause, diagnose.
+"""From the results of the checkers to the final verdict: explain, match known bugs, try assumptions, diagnose.
 
 Real runs, simulated runs and bare histories all take this path. No step here changes whether a verdict is valid.
 """
@@ -6,7 +6,7 @@ Real runs, simulated runs and bare histories all take this path. No step here ch
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.models import Model
@@ -47,7 +47,7 @@ def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None) -> V
         from capsize.analysis.known_bugs import with_known_bugs
 
         verdict = with_known_bugs(verdict, evidence.system.known_bugs, evidence.run, evidence.timeline, evidence.logs)
-    return _diagnose(verdict, results.history, evidence)
+    return _diagnose(_with_assumptions(verdict, results), results.history, evidence)
 
 
 def explain(results: CheckResults) -> Verdict:
@@ -68,10 +68,6 @@ def explain(results: CheckResults) -> Verdict:
                 for each in results.of_operations
             ]
         )
-        if evidence is not None:
-            from capsize.diagnosis.root_cause.in_common import with_what_is_common
-
-            with_reasons = with_what_is_common(with_reasons, history, evidence.installed_snapshots())
     except Exception:  # the verdict stands without an explanation
         import logging
 
@@ -79,6 +75,24 @@ def explain(results: CheckResults) -> Verdict:
         return verdict
     assert with_reasons.valid == verdict.valid
     return with_reasons
+
+
+def _with_assumptions(verdict: Verdict, results: CheckResults) -> Verdict:
+    """Return `verdict` with the weaker assumptions under which its history would be linearizable, as a figure."""
+    refuted = [each for each in results.of_operations if each.checker == "linearizability" and each.anomalies]
+    if results.model is None or not refuted:
+        return verdict
+    try:
+        from capsize.checker.assumptions.fit import FIGURE
+        from capsize.checker.assumptions.table import try_assumptions
+
+        attempt = try_assumptions(results.history, results.model, refuted[0])
+    except Exception:  # the verdict stands without an explanation
+        import logging
+
+        logging.getLogger(__name__).exception("no assumptions were tried")
+        return verdict
+    return replace(verdict, figures={**verdict.figures, FIGURE: attempt.to_json()})
 
 
 def _diagnose(verdict: Verdict, history: History, evidence: Evidence | None) -> Verdict:

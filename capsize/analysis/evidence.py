@@ -20,8 +20,6 @@ from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.config import RunConfig
-from capsize.diagnosis.root_cause.in_common import INSTALLED, NodeEvent
-from capsize.diagnosis.root_cause.snapshot_log import installations_ns
 from capsize.errors import StoreError
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
@@ -135,20 +133,6 @@ class Evidence:
             return traces
         shifts = one_way_delays(chain(*traces)).offsets()
         return [TraceFile(trace.path, shifts) for trace in traces]
-
-    def installed_snapshots(self) -> Iterator[NodeEvent]:
-        """Yield when nodes installed a snapshot, by their traces, or else by their logs."""
-        origin_ns, traces = self.origin_ns, self.traces()
-        if origin_ns is None:
-            return
-        for event in chain(*traces):
-            if event.ev == "snapshot_installed":
-                yield NodeEvent(event.node, INSTALLED, event.mono - origin_ns)
-        offset_ns = self.wall_offset_ns()
-        if not traces and offset_ns is not None:
-            for node in self.nodes:
-                times = installations_ns(self.node_log(node), origin_ns + offset_ns, self.history.last_ns)
-                yield from (NodeEvent(node, INSTALLED, time_ns) for time_ns in times)
 
     def logged_at_ns(self, line: str) -> int | None:
         """Return when a node wrote this line of its log; None if the line does not say, or hosts have own clocks."""

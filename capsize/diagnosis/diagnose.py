@@ -1,7 +1,7 @@
 """Diagnose a failed run: labelled sentences that the terminal, `issue.md`, `verdict.json` and the page all show.
 
-The first lines relate the headline to its cause. Then comes what the traces and the history add to the first anomaly,
-then the impact on clients and the run's other problems.
+The first lines say what would explain the wrong answers (`cause`), and relate the headline to its cause. Then comes
+what the traces and the history add to the first anomaly, then the impact on clients and the run's other problems.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.diagnosis.cause import describe_cause
+from capsize.diagnosis.cause.stopped import describe_stopped_nodes
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.preemptions import describe_preemptions
 from capsize.diagnosis.recovery import describe_recovery, rollback_before
@@ -22,6 +24,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Diagnosis, Verdict
 from capsize.text.formatting import visible
+from capsize.trace.logs.reader import NodeLog, open_logs
 from capsize.trace.seeking_reader import Traces, open_traces
 
 if TYPE_CHECKING:
@@ -44,10 +47,11 @@ def with_diagnosis(
     try:
         root_cause = opening_with(find_root_cause(verdict), metadata.text("finding"))
         traces = open_traces(folder, metadata, history)
+        logs = [] if folder is None else open_logs(folder, metadata, history)
     except Exception:  # the verdict stands without a diagnosis
         log.debug("the run was not diagnosed", exc_info=True)
         return verdict
-    return replace(verdict, diagnosis=diagnose(verdict, root_cause, traces))
+    return replace(verdict, diagnosis=diagnose(verdict, root_cause, traces, logs=logs))
 
 
 def diagnose(
@@ -56,13 +60,14 @@ def diagnose(
     traces: Traces,
     nodes: Sequence[NodeTimeline] | None = None,
     problems: list[str] | None = None,
+    logs: Sequence[NodeLog] = (),
 ) -> tuple[Diagnosis, ...]:
     """Return the lines of the diagnosis. `problems` gets a note for each part that fails.
 
     Pass `nodes` if they are at hand; otherwise they are read if liveness is broken, which is linear in the traces.
     """
     lines: list[Diagnosis] = []
-    for part in _Parts(verdict, root_cause, traces, nodes).in_order():
+    for part in _Parts(verdict, root_cause, traces, nodes, logs).in_order():
         try:
             lines += part()
         except Exception as error:  # damaged traces must not cost the other lines
@@ -76,9 +81,15 @@ class _Parts:
     """The independent parts of a diagnosis. Each imports what it needs: most do not apply to a bare history."""
 
     def __init__(
-        self, verdict: Verdict, root_cause: RootCause, traces: Traces, nodes: Sequence[NodeTimeline] | None
+        self,
+        verdict: Verdict,
+        root_cause: RootCause,
+        traces: Traces,
+        nodes: Sequence[NodeTimeline] | None,
+        logs: Sequence[NodeLog],
     ) -> None:
         self.verdict, self.root_cause, self.traces, self._nodes = verdict, root_cause, traces, nodes
+        self.logs = logs
 
     @cached_property
     def nodes(self) -> Sequence[NodeTimeline]:
@@ -88,8 +99,10 @@ class _Parts:
 
     def in_order(self) -> list[Callable[[], Iterable[Diagnosis]]]:
         if not self.root_cause.problems:
-            return [self.preemptions, self.stuck, self.unavailability]
+            return [self.stopped_nodes, self.preemptions, self.stuck, self.unavailability]
         return [
+            lambda: describe_cause(self.verdict, self.traces.history, self.logs),
+            self.stopped_nodes,
             lambda: cause_of_headline(self.root_cause, self.traces),
             self.broken_rule,
             lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),
@@ -107,6 +120,9 @@ class _Parts:
     def liveness_is_broken(self) -> bool:
         liveness = self.verdict.axes.get(Axis.LIVENESS)
         return liveness is not None and liveness.valid is False
+
+    def stopped_nodes(self) -> Iterator[Diagnosis]:
+        return describe_stopped_nodes(self.verdict, self.traces.history, self.logs)
 
     def broken_rule(self) -> Iterator[Diagnosis]:
         lead = self.root_cause.problems[0].lead

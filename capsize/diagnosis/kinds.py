@@ -8,6 +8,13 @@ from typing import Any
 from capsize.history.verdict import Diagnosis
 
 LABELS = {
+    # what the checker proves about weaker assumptions, and nodes that stopped serving
+    "cause": "Explanation",
+    "other-cause": "Or",
+    "no-cause": "No explanation",
+    "cause-facts": "Facts",
+    "cause-log": "Logged",
+    "stopped-serving": "Stopped serving",
     # how the anomalies are related
     "likely-cause": "Likely cause",
     "same-event": "In the same event",
@@ -15,7 +22,6 @@ LABELS = {
     "client-impact": "Client impact",
     "possible-client-impact": "Client impact, perhaps from another bug",
     "no-client-impact": "Client impact",
-    "in-common": "In common",
     "related-problem": "Also, perhaps from the same bug",
     "other-problem": "Also",
     "recovery": "After a recovery",
@@ -55,6 +61,8 @@ LABELS = {
     "last-leader": "Last leader",
     "members": "Members",
 }
+CAUSE = frozenset({"cause", "other-cause", "no-cause", "cause-facts", "cause-log", "stopped-serving"})
+"""These lines come first, and belong on the first screen."""
 FROM_ANOMALIES = frozenset(
     {
         "likely-cause",
@@ -62,7 +70,6 @@ FROM_ANOMALIES = frozenset(
         "seen-later",
         "client-impact",
         "possible-client-impact",
-        "in-common",
         "related-problem",
         "other-problem",
         "reported",

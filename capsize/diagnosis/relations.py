@@ -7,7 +7,6 @@ from collections.abc import Container, Iterator
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.root_cause import Problem, RootCause, first_sentence
 from capsize.diagnosis.root_cause.consequences import can_cause
-from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
 from capsize.trace.seeking_reader import Traces
 
@@ -51,7 +50,7 @@ def cause_of_headline(root_cause: RootCause, traces: Traces) -> Iterator[Diagnos
 
 
 def client_impact(root_cause: RootCause, verdict: Verdict) -> Iterator[Diagnosis]:
-    """Yield what clients saw, unless the headline says so, and what their wrong responses have in common."""
+    """Yield what clients saw, unless the headline says so."""
     problem = root_cause.problems[0]
     lead = problem.lead
     about_clients = lead.operations or lead.name in UNAVAILABLE or (root_cause.effect and root_cause.effect.operations)
@@ -64,8 +63,6 @@ def client_impact(root_cause: RootCause, verdict: Verdict) -> Iterator[Diagnosis
             yield from (line("client-impact", reason) for reason in liveness.because[:1])
         elif "invariant" in lead.details:
             yield line("no-client-impact", NO_IMPACT)
-    in_common = JsonObject.of((root_cause.effect or problem.seen or lead).details.get("in_common"))
-    yield line("in-common", in_common.text("sentence"))
 
 
 def other_problems(root_cause: RootCause, quoted: Container[str]) -> Iterator[Diagnosis]:

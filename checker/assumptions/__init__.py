@@ -3,92 +3,10 @@
 An assumption fits if the checker finds a legal order for every key with an anomaly. That proves that it would explain
 all wrong answers, not that it happened. docs/explanation/causes.md has the assumptions for users.
 
+table        all assumptions, and the order in which they are tried
 recheck      the checker with a budget, and the searches for the smallest edit
 operations   assumptions about single writes, reads and comparisons
 nodes        assumptions about nodes with a state of their own
 returns      the assumption that the state went back
-fit          the result, as data; `diagnosis/cause.py` writes the sentences
+fit          the result, as data; `diagnosis/cause` writes the sentences
 """
-
-from __future__ import annotations
-
-from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
-
-from capsize.checker.assumptions import nodes, operations, returns
-from capsize.checker.assumptions.fit import Attempt, Fit
-from capsize.checker.assumptions.recheck import Key, OutOfSteps, Recheck
-from capsize.checker.models.model import Model, typed
-from capsize.history.columns import History
-from capsize.history.verdict import Verdict
-
-STEPS = 400_000
-"""Steps for all assumptions together: a few seconds in plain Python."""
-
-
-class Assumption(NamedTuple):
-    """`search` returns what fits. It is skipped if `is_implied` by the fits so far, as it would say less."""
-
-    name: str
-    search: Callable[[Recheck], Fit | list[Fit] | None]
-    is_implied: Callable[[Sequence[Fit]], bool] = lambda fits: False
-
-
-def _any_narrow(fits: Sequence[Fit]) -> bool:
-    return any(fit.narrow for fit in fits)
-
-
-def _any_of(*names: str) -> Callable[[Sequence[Fit]], bool]:
-    return lambda fits: any(fit.assumption in names for fit in fits)
-
-
-ASSUMPTIONS = (
-    Assumption("failed-but-applied", operations.failed_but_applied),
-    Assumption("old-reads", operations.old_reads),
-    Assumption("never-applied", operations.never_applied),
-    Assumption("applied-twice", operations.applied_twice),
-    Assumption("old-comparisons", operations.old_comparisons),
-    Assumption("old-answers", operations.old_answers, _any_narrow),
-    Assumption("state-went-back", returns.went_back),
-    Assumption("own-state", nodes.own_state, _any_narrow),
-    Assumption("two-groups", nodes.two_groups, lambda fits: _any_narrow(fits) or _any_of("own-state")(fits)),
-    Assumption("wrong-node", nodes.wrong_node, bool),
-)
-"""Of two fits of the same size, the earlier one is named first."""
-
-
-def try_assumptions(history: History, model: Model[Any], verdict: Verdict, steps: int = STEPS) -> Attempt:
-    """Return the assumptions under which `history` is linearizable; `verdict` is that of `check_linearizable`.
-
-    `history` must have no rollbacks. Each assumption may use half of the steps that are left.
-    """
-    keys = _illegal_keys(history, model, verdict)
-    fits: list[Fit] = []
-    undecided: list[str] = []
-    left = steps
-    for assumption in ASSUMPTIONS:
-        if assumption.is_implied(fits):
-            continue
-        recheck = Recheck(history, model, keys, left // 2)
-        try:
-            result = assumption.search(recheck) or []
-        except OutOfSteps:
-            result, recheck.was_undecided = [], True
-        left -= left // 2 - recheck.left
-        fits += result if isinstance(result, list) else [result]
-        if not result and recheck.was_undecided:
-            undecided.append(assumption.name)
-    if _any_narrow(fits):
-        fits = [fit for fit in fits if fit.assumption != "keys-went-back"]
-    fits.sort(key=lambda fit: (fit.size, not fit.narrow, fit.assumption == "keys-went-back"))
-    return Attempt(tuple(fits), tuple(undecided), len(keys), "unknown" not in verdict.figures, steps - left)
-
-
-def _illegal_keys(history: History, model: Model[Any], verdict: Verdict) -> list[Key]:
-    """Return the keys with an anomaly, the earliest first."""
-    wrong_ns = {
-        typed(anomaly.key): max((op.return_ns or op.call_ns for op in anomaly.operations), default=0)
-        for anomaly in verdict.anomalies
-    }
-    keys = [Key(part, model, wrong_ns[typed(key)]) for key, part in model.partition(history) if typed(key) in wrong_ns]
-    return sorted(keys, key=lambda key: key.wrong_ns)

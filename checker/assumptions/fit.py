@@ -7,6 +7,9 @@ from typing import Any, NamedTuple
 
 from capsize.history.json_object import JsonObject
 
+FIGURE = "assumptions"
+"""The figure of a verdict that holds an `Attempt`."""
+
 
 class Return(NamedTuple):
     """The state went back to that of `to_ns`, at some time from `after_ns` to `before_ns`."""
@@ -37,7 +40,7 @@ class Fit:
     contradicted: int | None = None
     """The first operation of the common history that the own answers of `nodes` contradict."""
     differing: tuple[int, ...] = ()
-    """Two reads of one key with different answers and no write between, one of them an own answer of `nodes`."""
+    """Two reads of one key with different answers and no write between; the first is an own answer of `nodes`."""
     returns: tuple[Return, ...] = ()
 
     @classmethod
@@ -59,7 +62,7 @@ class Fit:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """What all assumptions gave. verdict.json has it as the figure `assumptions`."""
+    """What all assumptions gave."""
 
     fits: tuple[Fit, ...] = ()
     """The smallest first."""
@@ -70,6 +73,8 @@ class Attempt:
     whole: bool = True
     """All other keys are known to be linearizable."""
     steps: int = 0
+    not_tried: str = ""
+    """Why no assumption was tried."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields, with lists for tuples."""
@@ -84,6 +89,7 @@ class Attempt:
             keys=stored.whole("keys") or 0,
             whole=stored.get("whole") is True,
             steps=stored.whole("steps") or 0,
+            not_tried=stored.text("not_tried"),
         )
 
 

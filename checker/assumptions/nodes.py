@@ -139,7 +139,7 @@ def _disregarded(key: Key, mask: Mask) -> History:
 
 
 def _differing(key: Key, own: Mask) -> tuple[int, ...]:
-    """Return the rows of two reads with different answers, one of them own, while no write was sent or answered."""
+    """Return the rows of two reads with different answers, the own one first, while no write was sent or answered."""
     columns = key.columns
     changes = (columns.outcome != FAIL) & ~key.observes
     last_ns = np.maximum(columns.call_ns, columns.return_ns)
@@ -147,5 +147,5 @@ def _differing(key: Key, own: Mask) -> tuple[int, ...]:
         if own[one] != own[other] and not same(key.operations[one].result, key.operations[other].result):
             end_ns = max(last_ns[one], last_ns[other])
             if not (changes & (last_ns >= columns.call_ns[one]) & (columns.call_ns <= end_ns)).any():
-                return tuple(key.rows([one, other]))
+                return tuple(key.rows([one, other] if own[one] else [other, one]))
     return ()

@@ -95,7 +95,7 @@ def what_clients_saw(seen: Sequence[Anomaly], figures: Mapping[str, Any]) -> Ite
     left = [Wrong.of(anomaly) for anomaly in seen]
     while left:
         group = _largest_group(left)
-        yield _sentence(group, everything=len(group) == len(seen), figures=figures), tuple(w.anomaly for w in group)
+        yield _sentence(group, figures), tuple(w.anomaly for w in group)
         left = [wrong for wrong in left if wrong not in group]
 
 
@@ -115,7 +115,7 @@ def _largest_group(left: Sequence[Wrong]) -> list[Wrong]:
     return list(left[:1])
 
 
-def _sentence(group: Sequence[Wrong], *, everything: bool, figures: Mapping[str, Any]) -> str:
+def _sentence(group: Sequence[Wrong], figures: Mapping[str, Any]) -> str:
     """Return what the wrong answers of a group have in common; for a single one, the first sentence about it."""
     first, several = group[0], len(group) > 1
     nodes = sorted({wrong.node for wrong in group})
@@ -135,8 +135,7 @@ def _sentence(group: Sequence[Wrong], *, everything: bool, figures: Mapping[str,
     common = [first.f] if first.f and one_kind else []
     common += [first.node] if first.node and len(nodes) == 1 else []
     if common:
-        answers = "Every wrong answer" if everything else f"{len(group)} wrong answers"
-        return f"{answers} came from {' on '.join(common)}: {_seen(group)}{_when(group)}."
+        return f"{_seen(group)}{_when(group)}, {'both' if len(group) == 2 else 'all'} from {' on '.join(common)}."
     counted = f"{_seen(group)}{_where(group)}{_when(group)}."
     has_words = first.anomaly.name in SEEN or not first.anomaly.because
     return counted if has_words else f"{sentence(first.anomaly.because[0])} In all: {counted}"

@@ -1,0 +1,144 @@
+"""A node that serves no more while others do: since when, after which fault, and what it logged then."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from capsize.diagnosis.cause.logged import AFTER_HEAL_NS, Period, quote_logs, quoted
+from capsize.diagnosis.kinds import line
+from capsize.history.cluster.active_faults import ActiveFault
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.columns import OK, History
+from capsize.history.verdict import Diagnosis, Verdict
+from capsize.text.formatting import count, seconds
+from capsize.text.joining import joined
+from capsize.trace.logs.levels import Level
+from capsize.trace.logs.reader import NodeLog
+
+MAX_OUTAGES = 2
+LONGEST_ERROR = 100
+
+
+class Outage(NamedTuple):
+    """No request to `node` succeeded from `since_ns` until `until_ns`; `times` of them got `error`."""
+
+    node: str
+    since_ns: int
+    until_ns: int
+    requests: int
+    error: str
+    times: int
+    fault: ActiveFault | None
+    """The last fault on the node that began before the first such error."""
+    is_silent: bool
+    """It gave no status either."""
+
+
+def describe_stopped_nodes(verdict: Verdict, history: History, logs: Sequence[NodeLog]) -> Iterator[Diagnosis]:
+    """Yield the outages of single nodes that a stall names, and of nodes that never gave a status again."""
+    if not history.timed:
+        return
+    timeline = Timeline.of(history)
+    ends_ns = dict.fromkeys(_silent_at_the_end(timeline), history.last_ns)
+    crashed_in: list[Period] = []
+    for anomaly in verdict.anomalies:
+        if "stall" in anomaly.details and anomaly.facts is not None and anomaly.facts.time_ns is not None:
+            nodes, stalled_ns = anomaly.facts.nodes, anomaly.facts.time_ns
+            if 2 * len(nodes) < len(history.nodes):
+                ends_ns |= dict.fromkeys(nodes, stalled_ns)
+            else:
+                crashed_in += [Period(node, _last_success_ns(history, node, stalled_ns), stalled_ns) for node in nodes]
+    alike: dict[tuple[ActiveFault | None, str, bool], list[Outage]] = {}
+    for node, at_ns in sorted(ends_ns.items()):
+        if (outage := _outage(history, timeline, node, at_ns)) is not None:
+            alike.setdefault((outage.fault, outage.error, outage.is_silent), []).append(outage)
+    for outages in list(alike.values())[:MAX_OUTAGES]:
+        named = [outage.node for outage in outages]
+        details = {"nodes": named, "from_ns": outages[0].since_ns, "until_ns": outages[0].until_ns}
+        yield line("stopped-serving", _sentence(outages, history), details)
+        yield from quote_logs(logs, [_period(outage) for outage in outages])
+    if not alike:
+        yield from quote_logs(logs, crashed_in, Level.CRASH)
+
+
+def _silent_at_the_end(timeline: Timeline) -> list[str]:
+    """Return the nodes that once gave a status, but none after the last heal, although others did."""
+    healed_ns = timeline.began_ns("recover")
+    last_ns = {status.node: status.time_ns for status in timeline.statuses}
+    if healed_ns is None or all(time_ns < healed_ns for time_ns in last_ns.values()):
+        return []
+    return [node for node, time_ns in last_ns.items() if time_ns < healed_ns and not timeline.crashes_ns(node)]
+
+
+def _sent_to(history: History, node: str) -> History:
+    return history.take(history.columns.node == (history.nodes.index(node) if node in history.nodes else -2))
+
+
+def _last_success_ns(history: History, node: str, before_ns: int) -> int:
+    columns = _sent_to(history, node).columns
+    return int(columns.return_ns[(columns.outcome == OK) & (columns.call_ns <= before_ns)].max(initial=0))
+
+
+def _outage(history: History, timeline: Timeline, node: str, at_ns: int) -> Outage | None:
+    """Return the time around `at_ns` in which no request to the node succeeded; None if it got none."""
+    sent = _sent_to(history, node)
+    columns, served_ns = sent.columns, _last_success_ns(history, node, at_ns)
+    until_ns = int(columns.call_ns[(columns.outcome == OK) & (columns.call_ns > at_ns)].min(initial=history.last_ns))
+    failed = np.flatnonzero((columns.call_ns > served_ns) & (columns.call_ns < until_ns)).tolist()
+    errors = [str(sent.evidence(index).get("error") or "") for index in failed]
+    if len(errors) < 2:
+        return None
+    # A node may be down before it recovers, so the middle of the outage counts as much as its end.
+    error = Counter(errors[len(errors) // 2 :]).most_common(1)[0][0]
+    first = errors.index(error)
+    since_ns = int(columns.call_ns[failed[first]])
+    answered_ns = max(since_ns, int(columns.return_ns[failed[first]]))
+    faults = [
+        fault
+        for fault in timeline.landed()
+        if node in fault.targets and fault.start_ns <= answered_ns and not fault.facts.is_harmless
+        if fault.end_ns is None or fault.end_ns >= served_ns
+    ]
+    restarts = [fault for fault in faults if "restarts" in (fault.facts.does or ())]
+    polls = [status for status in timeline.statuses if status.node == node]
+    is_silent = bool(polls) and until_ns == history.last_ns and polls[-1].time_ns < since_ns
+    fault = next(reversed(restarts or faults), None)
+    return Outage(node, since_ns, until_ns, len(errors) - first, error, errors.count(error), fault, is_silent)
+
+
+def _sentence(outages: Sequence[Outage], history: History) -> str:
+    first = outages[0]
+    since_ns, until_ns = max(each.since_ns for each in outages), min(each.until_ns for each in outages)
+    until = "to the end of the run" if until_ns == history.last_ns else f"until {seconds(until_ns)}"
+    silent = " and gave no status" if first.is_silent else ""
+    sentences = [
+        f"{joined([each.node for each in outages])} completed no request{silent} from {seconds(since_ns)} {until}."
+    ]
+    if first.fault is not None:
+        its = "its" if len(outages) == 1 else "their"
+        restarts = "restarts" in (first.fault.facts.does or ())
+        if _is_near(first):
+            sentences.append(f"That began with {f'{its} restart in ' if restarts else ''}{first.fault}.")
+        else:
+            sentences.append(f"Before that, the last {'restart was in' if restarts else 'fault was'} {first.fault}.")
+    requests, times = sum(each.requests for each in outages), sum(each.times for each in outages)
+    got = quoted(first.error, LONGEST_ERROR) if first.error else "no answer"
+    sentences.append(f"{times:,} of {count(requests, 'request')} got {got}.")
+    return " ".join(sentences)
+
+
+def _is_near(outage: Outage) -> bool:
+    fault = outage.fault
+    return fault is not None and (fault.end_ns is None or outage.since_ns <= fault.end_ns + AFTER_HEAL_NS)
+
+
+def _period(outage: Outage) -> Period:
+    """Return the time around the beginning of an outage."""
+    start_ns = outage.since_ns - AFTER_HEAL_NS
+    if outage.fault is not None and _is_near(outage):
+        start_ns = outage.fault.start_ns
+    return Period(outage.node, start_ns, outage.since_ns + AFTER_HEAL_NS)
