@@ -12,7 +12,7 @@ from mentions import mentions_only
 from capsize.cluster.client import Client
 from capsize.cluster.node import Node
 from capsize.cluster.systems.maelstrom import Maelstrom
-from capsize.errors import DefiniteError
+from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Outcome, Reply, Value
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework.on_map import OnMap
@@ -238,6 +238,21 @@ def test_an_adapters_client_of_a_workload_may_be_its_maps() -> None:
 
     queue: Any = WORKLOADS["queue"](7, 2).fit(OneClient(bin="echo"))
     assert isinstance(queue.client(None, 0), Map)
+
+
+@pytest.mark.parametrize("word", ["set", "large", "watch"])
+def test_a_client_that_a_workload_builds_on_is_named_if_it_answers_nonsense(word: str) -> None:
+    class Nonsense(Client):
+        def invoke(self, op: Invocation) -> Any:
+            return 7
+
+    class Mine(Maelstrom):
+        def client(self, node: Node, process: int) -> Client:
+            return Nonsense()
+
+    system: Any = WORKLOADS[word](7, 2).fit(Mine(bin="echo"))
+    with pytest.raises(AdapterError, match="Nonsense returned 7"):
+        system.client(None, 0).invoke(Invocation("write", 1, 2))
 
 
 def test_no_transfer_makes_money() -> None:

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from capsize.checker.checker import Checker, as_checker, takes_rollbacks
+from capsize.cluster.client import Client, GuardedClient
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Value
 from capsize.seed import stream
@@ -20,7 +21,6 @@ from capsize.workloads.framework.on_map import OnMap
 
 if TYPE_CHECKING:
     from capsize.checker.models import Model
-    from capsize.cluster.client import Client, GuardedClient
     from capsize.cluster.node import Node
     from capsize.cluster.system import System
 
