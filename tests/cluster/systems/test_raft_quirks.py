@@ -1,0 +1,55 @@
+"""Each quirk of the reference Raft on real nodes: it is valid, and invalid with a liveness mutant."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+from retry import expect_exit
+
+from capsize.checker.liveness.stall import STALLS
+from capsize.raft.quirks import catalogue
+
+pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.timeout(960)]
+EVERY_QUIRK = pytest.mark.parametrize("quirk", [quirk.name for quirk in catalogue()])
+
+
+def run(store, quirk, *words, expect):
+    argv = [sys.executable, "-m", "capsize", "run", "--system", "raft", "--backend", "local", "--opt", f"quirk={quirk}"]
+    argv += [*words, "--seed", "1", "--store", str(store), "--json", "--quiet"]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=900, check=False)
+    expect_exit(done.returncode, expect, done.stdout + done.stderr)
+    return json.loads(done.stdout)
+
+
+def killing(folder, target, *, duration_s):
+    path = folder / "schedule.json"
+    step = {"at_s": 2, "duration_s": duration_s, "fault": {"fault": "kill", "target": target}}
+    path.write_text(json.dumps({"steps": [step]}))
+    return "--schedule", str(path)
+
+
+def test_a_leader_that_restarts_with_term_zero_is_valid_by_its_polls(tmp_path):
+    words = [*killing(tmp_path, "leader", duration_s=0.2), "--nodes", "3", "--time-limit", "4"]
+    run(tmp_path, "start.term_zero", *words, expect=0)
+    lines = map(json.loads, (tmp_path / "latest" / "history.jsonl").read_text().splitlines())
+    polls = [line["value"] for line in lines if line.get("f") == "status"]
+    led = next(poll for poll in polls if poll["role"] == "leader")
+    assert any(poll["node"] == led["node"] and poll["term"] == 0 for poll in polls[polls.index(led) :])
+    assert not list(tmp_path.glob("latest/nodes/*/trace.jsonl"))
+
+
+@pytest.mark.long
+@EVERY_QUIRK
+def test_a_default_run_is_valid(quirk, tmp_path):
+    run(tmp_path, quirk, expect=0)
+
+
+@pytest.mark.long
+@EVERY_QUIRK
+def test_a_leader_that_waits_for_a_dead_node_is_invalid(quirk, tmp_path):
+    words = [*killing(tmp_path, "n2", duration_s=10), "--opt", "mutant=stall.waits_for_slowest", "--time-limit", "14"]
+    answer = run(tmp_path, quirk, *words, expect=1)
+    assert {anomaly["name"] for anomaly in answer["anomalies"]} <= STALLS
