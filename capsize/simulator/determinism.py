@@ -1,7 +1,8 @@
 """Checks that a core is deterministic: the same events must give the same answers, in every process.
 
 Runs are executed side by side in one process, and then each alone in a new one. So a core fails that reads a clock
-or generates its own random numbers, and also one whose nodes share something that they should not.
+or generates its own random numbers, and also one whose nodes share something that they should not. The nodes have other
+ids the second time, as they have alone and in a batch, so a core also fails if its answers depend on them.
 """
 
 from __future__ import annotations
@@ -15,6 +16,8 @@ from capsize.simulator.drivers.core import MAX_NODES, Answer, Core, CoreDied, Ev
 from capsize.simulator.run import Run
 
 Exchange = tuple[Event, Answer]
+LATE_HANDLE = 15_625 * MAX_NODES
+"""That of a run late in a batch. Its ids have more digits, which alone can change what a core allocates."""
 
 
 def execute_twice(
@@ -44,7 +47,7 @@ def execute_twice(
 
 
 def _side_by_side(core: Core, starts: Sequence[Start], on_finished: Callable[[Run], object]) -> list[list[Exchange]]:
-    runs = [start(number * MAX_NODES) for number, start in enumerate(starts, 1)]
+    runs = [start(LATE_HANDLE + number * MAX_NODES) for number, start in enumerate(starts, 1)]
     journals: list[list[Exchange]] = [[] for _ in runs]
     active: list[Any] = []
     for run, journal in zip(runs, journals, strict=True):

@@ -12,6 +12,9 @@ import orjson
 
 from capsize.simulator.drivers.wasm.incarnation import Ended, Incarnation, Program, Spinning
 
+RUN_IDS = 64
+"""The ids of a run begin at a multiple of this. A module always gets those of the first run: a longer id would change
+what Go allocates for an event, and then the run would depend on its place in a batch."""
 SPIN_S = 3.0
 """CPU time after which one event counts as a loop without an end. A usual event takes 0.1 ms."""
 
@@ -32,6 +35,8 @@ class Host:
             self._incarnations.pop(node).close()
         if kind == "end":
             return b"{}"
+        if kind != "hello":
+            event[0] = RUN_IDS + node % RUN_IDS
         try:
             if kind in ("boot", "hello"):
                 incarnation = self._incarnations[node] = Incarnation(self._program, event[1], event[3])
