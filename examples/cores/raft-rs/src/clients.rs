@@ -2,7 +2,7 @@
 
 use crate::map::Map;
 use crate::protocol::Out;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const RETRY_TICKS: u64 = 20; // a read without an answer is sent again
 const FORGET_TICKS: u64 = 400; // its client has long given up
@@ -11,7 +11,8 @@ const FORGET_TICKS: u64 = 400; // its client has long given up
 pub struct Clients {
     open: BTreeSet<String>,
     reads: Vec<Read>,
-    changes: Vec<String>, // until the old members have no more say
+    changes: Vec<String>,                    // until the old members have no more say
+    wanted: BTreeMap<String, BTreeSet<u64>>, // the voters that each request asks for
 }
 
 /// May be answered once the node has applied the index that the leader confirmed.
@@ -51,11 +52,19 @@ impl Clients {
         }
     }
 
-    pub fn changed(&mut self, id: &str, joint: bool, out: &mut Out) {
+    pub fn want(&mut self, id: &str, voters: &[u64]) {
+        self.wanted.insert(id.into(), voters.iter().copied().collect());
+    }
+
+    pub fn changed(&mut self, id: &str, voters: &[u64], joint: bool, out: &mut Out) {
         self.changes.push(id.into());
         if !joint {
             for id in std::mem::take(&mut self.changes) {
-                self.done(&id, "null", out);
+                // After a first step, with learners, the next request takes the second one.
+                let complete = self.wanted.remove(&id) == Some(voters.iter().copied().collect());
+                if self.open.remove(&id) {
+                    out.reply(&id, if complete { "ok" } else { "info" }, "null");
+                }
             }
         }
     }

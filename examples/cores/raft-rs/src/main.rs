@@ -214,6 +214,11 @@ impl Node {
             single.set_change_type(kind);
             change.mut_changes().push(single);
         }
+        if change.changes.is_empty() {
+            // An empty change would mean to leave a joint configuration. Adding a voter again changes nothing.
+            change.mut_changes().push(ConfChangeSingle { node_id: members[0], ..Default::default() });
+        }
+        self.clients.want(id, members);
         self.raw.propose_conf_change(id.into(), change)
     }
 
@@ -225,7 +230,7 @@ impl Node {
                 let change = ConfChangeV2::parse_from_bytes(&entry.data).unwrap();
                 let conf = self.raw.apply_conf_change(&change).unwrap();
                 let id = String::from_utf8(entry.context.to_vec()).unwrap();
-                self.clients.changed(&id, !conf.voters_outgoing.is_empty(), out);
+                self.clients.changed(&id, &conf.voters, !conf.voters_outgoing.is_empty(), out);
                 let raft = &mut self.raw.raft;
                 if raft.state == StateRole::Leader && !conf.voters.contains(&raft.id) {
                     raft.become_follower(raft.term, 0); // otherwise it goes on leading, and refuses every proposal

@@ -39,7 +39,9 @@ impl Map {
                 (sum.clone(), sum)
             }
         };
-        if new != "null" {
+        if new == "null" {
+            self.values.remove(&command.key);
+        } else {
             self.values.insert(command.key.clone(), new);
         }
         result
