@@ -14,6 +14,7 @@ from capsize.analysis import coverage_gaps, library_verdict, raft_checks
 from capsize.analysis.conclusion import CheckResults
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.simulation import invariants as simulated_invariants
+from capsize.analysis.simulation.applied_checks import list_checks
 from capsize.analysis.simulation.core_rules import check_core_rules
 from capsize.analysis.simulation.evidence import SimulatedEvidence
 from capsize.analysis.simulation.health import check_health as check_simulated_health
@@ -172,6 +173,7 @@ CHECKERS: Mapping[str, Row] = {
     "upgrade": Row(lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes)),
     "untested": Row(_list_untested),
     "simulated-health": Row(simulated=check_simulated_health),
+    "applied-checks": Row(simulated=list_checks),
 }
 """No checker depends on another. Their order is that of the reasons in a verdict."""
 

@@ -14,6 +14,7 @@ from capsize.analysis.ignoring import first_ignored
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history.store import read_json
+from capsize.history.versions import version_of_trial
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.text.formatting import count
 
@@ -60,6 +61,10 @@ class Trial:
             "schedule": json.loads(self.schedule.to_text()),
             "lineage": {"generation": self.generation},
         }
+
+    def as_file(self) -> dict[str, Any]:
+        """Return the content of a trial.json."""
+        return {"version": version_of_trial(self.options), **self.to_json()}
 
     @staticmethod
     def from_json(data: Mapping[str, Any]) -> Trial:
@@ -124,7 +129,7 @@ _CLASS_BY_OPTION: Mapping[str, type[Trial]] = {"script": ScriptTrial, "settings"
 def read_trial(path: Path) -> Trial:
     """Return the trial in a file; raises StoreError or UsageError if the file holds no trial."""
     try:
-        return Trial.from_json(read_json(path))
+        return Trial.from_json(read_json(path, name=TRIAL))
     except (AttributeError, KeyError, TypeError) as error:
         raise UsageError(f"{path}: not a trial of a hunt; expected the {TRIAL} of a finding") from error
 
@@ -180,6 +185,9 @@ class TrialResult:
     """The kinds of requests that succeeded, and those that failed even after healing; not written."""
     aliases: tuple[str, ...] = ()
     """All names by which `--ignore` can call its anomalies, such as those of known bugs; not written."""
+    judged: tuple[str, ...] = ()
+    skipped: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The checks that judged a simulated run, and the obstacle of each that could not; not written."""
 
     @property
     def trial_name(self) -> str:

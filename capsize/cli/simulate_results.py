@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from capsize.analysis.simulation.applied_checks import LABELS, LIVENESS, REASONS, SAFETY
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
 from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
@@ -16,6 +17,42 @@ from capsize.text.formatting import count
 
 SEEDS_SHOWN = 5
 """Of each kind of finding."""
+
+
+class CheckCounts:
+    """How many runs each check judged, and how many it had to skip."""
+
+    def __init__(self) -> None:
+        self._judged = Counter[str]()
+        self._skipped = Counter[tuple[str, str]]()
+        """By check and obstacle."""
+
+    def add(self, result: TrialResult) -> None:
+        """Count a run."""
+        self._judged.update(result.judged)
+        self._skipped.update(result.skipped.items())
+
+    def as_data(self) -> dict[str, Any]:
+        """Return, by check, the number of runs that it `judged`, and of those `skipped` by obstacle."""
+        return {
+            check: {
+                "judged": self._judged[check],
+                "skipped": {obstacle: runs for (other, obstacle), runs in self._skipped.items() if other == check},
+            }
+            for check in LABELS
+        }
+
+    def as_text(self) -> list[str]:
+        """Return the counts, and a line for each obstacle."""
+        lines = [
+            f"  judged  {axis}: {', '.join(f'{label} {self._judged[check]:,}' for check, label in checks.items())}"
+            for axis, checks in (("safety", SAFETY), ("liveness", LIVENESS))
+        ]
+        for obstacle, reason in REASONS.items():
+            counts = {label: self._skipped[check, obstacle] for check, label in LABELS.items()}
+            if skipped := [f"{label} {runs:,}" for label, runs in counts.items() if runs]:
+                lines.append(f"  skipped {', '.join(skipped)}: {reason}")
+        return lines
 
 
 class Results:
@@ -35,6 +72,7 @@ class Results:
         """The finding that a repeated trial no longer shows, in a sentence."""
         self.diagnosed: Verdict | None = None
         """The verdict of the `shown` trial with its diagnosis, if that trial is invalid."""
+        self.checks = CheckCounts()
         self._suspects: list[TrialResult] = []
         self._never_succeeded = NeverSucceeded()
 
@@ -43,6 +81,7 @@ class Results:
         self.trials.append(result.trial)
         self.figures.update(result.figures)
         self._never_succeeded.add(result)
+        self.checks.add(result)
         if name := result.first_of(self._ignore):
             self.ignored[name] += 1
             return False
@@ -86,6 +125,7 @@ class Results:
             **self.figures,
             "found": [result.summary for result in self._suspects],
             "ignored": self.ignored,
+            "checks": self.checks.as_data(),
             "notes": self.notes,
         }
         if self.diagnosed is not None and self.diagnosed.diagnosis is not None:
@@ -116,7 +156,9 @@ class Results:
         sums = ", ".join(f"{number:,} {name}" for name, number in self.figures.items())
         scripts = list(dict.fromkeys(trial.script_name for trial in trials if isinstance(trial, ScriptTrial)))
         first, last = trials[0].seed, trials[-1].seed
-        which = f"seed {first}" if first == last else ", ".join(scripts) or f"seeds {first} to {last}"
+        which = ", ".join(scripts) or f"seeds {first} to {last}"
+        if len(trials) == 1:
+            which = f"seed {first}"
         kinds = _by_kind(self.invalid if self.proved else [*self.invalid, *weak])
         lines: list[str] = []
         for name, alike in kinds.items():
@@ -127,6 +169,7 @@ class Results:
         if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
             lines.append(f"No single fault at any place of {played}.")
+        lines += self.checks.as_text()
         if weak and self.proved:
             why = f"the first one: seed {weak[0].trial.seed}, {weak[0].missing}"
             lines.append(f"  note    {len(weak):,} of {count(len(trials), 'run')} proved too little; {why}")

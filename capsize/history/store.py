@@ -175,8 +175,11 @@ def write_json(path: Path, data: Mapping[str, Any]) -> None:
     write_text(path, json.dumps(data, indent=1, ensure_ascii=False, default=str) + "\n")
 
 
-def read_json(path: Path) -> dict[str, Any]:
-    """Return the JSON object in `path`. Raises StoreError for anything else, and for a file of a newer capsize."""
+def read_json(path: Path, *, name: str | None = None) -> dict[str, Any]:
+    """Return the JSON object in `path`. `name` is the usual name of such a file, if the user may have renamed it.
+
+    Raises StoreError for anything else, and for a file of a newer capsize.
+    """
     with store_errors(path, "read"):
         text = path.read_text(encoding="utf-8")
     try:
@@ -185,7 +188,7 @@ def read_json(path: Path) -> dict[str, Any]:
         raise StoreError(f"{path}: not JSON: {error}") from error
     if not isinstance(data, dict):
         raise StoreError(f"{path}: expected a JSON object")
-    check_version(data, str(path))
+    check_version(data, str(path), name=name)
     return data
 
 

@@ -16,7 +16,7 @@ from capsize.history.operation import NEMESIS
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"history.jsonl": 2, "run.json": 2}
+NEWEST = {"history.jsonl": 2, "run.json": 2, "trial.json": 2}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -30,6 +30,8 @@ NEMESIS_LINES = {
 capsize may be killed before the rollback is recorded."""
 OPERATIONS = {("cas-register", "delete"): 2}
 """By the workload's model and `f`, the version of a history with such an operation."""
+TRIAL_OPTIONS = {"waits_for_checks": 2}
+"""By option, the version of a trial that sets it. Readers of version 1 ignore it, and simulate another run."""
 
 
 def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
@@ -51,6 +53,11 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
 def version_of_history(events: Iterable[Mapping[str, Any]]) -> int:
     """Return the version of a history with these lines, if it belongs to no run."""
     return max(map(version_of_event, events), default=FIRST)
+
+
+def version_of_trial(options: Mapping[str, Any]) -> int:
+    """Return the version of a trial.json with these options."""
+    return max((version for name, version in TRIAL_OPTIONS.items() if options.get(name)), default=FIRST)
 
 
 def check_version(data: Mapping[str, Any], where: str, *, name: str | None = None) -> None:

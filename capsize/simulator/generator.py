@@ -174,7 +174,7 @@ def _lasting_faults(
 ) -> dict[str, Any]:
     """Return the options for faults under which a majority must serve (`liveness`)."""
     outages = [outage for outage, kind in ((CUT_OFF, "partition"), (DOWN, "kill")) if kind in words]
-    sampled: dict[str, Any] = {"converges": True}
+    sampled: dict[str, Any] = {"converges": True, "waits_for_checks": True}
     if outages and rng.random() < MAJORITY_FIRST_SHARE:
         sampled["minority"] = rng.choice(outages)
     claims = [

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
-from capsize.analysis.simulation.facts import Crash
+from capsize.analysis.simulation.facts import Check, Crash, Obstacle
 from capsize.history.columns import History
 from capsize.simulator.checks.liveness import Liveness
 from capsize.simulator.checks.message_flood import Flood
@@ -22,7 +22,7 @@ from capsize.simulator.checks.successes import Successes
 from capsize.simulator.checks.violations import Violated
 from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.core import MAX_NODES, About, CoreDied, Event
-from capsize.simulator.nemesis.admin import ADMIN_REQUESTS
+from capsize.simulator.nemesis.admin import ADMIN_REQUESTS, LINGER_US
 from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.network import Network
 from capsize.simulator.node import SimulatedNode
@@ -178,18 +178,17 @@ class Run:
     def _run_healed(self) -> Steps:
         """Let the healed cluster serve, in some runs without its last leader, and read every key."""
         world, settings, clients = self.world, self.settings, self.clients
-        if settings.minority:
-            yield from self.liveness.check_majority()
+        if settings.minority and not self.changes_members:
+            yield from self.liveness.check_majority(list(world.nodes.values()))
         if self.liveness.stalls:
             return
         if settings.load.clients:
             yield from world.until(world.now + LOAD_AFTER_HEAL_US)
         clients.closing = True  # an overloaded cluster would never catch up
+        self.liveness.checks[Check.RECOVERY] = None
         yield from self._await_recovery("all faults were healed")
         if settings.spare and not self.not_recovered and not self.changes_members:
-            lost = self.nemesis.lose_leader()
-            if lost is not None:
-                yield from self._await_recovery(f"{lost}, the leader, was lost for good")
+            yield from self._check_lost_leader()
         if self.not_recovered:
             return
         reads = clients.read_all(FINAL_READ_INTERVAL_US)
@@ -197,8 +196,45 @@ class Run:
         yield from world.until(world.now + FINAL_READ_TIMEOUT_US, lambda: not clients.open)
         if settings.converges:
             yield from self.liveness.check_members()
-        if not self.liveness.stalls:
+        if self.changes_members and not self.liveness.stalls:
+            yield from self._check_new_members()
+        if not self.liveness.stalls and not self.not_recovered:
             yield from self._retry_unsuccessful()
+
+    def _check_lost_leader(self) -> Steps:
+        """Stop the leader for good; the others must serve."""
+        world, checks = self.world, self.liveness.checks
+        no_leader = yield from self.liveness.await_leader()
+        lost = self.nemesis.lose_leader()
+        if lost is not None:
+            checks[Check.LOST_LEADER] = None
+            yield from self._await_recovery(f"{lost}, the leader, was lost for good")
+        elif len(world.in_service) < 3:
+            checks[Check.LOST_LEADER] = Obstacle.TOO_FEW
+        else:
+            checks[Check.LOST_LEADER] = no_leader or Obstacle.NODE_OUT
+
+    def _check_new_members(self) -> Steps:
+        """In a run that changed members, let these serve without a minority, and without their leader."""
+        world, settings, liveness = self.world, self.settings, self.liveness
+        chosen = {Check.MAJORITY_ALONE: bool(settings.minority), Check.LOST_LEADER: settings.spare}
+        due = [check for check, is_chosen in chosen.items() if is_chosen]
+        members = liveness.members
+        if not settings.waits_for_checks or members is None:
+            why = Obstacle.UNCONFIRMED if settings.waits_for_checks else Obstacle.MEMBERS_CHANGED
+            liveness.checks |= dict.fromkeys(due, why)
+            return
+        if obstacle := liveness.obstacle_to_losing(members):
+            liveness.checks |= dict.fromkeys(due, obstacle)
+            return
+        if due:  # a removed node disturbs elections until it is shut down
+            yield from world.until(world.now + LINGER_US, lambda: len(world.in_service) == len(members))
+        if settings.minority:
+            yield from liveness.check_majority(members)
+        if settings.spare and not liveness.stalls:
+            yield from self._await_recovery("all faults were healed")
+            if not self.not_recovered:
+                yield from self._check_lost_leader()
 
     def _await_recovery(self, since: str) -> Steps:
         """Run until a new write succeeds."""

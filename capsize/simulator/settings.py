@@ -66,6 +66,9 @@ class Settings:
     """The condition that the healed cluster must survive in the end, if its core claims that: see `About.claims`."""
     converges: bool = False
     """Whether every member must take writes and catch up in the end. Trials of earlier releases do not ask that."""
+    waits_for_checks: bool = False
+    """Whether the last checks wait for a leader and for confirmed members. Otherwise, as in trials of earlier releases,
+    they are skipped, and a run that changes members never checks `minority` and `spare`."""
     echoes: float = 0.0
     """How likely a node receives old messages again when it boots or changes its role."""
     schedule: Schedule = field(default=Schedule((), 0))

@@ -158,7 +158,7 @@ def test_a_file_of_a_newer_capsize_is_refused_with_its_version(name: str, tmp_pa
     (tmp_path / name).write_text('{"version": 3, "more": []}')
     with pytest.raises(StoreError) as refused:
         read_json(tmp_path / name)
-    newest = "2" if name == "run.json" else "1"
+    newest = "2" if name in ("run.json", "trial.json") else "1"
     assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 3", "newer", newest, "install")
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from capsize.campaign.trial import Trial, read_trial
 from capsize.errors import HistoryError
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
@@ -14,6 +15,7 @@ from capsize.history.cluster.rollbacks import Rollback, record_rollback
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
+from capsize.nemesis.schedule import Schedule
 
 
 def version_of(path: Path) -> int:
@@ -63,6 +65,15 @@ def test_a_copy_of_a_history_with_a_rollback_has_version_2(tmp_path: Path) -> No
     write_jsonl(load_history(recorder.path), copy)
     assert version_of(copy) == 2
     assert len(load_history(copy)) == 1
+
+
+@pytest.mark.parametrize(
+    ("options", "version"), [({}, 1), ({"waits_for_checks": 0}, 1), ({"waits_for_checks": True}, 2)]
+)
+def test_a_trial_has_version_2_only_with_an_option_that_needs_it(options: dict, version: int, tmp_path: Path) -> None:
+    trial = Trial(1, options, Schedule((), 1))
+    (path := tmp_path / "renamed.json").write_text(json.dumps(trial.as_file()))
+    assert (trial.as_file()["version"], read_trial(path)) == (version, trial)
 
 
 def test_a_history_of_a_later_version_is_refused(tmp_path: Path) -> None:

@@ -100,6 +100,13 @@ def test_changes_that_never_happen_do_not_land_and_the_run_says_so(outcome: str 
     assert why in because
 
 
+@pytest.mark.parametrize(("until_us", "skipped"), [(1 << 60, "members-unconfirmed"), (8_000_000, None)])
+def test_the_last_checks_wait_for_the_members_or_say_that_they_are_unknown(until_us: int, skipped: str | None) -> None:
+    run = execute(Changing("fail", until_us), [REMOVE], converges=True, waits_for_checks=True)
+    checks = check_simulation(run).figures["checks"]
+    assert (checks["skipped"].get("each-member"), "each-member" in checks["judged"]) == (skipped, not skipped)
+
+
 def test_a_kind_of_request_that_fails_only_under_faults_is_no_alarm() -> None:
     run = execute(Changing("fail", until_us=3_500_000), [REMOVE])
     assert states(run) == [("remove-member", "did not land")]

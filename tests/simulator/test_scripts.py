@@ -229,3 +229,11 @@ def test_a_report_shows_the_fault_and_the_messages_of_candidates(tmp_path: Path)
     page = (tmp_path / "report.html").read_text(encoding="utf-8")
     assert "--scripts split-votes --seed 0" in page
     assert "two-leaders-in-a-term" in page
+
+
+def test_only_a_core_that_accepts_all_values_is_sent_null() -> None:
+    testbed, script = simulated_testbed("raft"), parse("write a\ndelete a\nread a", "mine")
+    plain = replace(testbed, hello=replace(testbed.hello, accepts=()))
+    for each, gets_null in ((testbed, True), (plain, False)):
+        writes = [op.value for op in played(each, plain_trials(each, script)[0]).clients.history if op.f == "write"]
+        assert (None in writes) is gets_null

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
+from enum import StrEnum
 from typing import Any
 
 from capsize.checker.liveness.stall import Stall
@@ -16,6 +17,38 @@ from capsize.diagnosis.elections import Candidacy
 
 VOTE = "vote"
 """The trace event for a vote that a core has sent or received."""
+
+
+class Check(StrEnum):
+    """The checks of a simulated run, by their names in --json."""
+
+    LINEARIZABILITY = "linearizability"
+    ONE_LEADER = "one-leader"
+    SAME_ENTRIES = "same-entries"
+    ONE_VOTE = "one-vote"
+    MAJORITY_OF_VOTES = "majority-of-votes"
+    RECOVERY = "recovery"
+    MAJORITY_ALONE = "majority-alone"
+    LOST_LEADER = "lost-leader"
+    EACH_MEMBER = "each-member"
+    CATCH_UP = "catch-up"
+    STALLED_DISK = "stalled-disk"
+    PARTIAL_PARTITION = "partial-partition"
+
+
+class Obstacle(StrEnum):
+    """Why a check could not judge a run."""
+
+    NO_LEADER = "no-leader"
+    ELECTION = "election"
+    NO_ENTRIES = "no-entries"
+    NO_INDEX = "no-index"
+    NO_VOTES = "no-votes"
+    NO_CLAIM = "no-claim"
+    UNCONFIRMED = "members-unconfirmed"
+    MEMBERS_CHANGED = "members-changed"
+    TOO_FEW = "too-few-members"
+    NODE_OUT = "member-out"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +91,8 @@ class SimulationFacts:
     stalls: Sequence[Stall] = ()
     not_recovered: str | None = None
     """Why the healed cluster did not serve."""
+    liveness_checks: Mapping[str, str | None] = field(default_factory=dict[str, str | None])
+    """By each `Check` of liveness whose turn came, None if it judged the run, or else its `Obstacle`."""
     last_states: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
     """What each node in service reported last; nothing for one that is down. Only without `full_traces`."""
     never_succeeded: Mapping[str, str] = field(default_factory=dict[str, str])

@@ -160,7 +160,7 @@ class HuntFinding:
     def write(self) -> None:
         """Write finding.json, and the smallest schedule beside it."""
         store.write_text(self.folder / store.SCHEDULE, self.best.trial.schedule.to_text())
-        trial = {"version": store.VERSION, **self.best.trial.to_json()}
+        trial = self.best.trial.as_file()
         if self.found_with:
             trial |= {"finding": self.name, "found_with": dict(self.found_with)}
         store.write_json(self.folder / TRIAL, trial)

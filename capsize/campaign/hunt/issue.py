@@ -44,7 +44,7 @@ def issue_text(finding: HuntFinding, system: str, command: str) -> str:
     lines += ["", "## How often", "", _how_often(finding)]
     name, text = store.SCHEDULE, best.trial.schedule.to_text()
     if finding.exact:
-        name, text = TRIAL, json.dumps(best.trial.to_json())
+        name, text = TRIAL, json.dumps(best.trial.as_file())
     lines += [*to_repeat(command, file=name, text=text), *where(system, run.facts)]
     if finding.other_anomalies:
         others = ", ".join(f"{anomaly_name(name)} ({runs})" for name, runs in finding.other_anomalies.most_common(8))

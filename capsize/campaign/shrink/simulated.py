@@ -48,7 +48,7 @@ class SimulatedShrinker:
         self._shorten()
         self._try_without_preemptions()
         self._shrinker.drop_settings(self._shrinker.drop_faults(self.best))
-        for name in ("spare", "echoes", "voters"):
+        for name in ("spare", "echoes", "voters", "waits_for_checks"):
             if self.best.others.get(name):
                 self._fails(self.best.with_options(**{name: 0}))
         for name in ("minority", "claim"):

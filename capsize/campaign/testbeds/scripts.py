@@ -87,8 +87,12 @@ def trials_of(testbed: Simulation, script: Script, *, promising: bool = False) -
 def promising(testbed: Simulation) -> Iterator[ScriptTrial]:
     """Yield all scripts as they are, and then their promising runs with a fault, in turn."""
     scripts = sorted(playable_scripts(testbed, own_scripts().values()), key=lambda script: not script.weak)
-    every = zip_longest(*(trials_of(testbed, script, promising=True) for script in scripts))
-    return filter(None, chain.from_iterable(every))
+    return in_turn(trials_of(testbed, script, promising=True) for script in scripts)
+
+
+def in_turn(scripts: Iterable[Iterable[ScriptTrial]]) -> Iterator[ScriptTrial]:
+    """Yield the first run of each script, then the second of each, and so on: a short budget meets all scripts."""
+    return filter(None, chain.from_iterable(zip_longest(*scripts)))
 
 
 def played(testbed: Simulation, trial: Trial) -> Scripted:
@@ -110,7 +114,7 @@ def _trial(testbed: Simulation, script: Script, core: dict[str, Any], faults: di
         "together_ms": 0.001,
         "load": {"clients": 0, "patience_ms": 5_000.0, "tries": 2 if "repeated" in testbed.hello.accepts else 1},
         "script": script.name,
-        "text": script.text,
+        "text": script.text if "values" in testbed.hello.accepts else script.text_without_deletes,
         "wrong": {str(index): choice for index, choice in faults.items()},
         **({"fresh_numbers": True} if fresh else {}),
     }

@@ -24,6 +24,7 @@ from typing import Any
 from capsize.analysis.checkers import run_checkers
 from capsize.analysis.conclusion import explain
 from capsize.analysis.ignoring import finding_name, names_of
+from capsize.analysis.simulation import applied_checks
 from capsize.analysis.simulation.core_rules import VIOLATION
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
@@ -39,6 +40,7 @@ from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
 from capsize.history import store
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
@@ -360,6 +362,7 @@ def _setting(name: str, text: str, hello: About) -> Any:
 def _result(trial: Trial, run: Run, seconds: float) -> TrialResult:
     verdict = explain(run_checkers(evidence_of(run)))
     doubts = [because for finding in verdict.axes.values() if finding.valid == "unknown" for because in finding.because]
+    checks = JsonObject.of(verdict.figures.get(applied_checks.NAME))
     return TrialResult(
         trial,
         verdict.valid,
@@ -372,6 +375,8 @@ def _result(trial: Trial, run: Run, seconds: float) -> TrialResult:
         script=run.played,
         succeeded=tuple(sorted(run.successes.succeeded)),
         never_succeeded=tuple(run.successes.never_succeeded),
+        judged=tuple(checks.texts("judged")),
+        skipped=dict(checks.child("skipped")),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.log.landed, "events": run.asked},
     )
 

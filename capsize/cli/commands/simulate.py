@@ -8,6 +8,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -16,9 +17,9 @@ import click
 from capsize.campaign.batches import in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
-from capsize.campaign.testbeds.scripts import load_scripts, names_file, playable_scripts, trials_of
+from capsize.campaign.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
 from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_testbed
-from capsize.campaign.trial import LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
+from capsize.campaign.trial import TRIAL, LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
 from capsize.cli.simulate_results import Results
@@ -227,7 +228,7 @@ def _execute_trials(
 
 def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str | None:
     """Return a sentence if the trial of a hunt's finding no longer shows it."""
-    data = read_json(path)
+    data = read_json(path, name=TRIAL)
     name, then = data.get("finding"), data.get("found_with")
     if not isinstance(name, str) or not isinstance(then, dict) or result.trial != read_trial(path):
         return None
@@ -254,16 +255,18 @@ def _read(path: Path, testbed: SimulatedCore) -> Trial:
 
 
 def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
-    """Return the runs of scripts: all, the first `runs`, or those from a seed on."""
+    """Return the runs of scripts, in turn: all, the first `runs`, or those from a seed on."""
     scripts = playable_scripts(testbed, load_scripts(words))
     if not scripts:
         raise UsageError("--scripts: they change the members, and the core has no such request")
-    trials: list[Trial] = [trial for script in scripts for trial in trials_of(testbed, script)]
-    if seed is not None:
-        trials = [trial for trial in trials if seed <= trial.seed < seed + (runs or 1)]
-        if not trials:
-            raise UsageError(f"--seed: the scripts have no run {seed}")
-    return trials[:runs]
+    if seed is None:
+        return list(islice(in_turn(trials_of(testbed, script) for script in scripts), runs))
+    seeds = range(seed, seed + (runs or 1))
+    chosen = ([trial for trial in trials_of(testbed, script) if trial.seed in seeds] for script in scripts)
+    trials: list[Trial] = list(islice(in_turn(chosen), runs))
+    if not trials:
+        raise UsageError(f"--seed: the scripts have no run {seed}")
+    return trials
 
 
 def _following(path: Path, testbed: SimulatedCore, trial: Trial) -> Trial:

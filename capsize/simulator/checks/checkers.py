@@ -27,6 +27,7 @@ def evidence_of(run: Run) -> SimulatedEvidence:
         broken_rule=_broken_rule(run),
         stalls=run.liveness.stalls,
         not_recovered=run.not_recovered,
+        liveness_checks=run.liveness.checks,
         last_states={node.name: run.liveness.status(node) if node.up else {} for node in reporting},
         never_succeeded={f: successes.describe_failure(f) for f in successes.never_succeeded},
         must_succeed=run.settings.must_succeed or None,

@@ -2,7 +2,8 @@
 
 Some runs first heal only a majority, as TigerBeetle's simulator does: the other nodes stay down or cut off, and the
 majority must serve alone. After the last heal, every member must take writes and reach the leader's index. A core
-that claims it must then also replace a leader whose disk hangs, or that reaches only one follower.
+that claims it must then also replace a leader whose disk hangs, or that reaches only one follower. A run
+that changes members loses its minority last, when the members are known.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsize.analysis.simulation.facts import Check, Obstacle
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
 from capsize.checker.liveness.tally import ServiceTally
@@ -29,6 +31,8 @@ LOAD_US = 1_000_000
 """How long the clients go on beside the lost nodes: some stalls begin only when these have fallen behind."""
 CONFIRM_TIMEOUT_US = 2_000_000
 """How long the leader may take to confirm the members. Without that, they are not checked."""
+CONFIRM_TRIES = 4
+"""A leader refuses the request while an earlier change is under way, and a new member may take two steps."""
 RETRY_INTERVAL_US = 250_000
 FIRST_FAULT_NUMBER = 10_000
 """Lasting faults have numbers above this; no step of a schedule has them."""
@@ -50,28 +54,67 @@ class Liveness:
         """The applied index of each node, by the first `_events_read` events of the traces."""
         self._events_read = 0
 
-    def check_majority(self) -> Steps:
-        """Keep a minority out of service after the faults, as `Settings.minority` says, until the others serve."""
-        world, nodes = self._world, list(self._world.nodes.values())
-        if len(nodes) >= 3 and not self._changes_members:
+        self.members: list[SimulatedNode] | None = None
+        """The members, once they have all caught up. Only then does each of them know the others: many libraries follow
+        a change when they have applied it."""
+        self.checks: dict[str, str | None] = {}
+        """By each `Check` whose turn came, None if it judged the run, or else its `Obstacle`."""
+        for claim in (Check.STALLED_DISK, Check.PARTIAL_PARTITION):
+            if claim not in world.about.claims:
+                self.checks[claim] = Obstacle.NO_CLAIM
+
+    def check_majority(self, members: Sequence[SimulatedNode]) -> Steps:
+        """Keep a minority of the members out of service, as `Settings.minority` says, until the others serve."""
+        world = self._world
+        self.checks[Check.MAJORITY_ALONE] = Obstacle.TOO_FEW if len(members) < 3 else None
+        if len(members) >= 3:
             leader = world.leader_name() if stream(world.settings.seed, "minority", "leader").random() < 0.5 else None
-            yield from self._check_without(self._choose_minority(nodes, leader), nodes, world.settings.minority)
+            yield from self._check_without(self._choose_minority(members, leader), members, world.settings.minority)
 
     def check_members(self) -> Steps:
         """Check that each member of the healed cluster takes a write and catches up; then test the core's claim."""
-        world, operator = self._world, self._nemesis.operator
-        if self._changes_members:  # an order without an answer may have changed them
-            operator.request_members()
-            yield from world.until(world.now + CONFIRM_TIMEOUT_US, lambda: operator.settled)
-            if not operator.settled:
-                return
-        members = [world.nodes[number] for number in sorted(operator.members)]
+        world, claim = self._world, self._world.settings.claim
+        claimed = [claim] if world.about.survives(claim, world.settings.core) else []
+        if self._changes_members and not (yield from self._confirm_members()):
+            self.checks |= dict.fromkeys([Check.EACH_MEMBER, Check.CATCH_UP, *claimed], Obstacle.UNCONFIRMED)
+            return
+        members = [world.nodes[number] for number in sorted(self._nemesis.operator.members)]
         intact = [node for node in members if not node.gone and node.number not in self._nemesis.damaged]
         yield from self._check_convergence(intact)
-        claim, leader = world.settings.claim, world.leader_name()
-        if self.stalls or len(members) < 3 or intact != members or not world.about.survives(claim, world.settings.core):
+        if self.stalls:
             return
-        yield from self._check_without(self._choose_minority(members, leader), members, claim)
+        self.members = members
+        if claimed:
+            self.checks[claim] = self.obstacle_to_losing(members)
+            if self.checks[claim] is None:
+                yield from self._check_without(self._choose_minority(members, world.leader_name()), members, claim)
+
+    def obstacle_to_losing(self, members: Sequence[SimulatedNode]) -> Obstacle | None:
+        """Return why a cluster of these members need not survive the loss of any minority; None if it must."""
+        if len(members) < 3:
+            return Obstacle.TOO_FEW
+        if any(node.gone or node.number in self._nemesis.damaged for node in members):
+            return Obstacle.NODE_OUT
+        return None
+
+    def await_leader(self) -> Generator[Event, Answer, Obstacle | None]:
+        """Wait until a node leads, if the core reports that; return why none does."""
+        world = self._world
+        if not world.recorder.reports.led:
+            return Obstacle.NO_LEADER
+        if world.settings.waits_for_checks and world.leader() is None:
+            yield from world.until(world.now + MAX_STALL_US, lambda: world.leader() is not None)
+        return Obstacle.ELECTION if world.leader() is None else None
+
+    def _confirm_members(self) -> Generator[Event, Answer, bool]:
+        """Request the wanted members until the leader confirms them: an unanswered request may have changed them."""
+        world, operator = self._world, self._nemesis.operator
+        for _ in range(CONFIRM_TRIES if world.settings.waits_for_checks else 1):
+            operator.request_members()
+            yield from world.until(world.now + CONFIRM_TIMEOUT_US, lambda: operator.settled)
+            if operator.settled:
+                return True
+        return False
 
     def _check_without(self, lost: Sequence[SimulatedNode], nodes: Sequence[SimulatedNode], how: str) -> Steps:
         world = self._world
@@ -93,12 +136,18 @@ class Liveness:
     def _check_convergence(self, members: Sequence[SimulatedNode]) -> Steps:
         world = self._world
         template = Stall("", (), 0, 0, limit_s=MAX_STALL_US / 1e6, final=True)
+        self.checks[Check.EACH_MEMBER] = None
         yield from self._check_each_takes_a_write(members, template)
+        if self.stalls:
+            return
+        no_leader = yield from self.await_leader()
         leader = next((node for node in members if node.name == world.leader_name()), None)
-        if leader is None or self.stalls:
+        if leader is None:
+            self.checks[Check.CATCH_UP] = no_leader or Obstacle.NODE_OUT
             return
         index = self._applied_index if self._applied_index(leader) else _commit_index
         goal = index(leader)
+        self.checks[Check.CATCH_UP] = None if goal else Obstacle.NO_INDEX
 
         def behind() -> list[SimulatedNode]:
             return [node for node in members if index(node) < goal]

@@ -180,7 +180,8 @@ class Operator:
             self.request(f, followers[attempt % len(followers)])
         elif f == "members" and leader is not None:
             if self.members == self.confirmed and followers:
-                self.members.remove(followers[-1])
+                lost = [number for number in followers if self._world.nodes[number].gone]
+                self.members.remove(lost[0] if lost and self._world.settings.waits_for_checks else followers[-1])
             if self.members != self.confirmed:
                 self.request(f, sorted(self.members))
 

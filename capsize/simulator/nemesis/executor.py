@@ -325,7 +325,7 @@ class SimulatedNemesis:
 
     def lose_leader(self) -> str | None:
         """Stop the leader for good and return its name; None if the other nodes could not serve without it."""
-        leader, nodes = self._world.leader(), self._world.nodes.values()
+        leader, nodes = self._world.leader(), self._world.in_service
         if leader is None or len(nodes) < 3 or not all(node.up for node in nodes):
             return None
         leader.gone = True

@@ -38,6 +38,7 @@ MAX_TIMES = 1_000
 ENDINGS = {"lead": "alone", "campaign": "late", "members": "done"}
 """How an action ends: the leader is cut off at once; the votes come with the next election; the change is complete."""
 _TIMES = re.compile(r"(\d+) times\b")
+_DELETE = re.compile(r"((?:^|\+|\d times)\s*)delete\b", re.IGNORECASE)
 _DURATION = re.compile(r"\bfor (\d{1,5}) ?ms$")
 
 
@@ -82,6 +83,16 @@ class Script:
     def changes_members(self) -> bool:
         """Return whether nodes join or leave."""
         return self.voters > 0 or any(action.verb == "members" for line in self.lines for action in line.actions)
+
+    @property
+    def text_without_deletes(self) -> str:
+        """The text for a core that does not accept `values`: a `delete` writes null, so it becomes a `write`.
+
+        >>> parse("2 times Delete a + delete delete # delete b", "mine").text_without_deletes
+        '2 times write a + write delete # delete b'
+        """
+        parts = (line.partition("#") for line in self.text.splitlines(keepends=True))
+        return "".join(_DELETE.sub(r"\1write", actions) + mark + comment for actions, mark, comment in parts)
 
     def with_fresh_numbers(self) -> Script:
         """Return the script for a core whose removed members never return: a spare node replaces each.

@@ -92,7 +92,7 @@ def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
     results = Results("my-raft")
     for one in suspects:
         results.add(replace(one, figures={"operations": 100}))
-    first, second, sums, note = results.as_text()
+    first, second, sums, *_, note = results.as_text()
     assert first == "INVALID  9 runs, seeds 0, 1, 2, 3, 4, …: stale-read on key k0: it is wrong (also lost-write)"
     assert second == "INVALID  seed 9: crashed on key k9: it is wrong"
     assert sums == "11 simulated runs of my-raft, 10 invalid, 1 unknown (seeds 0 to 10): 1,100 operations"
@@ -210,6 +210,22 @@ def test_a_rule_that_the_core_reports_is_a_finding_that_can_be_ignored(capsys: p
     (anomaly,) = json.loads(capsys.readouterr().out)["found"][0]["anomalies"]
     assert (anomaly["name"], anomaly["nodes"], anomaly["advice"]) == ("violation-too-much", ["n1"], "Send fewer.")
     assert [invoke([*command, "--ignore", name]) for name in ("violation-too-much", "violation")] == [0, 0]
+
+
+def test_the_summary_counts_the_runs_of_each_check_and_says_what_the_driver_lacks(capsys) -> None:
+    core = shlex.join([sys.executable, str(Path(__file__).parents[2] / "fakes" / "primary_core.py")])
+    command = [*SMALL, "--core", core, "--opt", "mistake=", "--faults", "none", "--runs", "2"]
+    assert invoke([*command, "--json"]) == 0
+    checks = json.loads(capsys.readouterr().out)["checks"]
+    assert checks["recovery"] == {"judged": 2, "skipped": {}}
+    assert checks["one-vote"] == {"judged": 0, "skipped": {"no-votes": 2}}
+    assert invoke(command) == 0
+    assert re.search(r"judged .*recovery 2\b.*skipped one vote a term 2\b[^\n]*`vote`", capsys.readouterr().out, re.S)
+
+
+def test_a_short_budget_plays_every_script(capsys: pytest.CaptureFixture[str]) -> None:
+    assert invoke(["simulate", "--scripts", "reads,disk,figure-8", "--runs", "3"]) == 0
+    assert "(reads, disk, figure-8)" in capsys.readouterr().out
 
 
 def test_a_list_of_scripts_may_be_longer_than_a_file_name() -> None:

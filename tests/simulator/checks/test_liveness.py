@@ -58,6 +58,23 @@ def test_a_stall_is_found_in_the_mutant_only(mutant: str, changes: dict[str, Any
     assert judged("", **changes).valid is True
 
 
+NEW_MEMBERS = {"voters": 3, "minority": "down", "spare": True}
+
+
+@pytest.mark.slow
+def test_a_majority_of_new_members_must_serve_too() -> None:
+    verdict = judged("stall.waits_for_slowest", **NEW_MEMBERS, waits_for_checks=True)
+    assert [anomaly.name for anomaly in verdict.anomalies] == ["majority-stalled"]
+    sound = judged("", **NEW_MEMBERS, waits_for_checks=True)
+    assert (sound.valid, sound.figures["checks"]["skipped"]) == (True, {})
+    assert {"majority-alone", "lost-leader", "each-member", "catch-up"} <= set(sound.figures["checks"]["judged"])
+
+
+def test_an_earlier_trial_that_changes_members_says_what_it_skips() -> None:
+    skipped = judged("", **NEW_MEMBERS).figures["checks"]["skipped"]
+    assert skipped == {"majority-alone": "members-changed", "lost-leader": "members-changed"}
+
+
 def test_a_trial_of_an_earlier_release_asks_for_none_of_this() -> None:
     assert judged("stall.no_snapshot_sent", **STALLS[-1][1], converges=False).valid is True
 
