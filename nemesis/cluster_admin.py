@@ -22,6 +22,7 @@ from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError
 from capsize.history.operation import Invocation
+from capsize.nemesis.state.elections import Elections
 from capsize.raft.runtime.client import NotDone
 
 log = logging.getLogger(__name__)
@@ -68,6 +69,7 @@ class ClusterAdmin:
         self.system = cluster.system
         self.unanswered_removals: set[str] = set()
         """Nodes with a removal whose outcome is unknown: it may take effect at any later time."""
+        self.elections = Elections()
         self._cluster = cluster
         self._hooks = cluster.system.capabilities()
         self._lock = threading.Lock()
@@ -98,6 +100,7 @@ class ClusterAdmin:
             return None, None
         node, term = self._cluster.leader(timeout_s)
         name = node.name if node else None
+        self.elections.note(name, term)
         with self._lock:
             if name is not None and self._led[-1:] != [name]:
                 self._led = [*self._led[-3:], name]
@@ -295,6 +298,7 @@ class ClusterAdmin:
 
     def force_alone(self, name: str) -> None:
         """Make the next start of the stopped node a cluster of one."""
+        self.elections.forget_terms()
         self.system_of(name).force_alone(self.node(name))
 
     def backup(self, name: str) -> bytes:
@@ -303,6 +307,7 @@ class ClusterAdmin:
 
     def restore(self, name: str, backup: bytes) -> None:
         """Give `name` the state of the backup."""
+        self.elections.forget_terms()
         self.system_of(name).restore(self.node(name), backup)
 
     def allow_start(self, names: Iterable[str]) -> None:

@@ -15,12 +15,16 @@ from signal import SIGCONT
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import SIGKILL
+from capsize.errors import BackendError
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.trigger import Failpoint, LogTail
 
 POLL_S = 0.005
 LEADER_EVERY_S = 0.1
 LINE_WITHIN_S = 0.5
+DISARM_EVERY_S = 0.1
+DISARM_AFTER_END_S = 3.0
+"""How long disarming goes on after the load has ended, while the other faults heal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +53,8 @@ class ArmedFailpoint:
         self._active = active
         self._ending = ending
         self._log: LogTail | None = None
+        self._disarming: set[str] = set()
+        """The nodes on which the failpoint may still be armed, although it was given up."""
         self._until = time.monotonic() + trigger.within_s if trigger.within_s else None
 
     @property
@@ -97,9 +103,11 @@ class ArmedFailpoint:
 
     def _observe(self, name: str) -> Caught | str:
         """Return whether the node has reached the failpoint; else why it never will, or "" if it still may."""
+        was_paused = self._active.held("paused", name)  # another fault may end while the process is read
         state = self._active.node(name).process()
         if state.alive:
-            stands = self._action == "pause" and state.stopped and not self._active.held("paused", name)
+            is_paused = was_paused or self._active.held("paused", name)
+            stands = self._action == "pause" and state.stopped and not is_paused
             return Caught(name, None, self._line()) if stands else ""
         by_another = f"another fault took {name} down before it reached {self._trigger.place}"
         if self._active.held_by_others(name, self._number, but=("out",)):
@@ -123,6 +131,8 @@ class ArmedFailpoint:
 
     def _arm(self, name: str) -> str:
         """Arm the failpoint on `name`; return why that failed, e.g. because the node is down, or ""."""
+        if name in self._disarming:
+            return f"{name} does not answer"
         count = f"@{self._trigger.nth}" if self._trigger.nth != 1 else ""
         if self._action == "crash":
             self._active.expect(self._number, name)  # from now on, its death is not a crash of the system
@@ -135,18 +145,43 @@ class ArmedFailpoint:
         return ""
 
     def _give_up(self, name: str) -> None:
-        """Disarm the failpoint. A node that reached it meanwhile is restarted or resumed."""
-        with contextlib.suppress(Exception):  # a clean-up: an unreachable node loses the failpoint at its restart
-            self._active.admin.arm(name, self._trigger.place, "off")
-        self._revive(name)
-        self.release(name)
+        """Disarm the failpoint. If the node does not answer, go on in the background: it may still get there."""
+        if name in self._disarming:
+            return
+        pid = self._active.node(name).process().pid
+        if not self._disarm(name, pid):
+            self._disarming.add(name)
+            threading.Thread(target=self._keep_disarming, args=(name, pid), name=f"disarm-{name}", daemon=True).start()
 
-    def _revive(self, name: str) -> None:
-        """Restart a node that died at the failpoint too late."""
-        if self._action == "crash" and not self._active.node(name).process().alive:
+    def _keep_disarming(self, name: str, pid: int | None) -> None:
+        """Repeat `_disarm`. If it never succeeds, the node's death stays excused."""
+        left_s = DISARM_AFTER_END_S
+        with contextlib.suppress(BackendError):  # its host is lost, or the cluster is being removed
+            while left_s > 0:
+                time.sleep(DISARM_EVERY_S)
+                if self._ending.is_set():
+                    left_s -= DISARM_EVERY_S
+                    if not self._active.node(name).process().alive:
+                        return  # the run's recovery starts it
+                if self._disarm(name, pid):
+                    self._disarming.discard(name)
+                    return
+
+    def _disarm(self, name: str, pid: int | None) -> bool:
+        """Return whether the process `pid` is disarmed or gone. If it reached the failpoint, restart or resume it."""
+        is_disarmed = False
+        with contextlib.suppress(Exception):  # a client call: the node may be down, dying, isolated or frozen
+            self._active.admin.arm(name, self._trigger.place, "off")
+            is_disarmed = True
+        self.release(name)
+        state = self._active.node(name).process()
+        if state.alive and state.pid == pid and not is_disarmed:
+            return False
+        if self._action == "crash" and not state.alive:
             self._active.hold("down", self._number, [name], lambda node: None)
             self._active.release("down", self._number, [name])
         self._active.unexpect(self._number, name)
+        return True
 
     def _line(self) -> str:
         """Return the line of the node's log that names the failpoint, or "" if there is none."""

@@ -80,7 +80,7 @@ class Trigger(ABC):
 
 @dataclass(frozen=True)
 class BecomesLeader(Trigger):
-    """A new leader is elected, or the old one is elected again in a newer term; with `nth`, for the nth time."""
+    """A node leads in a higher term than the run has seen, or without terms another node; with `nth`, the nth one."""
 
     node: str = ANY
     nth: int = 1
@@ -97,17 +97,17 @@ class BecomesLeader(Trigger):
         return f"{node} becomes leader{f', {self.nth} times' if self.nth != 1 else ''}"
 
     def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
-        before, in_term = active.admin.leader(ANSWER_S)
-        left = self.nth
+        admin = active.admin
+        admin.leader(ANSWER_S)
+        known = len(admin.elections.won)
 
         def observe() -> Seen | None:
-            nonlocal before, in_term, left
-            leader, term = active.admin.leader(ANSWER_S)
-            new = leader != before or (term is not None and in_term is not None and term > in_term)
-            if leader is None or not new or self.node not in (ANY, leader):
+            admin.leader(ANSWER_S)
+            won = [(leader, term) for leader, term in admin.elections.won[known:] if self.node in (ANY, leader)]
+            if len(won) < self.nth:
                 return None
-            before, in_term, left = leader, term, left - 1
-            return None if left > 0 else {"leader": leader, "term": term}
+            leader, term = won[-1]
+            return {"leader": leader, "term": term}
 
         return observe
 

@@ -79,6 +79,7 @@ class StatusPoller:
             rounds += 1
             try:
                 self.hear(self._cluster.polls())
+                self._active.admin.elections.note(*self.current)  # for the trigger `leader`
                 if rounds % CRASH_EVERY == 0:
                     self.detect_crashes()
             except Exception as error:  # faults may keep the cluster from answering; polling continues

@@ -7,6 +7,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -115,7 +116,7 @@ WAIT_S = 25.0
 def watching(monkeypatch: pytest.MonkeyPatch) -> threading.Event:
     """Set once a trigger has noted the leader or the end of the log. It would miss an earlier change."""
     began = threading.Event()
-    monkeypatch.setattr("capsize.nemesis.trigger.ANSWER_S", WAIT_S)  # a leader that answers late would seem new
+    monkeypatch.setattr("capsize.nemesis.trigger.ANSWER_S", WAIT_S)  # the first leader must be known
     for trigger in (BecomesLeader, LogMatches, TermReaches):
 
         def watch(*arguments: Any, original: Any = trigger.watch) -> Any:
@@ -485,3 +486,32 @@ def test_threads_of_triggers_end_with_the_nemesis() -> None:
     time.sleep(0.1)
     stage.nemesis.stop()
     assert not [thread for thread in threading.enumerate() if thread.name.endswith("(kill)")]
+
+
+@pytest.mark.parametrize(
+    ("polls", "fires"),
+    [
+        pytest.param([("n2", 3), ("n2", 3), ("n1", 2)], False, id="a deposed leader answers alone"),
+        pytest.param([("n1", 2), (None, None), ("n1", 2)], False, id="the first poll gets no answer"),
+        pytest.param([("n1", None), (None, None), ("n1", None)], False, id="the same without terms"),
+        pytest.param([("n1", 2), (None, None), ("n1", 3)], True, id="elected again"),
+        pytest.param([("n1", None), ("n1", None), ("n2", None)], True, id="another name without terms"),
+        pytest.param([("n1", 9), (None, None), "restore", ("n2", 1)], True, id="a lower term after a restore"),
+    ],
+)
+def test_only_an_election_fires_the_trigger_leader(polls: list[Any], fires: bool) -> None:
+    """The first poll comes before the step begins, the second when it begins."""
+    nodes = {name: SimpleNamespace(name=name) for name in NODES}
+
+    def leader(timeout_s: float) -> tuple[Any, int | None]:
+        if polls[0] == "restore":
+            admin.restore("n1", polls.pop(0))
+        name, term = polls.pop(0)
+        return nodes.get(name), term
+
+    system = SimpleNamespace(capabilities=lambda: {"status"}, restore=lambda *_: None)
+    cluster = SimpleNamespace(system=system, system_of=lambda node: system, node=nodes.get, leader=leader)
+    admin = ClusterAdmin(cluster)
+    admin.leader()
+    observe = BecomesLeader().watch(SimpleNamespace(admin=admin), None)
+    assert (observe() is not None) == fires
