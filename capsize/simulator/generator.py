@@ -54,16 +54,7 @@ MESSAGE_FAULTS: tuple[dict[str, Any], ...] = (
 
 def words_for(about: About) -> tuple[str, ...]:
     """Return the faults that make sense for a core."""
-    needs = {
-        "remove-member": "members" in about.requests,
-        "transfer-leader": "transfer" in about.requests,
-        "snapshot": "snapshot" in about.requests,
-        "power-loss:reordered": "reordered" in about.accepts,
-        "bit-flip": "damaged" in about.accepts,
-        "torn-tail": "damaged" in about.accepts,
-        "preempt": "preempted" in about.accepts,
-    }
-    return tuple(kind for kind in FAULTS if needs.get(kind, True))
+    return tuple(name for name, fault in FAULTS.items() if fault.suits(about))
 
 
 def generate_run(
@@ -98,7 +89,8 @@ def generate_run(
         "network_ms": rng.choice(([0.5, 5.0], [0.5, 5.0], [0.5, 2.0], [5.0, 30.0])),
         "disk_ms": rng.choice(([0.3, 2.0], [0.3, 2.0], [2.0, 20.0])),
         "together_ms": rng.choice((0.1, 1.0, 2.0, 2.0)),
-        "spare": rng.random() < 0.5,
+        "spare": rng.random() < 0.5 and "power-loss" in words,
+        "exact_faults": True,
         "echoes": rng.choice((0.0, 0.3, 1.0)) if "messages" in words else 0.0,
         "load": {
             "rate": rng.choice((30.0, 60.0, 100.0)),
@@ -107,7 +99,7 @@ def generate_run(
             "reads": rng.choice((0.3, 0.5, 0.7)),
             "reads_after_election": stream(seed, "after election").choice((0, 4, 16)),
             **({"few": rng.random() < 0.4} if "values" in about.accepts else {}),
-            **(_retry_options(stream(seed, "again")) if "repeated" in about.accepts else {}),
+            **(_retry_options(stream(seed, "again"), words) if "repeated" in about.accepts else {}),
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
@@ -189,9 +181,9 @@ def _lasting_faults(
     return sampled
 
 
-def _retry_options(rng: random.Random) -> dict[str, Any]:
-    """Return how clients treat writes without an answer."""
-    return {"tries": rng.choice((1, 2, 3)), "lost": rng.choice((0.0, 0.1, 0.3))}
+def _retry_options(rng: random.Random, words: Sequence[str]) -> dict[str, Any]:
+    """Return how clients treat writes without an answer. A run without faults loses no answer."""
+    return {"tries": rng.choice((1, 2, 3)), "lost": rng.choice((0.0, 0.1, 0.3)) if words else 0.0}
 
 
 def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> Settings:

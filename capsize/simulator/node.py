@@ -55,6 +55,7 @@ class SimulatedNode:
         "disk",
         "for_client",
         "gone",
+        "held_down",
         "id",
         "inbox",
         "incarnation",
@@ -86,6 +87,8 @@ class SimulatedNode:
         """Whether the effects of an answer are being executed."""
         self.gone = False
         """Whether it must not boot again."""
+        self.held_down = False
+        """Whether a fault keeps it from booting."""
         self.incarnation = 0
         """Number of its boots."""
         self.inbox: list[Any] = []

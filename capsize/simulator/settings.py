@@ -71,6 +71,9 @@ class Settings:
     they are skipped, and a run that changes members never checks `minority` and `spare`."""
     echoes: float = 0.0
     """How likely a node receives old messages again when it boots or changes its role."""
+    exact_faults: bool = False
+    """Whether a heal ends only its own fault, a fault lands only if it has an effect, and only an election fires the
+    trigger `leader`. Trials of earlier releases lack that, and must repeat as they were."""
     schedule: Schedule = field(default=Schedule((), 0))
     disturbed: Sequence[Disturbance] | None = None
     """If given, exactly these messages are disturbed, not those that the schedule's faults choose."""

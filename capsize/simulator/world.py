@@ -135,7 +135,7 @@ class World:
         self.after(0, self._boot, node)
 
     def _boot(self, node: SimulatedNode) -> Event | None:
-        if node.up or node.gone:
+        if node.up or node.gone or node.held_down:
             return None
         node.start()
         self.hooks.booted(node)

@@ -61,6 +61,14 @@ def test_healing_resumes_every_goroutine_and_disarms_every_site(testbed: Simulat
     assert not core.held
 
 
+def test_a_site_that_waits_for_a_paused_node_is_disarmed_after_it_is_armed(testbed: SimulatedCore) -> None:
+    pause = {"at_s": 0.1, "duration_s": 60, "fault": {"fault": "pause-process", "target": "n1"}}
+    core, trial = racy_core.Racy(), trial_with(pause, preempt(0.2, RACE, duration_s=60))
+    list(SideBySide(lambda: core).execute([testbed.start(replace(trial, options={**OPTIONS, "exact_faults": True}))]))
+    assert not core.armed
+    assert not core.held
+
+
 def test_shrinking_keeps_the_preemption_that_is_needed_and_the_diagnosis_names_it(testbed: SimulatedCore) -> None:
     needless = [preempt(0.1, HARMLESS), preempt(0.15, 5000), preempt(0.3, HARMLESS)]
     assert testbed.execute(trial_with(*needless)).valid is True

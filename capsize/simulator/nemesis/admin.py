@@ -1,11 +1,12 @@
 """The operator of a simulated cluster: requests snapshots, transfers and changes of members, and records the results.
 
-A change of members has landed when a core replied `ok` to a list that includes it. With `fresh_numbers`, a removed
-member never returns: a new node replaces it, and the old one keeps running until all faults are healed.
+A request has landed when a core replied `ok`; a change of members, to a list that includes it. With `fresh_numbers`, a
+removed member never returns: a new node replaces it, and the old one keeps running until all faults are healed.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -45,7 +46,11 @@ class Operator:
         self.settled = True
         """Whether the last list of members was confirmed."""
         self.landed = 0
-        """The number of confirmed changes."""
+        """The number of faults that a core confirmed."""
+        self.on_landed: dict[int, Callable[[], object]] = {}
+        """By fault, what to call when a core confirms it."""
+        self._faults: dict[str, int] = {}
+        """By id, the fault of each snapshot and transfer without a reply."""
         self._open: dict[str, tuple[str, Any]] = {}
         """By id, the type and value of each request without a reply."""
         self._changes: list[Change] = []
@@ -54,12 +59,15 @@ class Operator:
         self._vacancies = self._requests = 0
         self._repeating = self._retiring = False
 
-    def request(self, f: str, value: Any, node: SimulatedNode | None = None) -> None:
-        """Send a request to a node, by default to the leader, if the core supports its type."""
+    def request(self, f: str, value: Any, node: SimulatedNode | None = None, *, fault: int | None = None) -> bool:
+        """Send a request to a node, by default to the leader; return whether that runs and supports the type.
+
+        The reply decides whether `fault` has landed.
+        """
         world = self._world
         receiver = node or world.leader()
         if receiver is None or f not in world.about.requests:
-            return
+            return False
         self._requests += 1
         id = f"order.{self._requests}"
         world.after(0, lambda _: world.offer(receiver, ("request", id, f, "", value)) if receiver.up else None)
@@ -70,6 +78,9 @@ class Operator:
             for change in self._changes:
                 if (change.node in value) == change.joins:
                     change.requests.add(id)
+        if fault is not None and receiver.up:
+            self._faults[id] = fault
+        return receiver.up
 
     def on_reply(self, id: str, outcome: str, result: Any = None) -> None:
         """Handle a core's reply, if it belongs to an admin request."""
@@ -81,9 +92,20 @@ class Operator:
             self._on_members_confirmed(id, set(value))
             return
         self._successes.count_reply(f, outcome, result)
+        fault = self._faults.pop(id, None)
+        if fault is not None and outcome == "ok":
+            self._confirm(fault)
+        elif fault is not None and outcome == "fail" and fault not in self._faults.values():
+            self._log.record_probe(fault, landed=False, why=f"the core refused it: {result}")
         if outcome == "fail":
             for change in self._changes:
                 change.requests.discard(id)
+
+    def _confirm(self, fault: int) -> None:
+        if self._log.record_probe(fault, landed=True):
+            self.landed += 1
+            if fault in self.on_landed:
+                self.on_landed.pop(fault)()
 
     def _on_members_confirmed(self, id: str, members: set[int]) -> None:
         if members != self.confirmed:  # a request that changes nothing is no success
@@ -91,8 +113,7 @@ class Operator:
         self.confirmed, self.settled = members, members == self.members
         for change in [change for change in self._changes if id in change.requests]:
             self._changes.remove(change)
-            if self._log.record_probe(change.fault, landed=True):
-                self.landed += 1
+            self._confirm(change.fault)
         if self._retiring:
             self._retire_removed()
 

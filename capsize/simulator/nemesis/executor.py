@@ -9,7 +9,6 @@ from functools import partial
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.partition import Partition, split
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.faults.scenarios.hand_over import HandOver, left_behind
@@ -20,11 +19,11 @@ from capsize.nemesis.trigger import Failpoint
 from capsize.seed import stream
 from capsize.simulator.checks.successes import Successes
 from capsize.simulator.drivers.core import MAX_NODES
-from capsize.simulator.files import flip, tear
 from capsize.simulator.nemesis.admin import Operator
 from capsize.simulator.nemesis.log import NemesisLog
+from capsize.simulator.nemesis.node_faults import Hit, NodeFaults
 from capsize.simulator.nemesis.preemptions import Preempted, Preemptions
-from capsize.simulator.nemesis.supported import conditions_of
+from capsize.simulator.nemesis.supported import FAULTS, conditions_of
 from capsize.simulator.nemesis.triggers import Triggers
 from capsize.simulator.network import MessageFault
 from capsize.simulator.node import ArmedFailpoint, SimulatedNode
@@ -33,7 +32,6 @@ from capsize.simulator.world import World
 JOIN = "add-member"
 JOIN_WINDOW_S = (0.4, 3.0)
 """When the nodes join that are not initial members."""
-SLOW_SYNC_MS = (20.0, 150.0)
 
 
 class SimulatedNemesis:
@@ -51,10 +49,10 @@ class SimulatedNemesis:
         self.ended = False
         self.situations: dict[CoveragePoint, None] = {}
         """An ordered set of coverage points: which fault hit which nodes, in which state of the cluster."""
-        self.damaged: set[int] = set()
+        self._nodes = NodeFaults(world, self.log)
+        self.damaged = self._nodes.damaged
         """The nodes whose files were ever damaged."""
-        self._repairs: dict[int, Callable[[], None]] = {}
-        """By node, the function that undoes the damage."""
+        self._exact = world.settings.exact_faults
         self._landed = self._joined = 0
 
     @property
@@ -118,10 +116,16 @@ class SimulatedNemesis:
 
     def _on_heal(self, step: Step, undo: Callable[[], object]) -> None:
         """Call `undo` after the step's duration, or at its `until`."""
+
+        def undo_unless_ended() -> None:
+            if not self.ended:
+                undo()
+
         if step.until is None:
-            self._world.call_later(step.duration_s, lambda: None if self.ended else undo())
+            self._world.call_later(step.duration_s, undo_unless_ended)
         else:
-            self.triggers.wait(step.until, step.duration_s, undo, on_timeout=undo)
+            action = undo_unless_ended if self._exact else undo
+            self.triggers.wait(step.until, step.duration_s, action, on_timeout=action)
 
     # -- faults of the cluster ---------------------------------------------------------------------------------------
     def _inject(self, number: int, step: Step) -> None:
@@ -141,8 +145,10 @@ class SimulatedNemesis:
         elif isinstance(step.fault, Preempt):
             for name in targets:
                 self.preemptions.arm(number, step, step.fault, self._world.node(name))
-        elif step.fault.word == "remove-member":
+        elif (request := FAULTS[step.fault.word].request) == "members":
             self._remove_members(number, step, targets)
+        elif request is not None:
+            self._request(number, step, request, targets)
         else:
             self._hit_nodes(number, step, targets, rng)
 
@@ -190,7 +196,31 @@ class SimulatedNemesis:
             self._on_heal(step, partial(self.operator.bring_back, node, removed=removed))
         if leaving:
             self.log.record_injected(number, step.kind, step.fault.to_json(), leaving, step.fault.does)
-        self._track(number, step, targets)
+        elif self._exact:
+            self.log.record_skipped(number, step, "no member can be removed now")
+            return
+        self._track(number, step, targets, has_landed=False)
+
+    def _request(self, number: int, step: Step, request: str, targets: Sequence[str]) -> None:
+        """Ask for snapshots or for a transfer. The fault lands when a core replies `ok`."""
+        leader, asked = self._world.leader(), list[str]()
+        for node in map(self._world.node, targets):
+            fault = number if self._exact and (request == "snapshot" or node is not leader) else None
+            if request == "snapshot":
+                is_sent = self.operator.request(request, None, node, fault=fault)
+            else:
+                is_sent = self.operator.request(request, node.number, fault=fault)
+            if is_sent and fault is not None:
+                asked.append(node.name)
+        if not self._exact:
+            self._record_landed(number, step, targets)
+        elif asked:
+            self.log.record_injected(number, step.kind, step.fault.to_json(), asked, step.fault.does)
+            self._track(number, step, asked, has_landed=False)
+        elif request in self._world.about.requests:
+            self.log.record_skipped(number, step, "no running node could be asked for a change")
+        else:
+            self.log.record_skipped(number, step, f"the core has no request {request}")
 
     def _join(self, node: SimulatedNode) -> None:
         """Add a node to the cluster."""
@@ -213,94 +243,29 @@ class SimulatedNemesis:
         self.log.record_landed(number, step.kind, fault, targets, step.fault.does)
         self._track(number, step, targets)
 
-    def _track(self, number: int, step: Step, targets: Sequence[str]) -> None:
-        """Count an injected fault for coverage, announce it to triggers, and queue the record of its end."""
+    def _track(self, number: int, step: Step, targets: Sequence[str], *, has_landed: bool = True) -> None:
+        """Announce an injected fault to triggers, and queue the record of its end. Coverage counts it once it lands."""
         self._on_heal(step, partial(self.log.record_healed, number))
-        self.situations[_coverage_point(self._world, step, targets)] = None
+        point = _coverage_point(self._world, step, targets)
+        if has_landed:
+            self.situations[point] = None
+        else:
+            self.operator.on_landed[number] = partial(self.situations.setdefault, point)
         if step.name:
             self.triggers.announce("injected", step.name)
             self._on_heal(step, partial(self.triggers.announce, "healed", step.name))
 
     # -- faults of one node ------------------------------------------------------------------------------------------
     def _hit_nodes(self, number: int, step: Step, targets: Sequence[str], rng: random.Random) -> None:
-        for name in targets:
-            self._hit(step, self._world.node(name), rng)
-        self._record_landed(number, step, targets)
-
-    def _hit(self, step: Step, node: SimulatedNode, rng: random.Random) -> None:
-        world, kind, disk = self._world, step.fault.word, node.disk
-        if kind in ("kill", "hand-over", "power-loss", "power-loss:reordered"):
-            reordered = kind == "power-loss:reordered" and "reordered" in world.about.accepts
-            world.stop(node, power=kind.startswith("power-loss"), reordered=reordered)
-            self._on_heal(step, partial(world.start, node))
-        elif kind == "pause-process":
-            node.paused = node.up
-            self.log.record_outages()
-            self._on_heal(step, partial(self._resume, node, node.incarnation))
-        elif kind == "pause-disk":
-            disk.frozen = True
-            self._on_heal(step, partial(self._heal_disk, node))
-        elif kind == "slow-disk":
-            disk.range_ms = SLOW_SYNC_MS
-            self._on_heal(step, partial(self._heal_disk, node))
-        elif kind in ("fail-fsync", "full-disk"):
-            disk.failing = True
-            self._on_heal(step, partial(self._heal_disk, node))
-        elif kind == "dead-disk":
-            disk.failing = True
-            self._on_heal(step, partial(self._replace_disk, node))
-        elif kind == "bit-flip":
-            self._damage_files(step, node, rng)
-        elif kind == "torn-tail":
-            if node.up:
-                world.stop(node)
-                tear(disk.data, rng)
-                world.start(node)
-        elif kind == "snapshot":
-            self.operator.request("snapshot", None, node)
-        elif isinstance(step.fault, RateTime):
-            drift = world.about.drift
-            rate = step.fault.rate if drift is None else min(1 + drift / 3, max(1 - drift / 3, step.fault.rate))
-            node.run_at(rate, world.now)
-            self._on_heal(step, lambda: node.run_at(1.0, world.now))
+        """Run the fault's action on each target. It has landed on those on which that had an effect."""
+        action, on_heal = FAULTS[step.fault.word].action, partial(self._on_heal, step)
+        assert action is not None, step.fault.word
+        why_not = {name: action(self._nodes, Hit(step.fault, self._world.node(name), rng, on_heal)) for name in targets}
+        hit = [name for name in targets if why_not[name] is None or not self._exact]
+        if hit:
+            self._record_landed(number, step, hit)
         else:
-            assert kind == "transfer-leader", kind
-            self.operator.request("transfer", node.number)
-
-    def _resume(self, node: SimulatedNode, incarnation: int) -> None:
-        if node.paused and node.incarnation == incarnation:
-            self._world.resume(node)
-            self.log.record_outages()
-
-    def _heal_disk(self, node: SimulatedNode) -> None:
-        node.disk.range_ms, node.disk.frozen, node.disk.failing = None, False, False
-        self._world.resume_syncs(node)
-
-    def _replace_disk(self, node: SimulatedNode) -> None:
-        """Replace a dead disk by one with the synced data, and restart the node."""
-        if node.disk.failing:
-            self._world.stop(node, power=True)
-            self._heal_disk(node)
-            self._world.start(node)
-
-    def _damage_files(self, step: Step, node: SimulatedNode, rng: random.Random) -> None:
-        """Restart a node with a flipped bit; it may refuse to start. Only a minority is ever damaged."""
-        if not node.up or len(self.damaged | {node.number}) * 2 >= self._world.settings.nodes:
-            return
-        self._world.stop(node)
-        if (repair := flip(node.disk.data, rng)) is not None:
-            self.damaged.add(node.number)
-            self._repairs[node.number], node.disk.damaged = repair, True
-            self._on_heal(step, partial(self._repair_files, node))
-        self._world.start(node)
-
-    def _repair_files(self, node: SimulatedNode) -> None:
-        """Repair the files of a node that refused to start."""
-        repair = self._repairs.pop(node.number, None)
-        if repair is not None:
-            if not node.up:
-                repair()
-            node.disk.damaged = False
+            self.log.record_skipped(number, step, "; ".join(f"{name} {why}" for name, why in why_not.items()))
 
     # -- the end -----------------------------------------------------------------------------------------------------
     def heal_everything(self) -> None:
@@ -313,12 +278,7 @@ class SimulatedNemesis:
         self.preemptions.resume_all()
         for node in world.nodes.values():
             node.armed.clear()
-            if node.rate != 1.0:
-                node.run_at(1.0, world.now)
-            self._heal_disk(node)
-            self._repair_files(node)
-            self._resume(node, node.incarnation)
-            world.start(node)
+            self._nodes.heal(node)
         if self.restores_members:
             self.operator.restore_members()
         self.operator.begin_retiring()

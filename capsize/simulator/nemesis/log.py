@@ -23,7 +23,7 @@ class NemesisLog:
         self.events: list[dict[str, Any]] = []
         self.landed = 0
         """The number of recorded faults that landed, also those that the schedule does not have."""
-        self._injected: set[int] = set()
+        self._recorded: set[int] = set()
         self._active: dict[int, dict[str, Any]] = {}
         """By number, the faults that are not healed yet."""
         self._unproven: dict[int, dict[str, Any]] = {}
@@ -89,7 +89,7 @@ class NemesisLog:
         event = {"id": number, "kind": kind, "fault": fault, "targets": list(targets)}
         if does is not None:
             event["does"] = sorted(does)
-        self._injected.add(number)
+        self._recorded.add(number)
         self._active[number] = self._unproven[number] = event
         for phase in ("intend", "inject"):
             self._add(kind, {**event, "phase": phase}, at_us)
@@ -107,6 +107,12 @@ class NemesisLog:
         self._add(event["kind"], probe, at_us)
         return True
 
+    def record_skipped(self, number: int, step: Step, why: str) -> None:
+        """Record a step that had no effect."""
+        self._recorded.add(number)
+        event = {"id": number, "kind": step.kind, "fault": step.fault.to_json(), "targets": []}
+        self._add(step.kind, {**event, "phase": "skip", "landed": False, "detail": {"reason": why}})
+
     def record_healed(self, number: int, at_us: int | None = None) -> None:
         """Record the end of a fault, if it is active."""
         event = self._active.pop(number, None)
@@ -119,10 +125,9 @@ class NemesisLog:
         for number in list(self._active):
             self.record_healed(number)
         for number, step in enumerate(steps):
-            if number not in self._injected:
+            if number not in self._recorded:
                 why = "no target" if step.when is None else "its trigger did not come, or there was no target"
-                event = {"id": number, "kind": step.kind, "fault": step.fault.to_json(), "targets": []}
-                self._add(step.kind, {**event, "phase": "skip", "landed": False, "detail": {"reason": why}})
+                self.record_skipped(number, step, why)
         self._add("phase", {"phase": "recover"})
 
     def record_disturbances(self, disturbances: Iterable[Disturbance], first_number: int) -> None:

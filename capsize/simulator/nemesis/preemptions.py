@@ -67,6 +67,11 @@ class Preemptions:
 
     def _send_event(self, node: SimulatedNode, incarnation: int, event: tuple[Any, ...]) -> None:
         def offer(_: object) -> Event | None:
-            return self._world.offer(node, event) if node.up and node.incarnation == incarnation else None
+            if not node.up or node.incarnation != incarnation:
+                return None
+            if node.queue and self._world.settings.exact_faults:  # a `resume` must not pass its `preempt`
+                node.queue.append(event)
+                return None
+            return self._world.offer(node, event)
 
         self._world.after(0, offer)

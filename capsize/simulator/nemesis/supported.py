@@ -1,9 +1,9 @@
-"""Which steps of a schedule the simulator supports."""
+"""The faults of the simulator: what each one needs, and its action."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import fields
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, fields
 from pathlib import Path
 
 from capsize.errors import UsageError
@@ -12,24 +12,53 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, parse
 from capsize.nemesis.trigger import Failpoint, LogMatches, Serving
 from capsize.raft.runtime.network_conditions import NetworkConditions
+from capsize.simulator.drivers.core import About
+from capsize.simulator.nemesis.node_faults import Hit, NodeFaults
 from capsize.simulator.node import FAILPOINTS
 
-FAULTS = (
-    "kill", "power-loss", "power-loss:reordered", "partition", "shape", "messages", "pause-process", "pause-disk",
-    "slow-disk", "fail-fsync", "full-disk", "dead-disk", "bit-flip", "torn-tail", "time-rate", "snapshot",
-    "remove-member", "transfer-leader", "hand-over", "preempt",
-)  # fmt: skip
-"""The generator samples from these: another order would change the run of every seed."""
-SUPPORTED_FIELDS = {
-    "partition": {"target", "shape"},
-    "shape": {"target", "delay_ms", "jitter_ms", "loss", "reorder", "duplicate"},
-    "messages": {"target", "type", "delay_ms", "jitter_ms", "loss", "reorder", "duplicate"},
-    "time-rate": {"target", "rate"},
-    "power-loss:reordered": {"target", "seed"},
-    "hand-over": {"target", "behind_s"},
-    "preempt": {"target", "site", "sites"},
+
+@dataclass(frozen=True, slots=True)
+class SimulatedFault:
+    """How the simulator executes a fault. What it means for checkers is in `history/cluster/fault_table.py`."""
+
+    action: Callable[[NodeFaults, Hit], str | None] | None = None
+    """What it does to each target; None for a fault of the network or a request."""
+    fields: tuple[str, ...] = ()
+    """The fields that it supports beside `target`."""
+    request: str | None = None
+    """The request that the operator sends; the core must have it."""
+    accepts: str | None = None
+    """What a core must accept, so that generated runs have this fault."""
+
+    def suits(self, about: About) -> bool:
+        """Return whether the fault makes sense for a core."""
+        return self.request in (None, *about.requests) and self.accepts in (None, *about.accepts)
+
+
+_SHAPING = ("delay_ms", "jitter_ms", "loss", "reorder", "duplicate")
+FAULTS: Mapping[str, SimulatedFault] = {
+    "kill": SimulatedFault(NodeFaults.kill),
+    "power-loss": SimulatedFault(NodeFaults.cut_power),
+    "power-loss:reordered": SimulatedFault(NodeFaults.cut_power_reordered, ("seed",), accepts="reordered"),
+    "partition": SimulatedFault(fields=("shape",)),
+    "shape": SimulatedFault(fields=_SHAPING),
+    "messages": SimulatedFault(fields=("type", *_SHAPING)),
+    "pause-process": SimulatedFault(NodeFaults.pause),
+    "pause-disk": SimulatedFault(NodeFaults.pause_disk),
+    "slow-disk": SimulatedFault(NodeFaults.slow_disk),
+    "fail-fsync": SimulatedFault(NodeFaults.fail_disk),
+    "full-disk": SimulatedFault(NodeFaults.fail_disk),
+    "dead-disk": SimulatedFault(NodeFaults.kill_disk),
+    "bit-flip": SimulatedFault(NodeFaults.flip_bit, accepts="damaged"),
+    "torn-tail": SimulatedFault(NodeFaults.tear_tail, accepts="damaged"),
+    "time-rate": SimulatedFault(NodeFaults.change_rate, ("rate",)),
+    "snapshot": SimulatedFault(request="snapshot"),
+    "remove-member": SimulatedFault(request="members"),
+    "transfer-leader": SimulatedFault(request="transfer"),
+    "hand-over": SimulatedFault(NodeFaults.kill, ("behind_s",)),
+    "preempt": SimulatedFault(fields=("site", "sites"), accepts="preempted"),
 }
-"""All other faults support only `target`."""
+"""The generator samples from these: another order would change the run of every seed."""
 
 
 def load(path: Path, names: Sequence[str], core_failpoints: Sequence[str] = ()) -> Schedule:
@@ -54,7 +83,7 @@ def why_not(step: Step, core_failpoints: Sequence[str] = ()) -> str | None:
         return f"the simulator has no failpoint {step.when.place}, only {', '.join(failpoints)}"
     if step.quorum:
         return "the simulator supports no quorum, only targets"
-    supported = SUPPORTED_FIELDS.get(step.fault.word, {"target"})
+    supported = ("target", *FAULTS[step.fault.word].fields)
     for item in fields(step.fault):
         if item.name not in supported and getattr(step.fault, item.name) != item.default:
             return f"the simulator does not support {item.name}"

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from typing import cast
 
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.trigger import StepsDone, Trigger
+from capsize.nemesis.state.elections import Elections
+from capsize.nemesis.trigger import ANY, BecomesLeader, Poll, Seen, StepsDone, Trigger
 from capsize.simulator.world import World
 from capsize.trace.events import NodeState
 
@@ -21,11 +22,15 @@ class StatusReader:
 
     def __init__(self, world: World) -> None:
         self._world = world
+        self.elections = Elections()
 
     def leader(self, timeout_s: float = 0.0) -> tuple[str | None, int | None]:
         """Return the running leader with the highest term, and that term."""
         leader = self._world.leader()
-        return (None, None) if leader is None else (leader.name, leader.state.term)
+        if leader is None:
+            return None, None
+        self.elections.note(leader.name, leader.state.term)
+        return leader.name, leader.state.term
 
     def statuses(self, timeout_s: float = 0.0) -> Mapping[str, NodeState]:
         """Return the state of each running node."""
@@ -66,7 +71,11 @@ class Triggers:
         on_timeout: Callable[[], object] = lambda: None,
     ) -> None:
         """Call `action` when the trigger fires, or `on_timeout` if it does not fire in time."""
-        watch = Watch(trigger.watch(self._cluster, self._steps), trigger.delay_ms / 1000, action)
+        if isinstance(trigger, BecomesLeader) and not self._world.settings.exact_faults:
+            poll = _watch_any_other_leader(trigger, self._cluster)
+        else:
+            poll = trigger.watch(self._cluster, self._steps)
+        watch = Watch(poll, trigger.delay_ms / 1000, action)
         self._watches.append(watch)
 
         def expire() -> None:
@@ -93,3 +102,20 @@ class Triggers:
     def stop(self) -> None:
         """Let no trigger fire any more. Timeouts still expire."""
         self._stopped = True
+
+
+def _watch_any_other_leader(trigger: BecomesLeader, cluster: ActiveFaults) -> Poll:
+    """Watch as trials without `exact_faults` do: a deposed leader counts as new when its successor is down."""
+    before, in_term = cluster.admin.leader()
+    left = trigger.nth
+
+    def observe() -> Seen | None:
+        nonlocal before, in_term, left
+        leader, term = cluster.admin.leader()
+        is_new = leader != before or (term is not None and in_term is not None and term > in_term)
+        if leader is None or not is_new or trigger.node not in (ANY, leader):
+            return None
+        before, in_term, left = leader, term, left - 1
+        return None if left > 0 else {"leader": leader, "term": term}
+
+    return observe
