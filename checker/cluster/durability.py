@@ -17,6 +17,7 @@ import numpy as np
 import numpy.typing as npt
 
 from capsize.checker.checker import safety_verdict
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -76,8 +77,16 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
         return Verdict(NAME, {})
     calls = np.array([op.call_ns for op in writes], dtype=np.int64)
     returns = np.array([op.return_ns for op in writes], dtype=np.int64)
-    on_disk = np.sum([disk.since(calls, returns) for disk in disks.values()], axis=0)
-    early = np.flatnonzero(on_disk < len(disks) // 2 + 1)
+    synced = {node: disk.since(calls, returns) for node, disk in disks.items()}
+    on_disk = np.sum(list(synced.values()), axis=0)
+    roster = Roster(Timeline.of(history), list(disks))
+
+    def is_early(row: int) -> bool:
+        nodes = [node for node in disks if synced[node][row]]
+        return not roster.may_be_majority(nodes, int(calls[row]), int(returns[row]))
+
+    # A write that most nodes have synced passes, even if learners are among them.
+    early = np.array(list(filter(is_early, np.flatnonzero(2 * on_disk <= len(disks)).tolist())), dtype=np.int64)
     figures = {"acknowledged": len(writes), "before_durable": len(early)}
     for fault in Timeline.of(history).faults.values():
         if fault.facts.fewer_members:  # the writes of that time are not checked

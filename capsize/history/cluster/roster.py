@@ -22,6 +22,8 @@ REFUSED = "member-refused"
 ROSTER_LINES = frozenset({VOTERS, REFUSED, "crash"})
 """The lines that a roster needs during a run, beside those of faults."""
 END_NS = 1 << 62
+NAMED_LATE_NS = 3_000_000_000
+"""A change of the voters is recorded at most this long after it happened."""
 MIN_VOTERS = 3
 """A system that moves votes keeps at least so many, if it has the nodes."""
 
@@ -146,6 +148,16 @@ class Roster:
             return len(self._nodes - working) <= (1 if len(self._nodes) >= MIN_VOTERS else 0)
         possible = possible or list(last.values()) or self._first_and_last or [self._nodes]
         return all(2 * len(voters & working) > len(voters) for voters in possible)
+
+    def may_be_majority(self, nodes: Collection[str], start_ns: int, end_ns: int) -> bool:
+        """Return whether these nodes may have held a majority of the votes at some time of the closed interval."""
+        last = {node: voters for at_ns, node, voters in self._named if at_ns <= start_ns}
+        later = [voters for at_ns, _, voters in self._named if start_ns < at_ns <= end_ns + NAMED_LATE_NS]
+        possible = [*last.values(), *later]
+        if not possible and self.moves_votes:
+            return 2 * len(nodes) > min(len(self._nodes), MIN_VOTERS)
+        possible = possible or self._first_and_last or [self._nodes]
+        return any(2 * len(voters.intersection(nodes)) > len(voters) for voters in possible)
 
     @property
     def changes_ns(self) -> list[int]:

@@ -19,6 +19,7 @@ def judged(
     phases: tuple[str, ...] = ("intend", "inject", "probe"),
     f: str = "write",
     value: object = 7,
+    voters: dict[str, object] | None = None,
 ) -> Verdict:
     """Judge a write from 10 to 20 ms; each disk is a list of (fsync done, last byte of it written), in ms."""
     events = [
@@ -29,6 +30,8 @@ def judged(
         {"time_ns": time * MS, "process": 0, "type": kind, "f": f, "key": 1, "value": value}
         for time, kind in ((10, "invoke"), (20, "ok"))
     ]  # fmt: skip
+    if voters is not None:
+        events.insert(0, {"time_ns": 0, "process": "nemesis", "type": "info", "f": "voters", "value": voters})
     synced = {
         f"n{number}": Synced.of([(done * MS, written * MS) for done, written in disk])
         for number, disk in enumerate(disks, 1)
@@ -44,6 +47,19 @@ def test_a_write_that_one_of_three_had_synced_was_acknowledged_too_early() -> No
     assert mentions(anomaly.because[0], "1 of 3", "synced")
     assert mentions(anomaly.because[1], "n3", "synced nothing", "run")
     assert anomaly.details["synced"] == {"n1": [15 * MS], "n2": [25 * MS], "n3": []}  # before the answer, and at last
+
+
+@pytest.mark.parametrize(
+    ("voters", "valid"),
+    [
+        (None, False),
+        ({"node": "n1", "voters": ["n1", "n2", "n3"]}, True),
+        ({"node": "n1", "voters": ["n1", "n4", "n5"]}, False),
+        ({"moves_votes": True}, True),
+    ],
+)
+def test_a_majority_of_the_voters_is_enough(voters: dict[str, object] | None, valid: bool) -> None:
+    assert (not judged([(15, 12)], [(15, 12)], [], [], [], voters=voters).anomalies) == valid
 
 
 @pytest.mark.parametrize("disks", [([(15, 12)], [(20, 10)], []), ([(15, 12), (18, 9)], [(12, 11), (30, 29)], [(8, 7)])])
