@@ -30,7 +30,7 @@ NEMESIS_LINES = {
 capsize may be killed before the rollback is recorded."""
 OPERATIONS = {("cas-register", "delete"): 2}
 """By the workload's model and `f`, the version of a history with such an operation."""
-TRIAL_OPTIONS = {"waits_for_checks": 2}
+TRIAL_OPTIONS = {"waits_for_checks": 2, "exact_faults": 2}
 """By option, the version of a trial that sets it. Readers of version 1 ignore it, and simulate another run."""
 
 

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from capsize.config import DEFAULT_RUNS
+from capsize.history.cluster.fault_table import FAULT_TABLE, faults_where
+from capsize.nemesis.brisk import MIN_TIMED_S
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import INTERVAL_S
 from capsize.nemesis.target import SYMBOLS
@@ -52,6 +54,38 @@ def test_the_fields_of_faults_are_all_listed_with_their_defaults():
                     assert defaults[name] == json.loads(shown.replace("`", '"')), (fault, name)
     known = {field.name for fault in BUILT_IN_FAULTS.values() for field in dataclasses.fields(fault)}
     assert known - listed == {"target"}
+
+
+def test_the_page_of_faults_has_each_fault_under_the_heading_of_its_layer():
+    layers = {
+        "Processes": {"process", "release"},
+        "Links": {"links", "clients"},
+        "Shaped links": {"packets", "messages"},
+        "Disks": {"disk", "power"},
+        "Damaged files": {"files"},
+        "Clocks": {"clock"},
+        "CPU and memory": {"resources"},
+        "Requests to the system": {"request", "members"},
+        "Disaster recovery": {"members"},
+    }
+    _, *parts = re.split(r"^#{2,3} (.+)$", read("reference/faults.md"), flags=re.MULTILINE)
+    sections = dict(zip(parts[::2], map(defined, parts[1::2]), strict=True))
+    for heading, expected in layers.items():
+        assert {FAULT_TABLE[name].layer for name in sections[heading]} == expected, heading
+    assert sections["Disaster recovery"] == set(faults_where(lambda facts: facts.rolls_back_to is not None))
+    assert sections["Crashes at failpoints"] == {
+        name for name, fault in BUILT_IN_FAULTS.items() if "arm" in fault.hooks
+    }
+
+
+def test_the_pace_of_the_mix_brisk_is_that_of_the_code():
+    text = " ".join(read("reference/schedules.md").split())
+    for name, fault in BUILT_IN_FAULTS.items():
+        if fault.beside_s:
+            assert re.search(rf"`{name}` (is due )?every {fault.beside_s:g} s", text), name
+    assert f"Other faults last {MIN_TIMED_S:g} s" in text
+    shorter = {name: fault.stretch for name, fault in BUILT_IN_FAULTS.items() if fault.stretch < 1}
+    assert {name: float(share) for name, share in re.findall(r"`(\S+)` lasts ([\d.]+) times", text)} == shorter
 
 
 def test_every_workload_is_named():
