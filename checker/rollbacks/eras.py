@@ -2,6 +2,9 @@
 
 An operation belongs to the era of its call. It *floats* if its outcome is unknown, or its answer came in a later era:
 then it may have reached the old cluster, the new one, or both.
+
+A forced recovery may commit the survivor's whole log. Beyond one moment of the old cluster, that can hold writes that
+the others discarded, so that they failed, and writes that were open at that moment, which the others committed later.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ import numpy.typing as npt
 
 from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import INFO, OK, History
+from capsize.history.edits import as_unknown
 from capsize.history.operation import Operation
 
 
@@ -32,6 +36,20 @@ def floats(rollbacks: Sequence[Rollback], op: Operation) -> bool:
     if op.outcome == "fail":
         return False
     return op.return_ns is None or era_at(rollbacks, op.return_ns) > era_at(rollbacks, op.call_ns)
+
+
+def may_be_in_log(rollbacks: Sequence[Rollback], number: int, op: Operation) -> bool:
+    """Return whether a request that the old cluster answered may have been uncommitted in the survivor's log."""
+    rollback = rollbacks[number]
+    if not rollback.commits_log or op.return_ns is None or floats(rollbacks, op):
+        return False
+    is_in_window = op.call_ns <= rollback.latest_ns and op.return_ns >= rollback.earliest_ns
+    return is_in_window and era_at(rollbacks, op.call_ns) == parent_era(rollbacks, number + 1)
+
+
+def in_new_cluster(op: Operation, rollback: Rollback) -> Operation:
+    """Return `op` as a request without an answer that reaches the cluster after `rollback`."""
+    return replace(unanswered(op), call_ns=rollback.resumed_ns + 1)
 
 
 def unanswered(op: Operation) -> Operation:
@@ -64,11 +82,5 @@ def surviving(history: History, rollbacks: Sequence[Rollback], era: int) -> Hist
         rollback = rollbacks[child - 1]
         before = (called == parent_era(rollbacks, child)) & (columns.call_ns <= rollback.latest_ns)
         present |= before
-        doubtful |= before & is_ok & (columns.return_ns >= rollback.earliest_ns)
-    relaxed = history.with_columns(
-        outcome=np.where(doubtful, INFO, columns.outcome).astype(np.int8),
-        result=np.where(doubtful, 0, columns.result).astype(np.int32),
-        ret=np.where(doubtful, -1, columns.ret),
-        return_ns=np.where(doubtful, -1, columns.return_ns),
-    )
-    return relaxed.take(present)
+        doubtful |= before & (is_ok | rollback.commits_log) & (columns.return_ns >= rollback.earliest_ns)
+    return as_unknown(history, doubtful).take(present)

@@ -3,6 +3,8 @@
 `BACKUP` remembers the state, at some moment of its interval. `RESTORE` returns to that state. What happens between the
 two is lost. A request that floats may take effect there, and again in the new cluster, which knows nothing of the first
 time: that is an `ATTEMPT`.
+
+`WithLogs` adds what a forced recovery may commit from the survivor's log: the changes that were open at the backup.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model
+from capsize.checker.rollbacks.eras import unanswered
 from capsize.history.operation import Operation
 
 BACKUP, RESTORE, ATTEMPT = "capsize:backup", "capsize:restore", "capsize:attempt"
@@ -54,5 +57,57 @@ class WithBackups(Model[State]):
         return op.f not in (BACKUP, RESTORE, ATTEMPT) and self.model.observes(op)
 
     def describe_state(self, state: State) -> str:
+        """Delegate to the wrapped model."""
+        return self.model.describe_state(state[0])
+
+
+CALLED, LOGGED, REPLAY = "capsize:called", "capsize:logged", "capsize:replay"
+"""The value of the first two is (rollback, number of the request); that of a replay is (rollback, place in its log)."""
+LoggedState = tuple[State, tuple[tuple[int, ...], ...]]
+"""The state of `WithBackups`, and for each rollback the requests that are open, or were at its backup."""
+
+
+class WithLogs(Model[LoggedState]):
+    """`model`, in which a change that was open at a backup and is lost may take effect again, without an answer.
+
+    `CALLED` marks the call of a change of `logged`, and `LOGGED` stands for the change itself.
+    """
+
+    def __init__(self, model: WithBackups, logged: Sequence[Operation]) -> None:
+        self.model, self.logged = model, logged
+        self.name, self.anonymous = model.name, model.anonymous
+
+    def init(self) -> LoggedState:
+        """Return the first state of the wrapped model, with empty logs."""
+        return self.model.init(), ((),) * self.model.count
+
+    def step(self, state: LoggedState, op: Operation) -> LoggedState | Inconsistent:
+        """Keep the open requests until the backup, replay one of them, or apply `op` in the wrapped model."""
+        inner, logs = state
+        value: Any = op.value
+        if op.f == REPLAY:
+            log = logs[value[0]]
+            if value[1] >= len(log):
+                return _NOT_NOW
+            replayed = self.model.model.step(inner[0], unanswered(self.logged[log[value[1]]]))
+            return replayed if isinstance(replayed, Inconsistent) else ((replayed, inner[1]), logs)
+        if op.f in (CALLED, LOGGED):
+            number, request = value
+            if not inner[1][number]:  # the backup is still to come
+                if op.f == LOGGED and request not in logs[number]:
+                    return _NOT_NOW
+                log = tuple(sorted({*logs[number]} ^ {request}))
+                logs = (*logs[:number], log, *logs[number + 1 :])
+            if op.f == CALLED:
+                return inner, logs
+            op = self.logged[request]
+        following = self.model.step(inner, op)
+        return following if isinstance(following, Inconsistent) else (following, logs)
+
+    def observes(self, op: Operation) -> bool:
+        """Delegate to the wrapped model."""
+        return op.f not in (CALLED, LOGGED, REPLAY) and self.model.observes(op)
+
+    def describe_state(self, state: LoggedState) -> str:
         """Delegate to the wrapped model."""
         return self.model.describe_state(state[0])

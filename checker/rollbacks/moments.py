@@ -12,14 +12,15 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
+from itertools import count
 from typing import Any, NamedTuple
 
 from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budget
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.models.model import Model, typed
-from capsize.checker.rollbacks.eras import floats, parent_era, unanswered
-from capsize.checker.rollbacks.model import ATTEMPT, BACKUP, RESTORE, WithBackups
+from capsize.checker.rollbacks.eras import floats, in_new_cluster, may_be_in_log, parent_era, unanswered
+from capsize.checker.rollbacks.model import ATTEMPT, BACKUP, CALLED, LOGGED, REPLAY, RESTORE, WithBackups, WithLogs
 from capsize.checker.rollbacks.unread import without_unread
 from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.columns import History
@@ -87,6 +88,12 @@ class KeyAcrossRollbacks:
             op for op in history if op.outcome == "ok" or (op.outcome == "info" and not model.observes(op))
         ]
         self.at_tick = {tick: op for op in self.operations for tick in _ticks(op) if tick is not None}
+        self.operations += [
+            in_new_cluster(op, rollback)
+            for number, rollback in enumerate(rollbacks)
+            for op in (history if rollback.commits_log else ())
+            if op.outcome == "fail" and may_be_in_log(rollbacks, number, op) and not model.observes(op)
+        ]
         self._searched, self.model = without_unread(self.operations, model, rollbacks)
         self.events = sorted(tick for op in self._searched for tick in _ticks(op) if tick is not None)
         self._outcomes: dict[Hashable, tuple[Outcome, Operation | None]] = {}
@@ -131,12 +138,51 @@ class KeyAcrossRollbacks:
                         attempted.append(unanswered(op))
                     value, call = (number, numbers[kind]), _ticks(op)[0]
                     added.append(Operation(-1 - len(added), ATTEMPT, None, value, call, None, "info"))
-        history = History.of([*self._in_ticks(len(windows)), *added])
-        outcome = decide_general(history, WithBackups(self.model, len(windows), attempted), self.budget.each)
+        operations = [*self._in_ticks(len(windows)), *added]
+        model = WithBackups(self.model, len(windows), attempted)
+        decided = self._search(operations, model)
+        if isinstance(decided[0], Illegal) and (logged := self._logged(windows)):
+            return self._search(*self._with_logs(operations, model, logged))
+        return decided
+
+    def _search(self, operations: Sequence[Operation], model: Model[Any]) -> tuple[Outcome, Operation | None]:
+        history = History.of(operations)
+        outcome = decide_general(history, model, self.budget.each)
         self.budget.left -= max(outcome.steps, len(history))
         if not isinstance(outcome, Illegal):
             return outcome, None
         return outcome, self.at_tick.get(history[outcome.rows[0]].return_ns or 0)
+
+    def _logged(self, windows: Windows) -> dict[tuple[int, int], int]:
+        """Return the acknowledged changes that may be open at the moment of a forced recovery, with its number."""
+        return {
+            op.identity: number
+            for number, window in enumerate(windows)
+            for op in self._searched
+            if may_be_in_log(self.rollbacks, number, op) and not self.model.observes(unanswered(op))
+            if _ticks(op)[0] < window.last and (_ticks(op)[1] or 0) > window.first
+        }
+
+    def _with_logs(
+        self, operations: Sequence[Operation], model: WithBackups, logged: dict[tuple[int, int], int]
+    ) -> tuple[list[Operation], WithLogs]:
+        """Return the operations, in ticks, and the model, such that these changes may take effect again."""
+        requests = [op for op in operations if op.identity in logged]
+        marked = [op for op in operations if op.identity not in logged]
+        processes = count(-1 - len(operations), -1)
+        most_open = dict.fromkeys(logged.values(), 0)
+        for request, op in enumerate(requests):
+            number = logged[op.identity]
+            marked.append(Operation(next(processes), CALLED, None, (number, request), op.call_ns, op.call_ns, "ok"))
+            marked.append(replace(op, f=LOGGED, value=(number, request), result=None))
+            now_open = sum(other.call_ns <= op.call_ns <= (other.return_ns or 0) for other in requests)
+            most_open[number] = max(most_open[number], now_open)
+        for number, places in most_open.items():
+            call = TICKS * self.rollbacks[number].resumed_ns + 2
+            marked += [
+                Operation(next(processes), REPLAY, None, (number, at), call, None, "info") for at in range(places)
+            ]
+        return marked, WithLogs(model, requests)
 
     def _is_used(self, number: int) -> bool:
         """Return whether anything depends on the states that rollback `number` may lose: an answer, or a backup."""

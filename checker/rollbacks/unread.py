@@ -13,7 +13,7 @@ from typing import Any
 
 from capsize.checker.models import CasRegister, KeyValue, Queue, Register, Set
 from capsize.checker.models.model import Inconsistent, Model, typed
-from capsize.checker.rollbacks.eras import floats
+from capsize.checker.rollbacks.eras import floats, may_be_in_log
 from capsize.history.cluster.rollbacks import Rollback, era_at
 from capsize.history.operation import Operation, Value
 from capsize.history.previous import previous_in
@@ -59,7 +59,8 @@ class _OrderedQueue(Queue):
     def __init__(self, operations: Sequence[Operation], rollbacks: Sequence[Rollback]) -> None:
         enqueued = Counter(typed(op.value) for op in operations if op.f == "enqueue")
         settled = [op for op in operations if not floats(rollbacks, op)]
-        once = {typed(op.value) for op in settled if op.f == "enqueue" and enqueued[typed(op.value)] == 1} - {None}
+        single = [op for op in settled if not any(may_be_in_log(rollbacks, at, op) for at in range(len(rollbacks)))]
+        once = {typed(op.value) for op in single if op.f == "enqueue" and enqueued[typed(op.value)] == 1} - {None}
         self.later: dict[Hashable, set[Hashable]] = {element: set() for element in once}
         """For each element that was enqueued exactly once, such elements that came after it."""
         shown = [(op, _shown(op, once)) for op in settled if op.f != "enqueue"]

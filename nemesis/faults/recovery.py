@@ -143,12 +143,14 @@ class RecoverQuorum(Recovery):
         earliest_ns = _time_kept_by(survivor, active)
         first, then = ([survivor], lost) if self.behind_s else (lost, [survivor])
         _kill(number, first, active)
+        first_down_ns = active.clock.now_ns()
         time.sleep(self.behind_s or self.outlives_s)
         _kill(number, then, active)
         stopped_ns = active.clock.now_ns()
         active.admin.force_alone(survivor)  # before anything is deleted: if it fails, the old cluster starts again
         self._lose(number, lost, active)
-        rollback = Rollback(self.word, earliest_ns, stopped_ns, stopped_ns, active.clock.now_ns(), survivor)
+        latest_ns = first_down_ns if self.behind_s else stopped_ns
+        rollback = Rollback(self.word, earliest_ns, latest_ns, stopped_ns, active.clock.now_ns(), survivor)
         record_rollback(active.record, rollback)
         return active.release("down", number, [survivor])
 

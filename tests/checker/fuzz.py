@@ -27,14 +27,11 @@ from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
 from capsize.checker.online import PrefixChecker
-from capsize.checker.rollbacks.eras import floats
 from capsize.checker.transactions import check_transactions
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
 from capsize.cli.checking.path_result import analyze_path
-from capsize.history.cluster.rollbacks import rollbacks_of
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Validity, Verdict, most_severe
 from capsize.workloads import WORKLOADS
@@ -263,18 +260,16 @@ def longer_transactions(dice: random.Random) -> list[str]:
 
 
 def rolled_back(name: str, dice: random.Random) -> list[str]:
-    """Compare the checkers on a history with restores. The words also have the names of the anomalies."""
+    """Compare the checkers on a history with rollbacks. The words also have the names of the anomalies."""
     bug = None if dice.random() < 0.3 else dice.choice(BUGS)
-    lines = lines_with_rollbacks(name, dice, bug)
+    lines = lines_with_rollbacks(name, dice, bug, dice.choice(["restore", "recover-quorum"]))
     expected, history = is_right_across_rollbacks(name, lines), History.from_events(lines)
     agreed(expected, True if bug is None else "unknown", "the oracle", lines)
     if name in MODELS:
         verdict = check_linearizable(history, MODELS[name](), budget=BUDGET)
     else:
         verdict = check_transactions(history, STRICT)
-    # The checker of transactions asks less of those that float: it lets each era choose their effect.
-    is_exact = name in MODELS or not any(floats(rollbacks_of(Timeline.of(history)), op) for op in history)
-    if is_exact or expected:
+    if name in MODELS or verdict.valid != "unknown":  # all its reads may have failed
         agreed(verdict.valid, expected, f"{name} with rollbacks ({bug})", lines)
     words = counted(verdict, unanswered=any(op.outcome == "info" for op in history))
     return [*words, *{anomaly.name for anomaly in verdict.anomalies}]

@@ -76,6 +76,12 @@ class _Cluster:
     applied: dict[int, int] = field(default_factory=dict[int, int])
     """By process: the first line whose state had its request."""
     requests: int = 0
+    kind: str = "restore"
+    called: dict[int, Asked] = field(default_factory=dict[int, Asked])
+    """By the line of the call."""
+    ended: dict[int, int] = field(default_factory=dict[int, int])
+    """By process: the line of its answer."""
+    failed: set[int] = field(default_factory=set[int])
 
     def write(self, **line: Any) -> int:
         self.lines.append({**line, "time_ns": len(self.lines)})
@@ -96,6 +102,7 @@ class _Cluster:
                 f, key, value = _request(self.name, self.dice, self.requests, reads)
                 self.write(process=self.requests, type="invoke", f=f, key=key, value=value)
                 self.open[self.requests] = [Asked(self.requests, f, key, same(value), UNKNOWN, ((0, 0), 0), None)]
+                self.called[len(self.lines) - 1] = self.open[self.requests][0]
             else:
                 self._advance(self.dice.choice(list(self.open)))
 
@@ -105,18 +112,21 @@ class _Cluster:
         if self.dice.random() < self.unknown and unanswered < MAX_UNKNOWN:
             self.late += [] if answer or self.dice.random() < 0.5 else [op]
             self.write(process=process, type="info", f=op.f)
+        elif not answer and self.kind != "restore" and self.dice.random() < 0.2:
+            self.failed.add(process)
+            self.ended[process] = self.write(process=process, type="fail", f=op.f)
         elif not answer:
             self.open[process].append(self.apply(op))
             return
         else:
             result = answer[0][1] if op.f == "cas" else answer[0]
-            self.write(process=process, type="ok", f=op.f, result=result)
+            self.ended[process] = self.write(process=process, type="ok", f=op.f, result=result)
         del self.open[process]
 
     def roll_back(self, begins: Sequence[int], bug: str | None) -> int:
         """Return to a moment of some era; `begins` has the first line of each."""
         dice, now = self.dice, self.write(process="nemesis", type="info", f="down", value={})
-        era = len(begins) - 1 if dice.random() < 0.7 else dice.randrange(len(begins))
+        era = len(begins) - 1 if dice.random() < 0.7 or self.kind != "restore" else dice.randrange(len(begins))
         first, last = begins[era], now if era == len(begins) - 1 else begins[era + 1] - 2
         earliest, moment, latest = sorted(dice.randint(first, last) for _ in range(3))
         if bug == "mixed":
@@ -135,14 +145,20 @@ class _Cluster:
         for process, request in self.open.items():
             if self.applied.get(process, 0) > moment and dice.random() < 0.3:  # it is lost, and is sent again
                 del request[1:]
+        for line, op in self.called.items() if self.kind != "restore" else ():  # the rest of the survivor's log
+            is_open = line <= moment < self.ended.get(op.process, 0) and self.applied.get(op.process, now + 1) > moment
+            if first < line and (is_open or (bug == "newer" and op.process in self.failed)) and dice.random() < 0.7:
+                self.state = whole(self.name)(self.state, op)[0][0]
         times = {"earliest_ns": earliest, "latest_ns": latest, "stopped_ns": now, "resumed_ns": now + 1}
-        self.write(process="nemesis", type="info", f="rollback", value={"kind": "restore", **times})
+        self.write(process="nemesis", type="info", f="rollback", value={"kind": self.kind, **times})
         return self.write(process="nemesis", type="info", f="up", value={})
 
 
-def lines_with_rollbacks(name: str, dice: random.Random, bug: str | None) -> list[dict[str, Any]]:
+def lines_with_rollbacks(
+    name: str, dice: random.Random, bug: str | None, kind: str = "restore"
+) -> list[dict[str, Any]]:
     """Return the lines of a run with one or two rollbacks; one of them may have a bug, which need not show."""
-    cluster = _Cluster(name, dice, dice.choice([0, 0, 0.05, 0.15]))
+    cluster = _Cluster(name, dice, dice.choice([0, 0, 0.05, 0.15]), kind=kind)
     count = dice.choice([1, 1, 2])
     begins, buggy = [cluster.write(process="nemesis", type="info", f="up", value={})], dice.randrange(count)
     for number in range(count):
@@ -163,13 +179,27 @@ def is_right_across_rollbacks(name: str, lines: Sequence[Line]) -> bool:
     """
     rollbacks = [line["value"] for line in lines if line["f"] == "rollback"]
     first_era = [line for line in lines if line["time_ns"] <= rollbacks[0]["resumed_ns"]]
-    return _has_order(whole(name), asked(first_era), []) and _has_order(whole(name), asked(lines), rollbacks)
+    return _has_order(whole(name), asked(first_era), []) and _has_order(
+        whole(name), [*asked(lines), *_discarded(lines, rollbacks)], rollbacks
+    )
 
 
-def _has_order(play: Play, operations: Sequence[Asked], rollbacks: Sequence[Mapping[str, int]]) -> bool:
+def _discarded(lines: Sequence[Line], rollbacks: Sequence[Mapping[str, Any]]) -> Iterator[Asked]:
+    """Yield the requests that failed in the window of a forced recovery, as if they were sent to the new cluster."""
+    calls = {line["process"]: line for line in lines if line["type"] == "invoke"}
+    for end in (line for line in lines if line["type"] == "fail"):
+        call = calls[end["process"]]
+        rollback = next((each for each in rollbacks if each["resumed_ns"] >= call["time_ns"]), None)
+        if rollback and call["time_ns"] <= rollback["latest_ns"] and end["time_ns"] >= rollback["earliest_ns"]:
+            called = ((0, rollback["resumed_ns"] + 1), 0)
+            yield Asked(call["process"], call["f"], same(call["key"]), same(call["value"]), UNKNOWN, called, None)
+
+
+def _has_order(play: Play, operations: Sequence[Asked], rollbacks: Sequence[Mapping[str, Any]]) -> bool:
     """Try every order of the operations, the backups and the restores. A backup copies all keys at once.
 
     A request that is open at a restore may take effect once between that backup and the restore, and once otherwise.
+    After a forced recovery, so may one that was open at the backup: it is in the survivor's log.
     """
     steps: list[tuple[str, Any, float, float | None]] = [
         ("operation", op, op.called[0][1], None if op.ended is None else op.ended[0][1]) for op in operations
@@ -183,30 +213,46 @@ def _has_order(play: Play, operations: Sequence[Asked], rollbacks: Sequence[Mapp
             for op in operations
             if op.called[0][1] <= resumed and (op.ended is None or op.ended[0][1] > resumed)
         ]
+        if rollback["kind"] == "recover-quorum":
+            began = rollbacks[number - 1]["resumed_ns"] if number else -1
+            for at, op in enumerate(operations):
+                if op.ended is not None and began < op.called[0][1] and op.ended[0][1] <= resumed:
+                    steps.append(("log", (number, at), op.called[0][1], None))
+                    steps.append(("replay", (number, at), resumed + 1, None))
 
-    def following(kind: str, what: Any, state: State, backups: frozenset[Any]) -> Iterator[tuple[Any, Any]]:
-        held = dict(backups)
+    def following(kind: str, what: Any, done: int, state: State, kept: frozenset[Any]) -> Iterator[tuple[Any, Any]]:
+        """`kept` has the backups by their numbers, and the entries of logs by (number, operation)."""
+        held = dict(kept)
+        has_backup = any(isinstance(name, int) for name in held)
         if kind == "backup":
-            yield state, backups | {(what, state)}
+            if not any(isinstance(name, tuple) and name[0] == what and done >> name[1] & 1 for name in held):
+                yield state, kept | {(what, state)}
         elif kind == "restore":
-            yield held[what], backups - {(what, held[what])}
-        elif kind == "attempt":
-            blind = Asked(0, what[1].f, what[1].key, what[1].value, UNKNOWN, what[1].called, None)
-            yield from ((after, backups) for after, _ in play(state, blind) if what[0] in held)
-        elif what.ended is not None or not held:
-            yield from ((after, backups) for after, answer in play(state, what) if what.answer in (UNKNOWN, answer))
+            yield held[what], kept - {(what, held[what])}
+        elif kind == "log":
+            in_time = operations[what[1]].called[0][1] <= rollbacks[what[0]]["latest_ns"]
+            if in_time and not done >> backup_at[what[0]] & 1 and not done >> what[1] & 1:
+                yield state, kept | {(what, None)}
+        elif kind in ("attempt", "replay"):
+            op = what[1] if kind == "attempt" else operations[what[1]]
+            blind = Asked(0, op.f, op.key, op.value, UNKNOWN, op.called, None)
+            if (what[0] if kind == "attempt" else what) in held:
+                yield from ((after, kept) for after, _ in play(state, blind))
+        elif what.ended is not None or not has_backup:
+            yield from ((after, kept) for after, answer in play(state, what) if what.answer in (UNKNOWN, answer))
 
+    backup_at = {what: at for at, (kind, what, _, _) in enumerate(steps) if kind == "backup"}
     earlier = [sum(1 << at for at, (*_, end) in enumerate(steps) if end is not None and end < s[2]) for s in steps]
     needed = sum(1 << at for at, (*_, end) in enumerate(steps) if end is not None)
     waiting: list[tuple[int, Any, Any]] = [(0, frozenset(), frozenset())]
     tried = set(waiting)
     while waiting:
-        done, state, backups = waiting.pop()
+        done, state, kept = waiting.pop()
         if done & needed == needed:
             return True
         for at, (kind, what, _, _) in enumerate(steps):
             if not done >> at & 1 and not earlier[at] & ~done:
-                more = {(done | 1 << at, *after) for after in following(kind, what, state, backups)} - tried
+                more = {(done | 1 << at, *after) for after in following(kind, what, done, state, kept)} - tried
                 tried |= more
                 waiting += more
     return False

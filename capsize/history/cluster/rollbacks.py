@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from capsize.history.cluster.fault_table import faults_where
+from capsize.history.cluster.fault_table import fault_facts, faults_where
 from capsize.history.cluster.node_status import integer
 from capsize.history.cluster.timeline import Timeline
 
@@ -33,13 +33,18 @@ class Rollback:
     """Every operation that completed before it is kept: the start of the backup, or a time up to which the survivor
     had provably applied everything."""
     latest_ns: int
-    """Nothing invoked after it is kept: the end of the backup, or the time when the old cluster was gone."""
+    """Nothing invoked after it is kept: the end of the backup, or the time when the survivor was down."""
     stopped_ns: int
     """All nodes of the old cluster are down."""
     resumed_ns: int
     """Just before the first node of the new cluster starts."""
     source: str | None = None
     """The node whose data the new cluster starts from: the survivor, or the one that the backup was taken through."""
+
+    @property
+    def commits_log(self) -> bool:
+        """Whether the new cluster may commit the survivor's whole log, with entries that were not committed there."""
+        return fault_facts(self.kind).rolls_back_to == "survivor"
 
     @property
     def in_order(self) -> bool:

@@ -45,5 +45,21 @@ def events_of(words: str) -> list[dict[str, Any]]:
     return events
 
 
+def timed(kind: str, latest: int, *operations: tuple[Any, ...]) -> History:
+    """Return a history whose new cluster starts at 70 from a moment between 30 and `latest`.
+
+    Each operation is (call, answer, outcome, word).
+    """
+    times = {"earliest_ns": 30, "latest_ns": latest, "stopped_ns": 60, "resumed_ns": 70}
+    events = [{"time_ns": 70, "process": "nemesis", "type": "info", "f": "rollback", "value": {"kind": kind, **times}}]
+    parse = _transaction if any("+" in word for *_, word in operations) else _request
+    for process, (call_ns, return_ns, outcome, word) in enumerate(operations):
+        f, key, asked, result = parse(word)
+        call = {"process": process, "f": f, "key": key, "value": asked}
+        end = {"type": outcome, "result": result if outcome == "ok" else None}
+        events += [{**call, "time_ns": call_ns, "type": "invoke"}, {**call, "time_ns": return_ns, **end}]
+    return History.from_events(sorted(events, key=lambda event: event["time_ns"]))
+
+
 def history_of(words: str) -> History:
     return History.from_events(events_of(words))

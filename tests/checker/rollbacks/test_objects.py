@@ -20,7 +20,7 @@ from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 from tests.checker.fuzz import ROLLED_BACK, compare
 
-from .notation import events_of, history_of
+from .notation import events_of, history_of, timed
 
 OLD = "x=1 y=1 [ x=2 y=2 ] x=3 y=3 restore"
 
@@ -82,6 +82,26 @@ def test_the_diagnosis_names_the_restore_only_if_it_came_before(words: str, name
     verdict = analyze(words)
     assert [anomaly.name for anomaly in verdict.anomalies] == [name]
     assert ("recovery" in [line.kind for line in verdict.diagnosis or ()]) is is_after
+
+
+@pytest.mark.parametrize(
+    ("kind", "failed_ns", "valid"),
+    [("recover-quorum", 50, True), ("recover-quorum", 25, False), ("restore", 50, False)],
+)
+def test_only_a_survivors_log_may_hold_a_write_that_failed(kind: str, failed_ns: int, valid: bool) -> None:
+    history = timed(kind, 60, (10, 11, "ok", "x=1"), (20, failed_ns, "fail", "x=2"), (80, 81, "ok", "x:2"))
+    assert check_linearizable(history, CasRegister()).valid is valid
+
+
+@pytest.mark.parametrize(
+    ("kind", "call_ns", "valid"), [("recover-quorum", 40, True), ("recover-quorum", 49, False), ("restore", 40, False)]
+)
+def test_only_a_survivors_log_may_hold_a_write_that_was_open_at_its_moment(
+    kind: str, call_ns: int, valid: bool
+) -> None:
+    old = [(10, 11, "ok", "x=1"), (45, 46, "ok", "x=2"), (47, 48, "ok", "y:-"), (call_ns, 50, "ok", "y=1")]
+    history = timed(kind, 60, *old, (80, 81, "ok", "x:1"), (82, 83, "ok", "y:1"))
+    assert check_linearizable(history, CasRegister()).valid is valid
 
 
 def test_a_small_budget_gives_unknown() -> None:
