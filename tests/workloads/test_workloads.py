@@ -247,8 +247,13 @@ def test_a_client_that_a_workload_builds_on_is_named_if_it_answers_nonsense(word
             return 7
 
     class Mine(Maelstrom):
+        lacks = frozenset()
+
         def client(self, node: Node, process: int) -> Client:
             return Nonsense()
+
+        def own_client(self, workload: str, node: Node, process: int) -> None:
+            return None
 
     system: Any = WORKLOADS[word](7, 2).fit(Mine(bin="echo"))
     with pytest.raises(AdapterError, match="Nonsense returned 7"):
