@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Skip
+from capsize.text.joining import joined
 
 
 @dataclass
@@ -30,6 +31,7 @@ def catching_up(active: ActiveFaults) -> Skip | None:
         return not goal or (indexes[name] or notes.goal) < goal
 
     if behind := [name for name in active.names if is_behind(name)]:
-        return Skip(f"{', '.join(behind)} is still catching up", passing=True)
+        verb = "is" if len(behind) == 1 else "are"
+        return Skip(f"{joined(behind)} {verb} still catching up", passing=True)
     notes.goal = 0  # the next fault may come much later
     return None

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from capsize.config import RunConfig, SchedulePattern
 from capsize.history.verdict import Verdict
 from capsize.nemesis.faults import FAULTS
+from capsize.text.joining import joined
 
 if TYPE_CHECKING:
     from capsize.history.cluster.active_faults import ActiveFault
@@ -125,7 +126,8 @@ def _describe_adapter_gaps(hooks: Sequence[Mapping[str, Any]], unverified: bool)
     for group in hooks:
         number = len(group["faults"])
         faults = group["faults"][0] if number == 1 else f"{number} faults"
-        gaps.append(f"{faults} (add {', '.join(group['hooks'])})")
+        hook = "hook" if len(group["hooks"]) == 1 else "hooks"
+        gaps.append(f"{faults} (the adapter lacks the {hook} {joined(group['hooks'])})")
     return gaps
 
 

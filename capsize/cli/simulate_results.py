@@ -12,7 +12,7 @@ from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
-from capsize.report.text import diagnosis_lines
+from capsize.report.text import cause_lines, diagnosis_lines
 from capsize.text.formatting import count
 
 SEEDS_SHOWN = 5
@@ -164,7 +164,8 @@ class Results:
         for name, alike in kinds.items():
             lines += [_as_line(name, alike), *_violated_invariant(alike[0])]
             if self.diagnosed is not None and alike[0].trial is self.shown:
-                lines += [f"  {line}" for line in diagnosis_lines(self.diagnosed, ", with --report")]
+                diagnosis = [*cause_lines(self.diagnosed), *diagnosis_lines(self.diagnosed, ", with --report")]
+                lines += [f"  {line}" for line in diagnosis]
         lines.append(f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which}): {sums}")
         if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"

@@ -10,17 +10,17 @@ from pathlib import Path
 
 from capsize.config import RunConfig
 from capsize.diagnosis.catalog import meaning_of
-from capsize.diagnosis.kinds import FROM_DRIVERS
+from capsize.diagnosis.kinds import CAUSE, FROM_DRIVERS
 from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause import Problem, RootCause
 from capsize.history import store
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
 from capsize.report.github_summary import plain
 from capsize.report.logs import quoted, relevant_lines
 from capsize.report.stored_run import Files, StoredRun, files_in
-from capsize.report.text import counted_names, upgrade_text
+from capsize.report.text import client_program, counted_names, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
 from capsize.trace.logs.reader import NodeLog, open_logs
 from capsize.version import __version__
@@ -103,14 +103,17 @@ def _ran_on_real_nodes(run: JsonObject) -> bool:
 def _problems(system: str, stored: StoredRun) -> list[str]:
     root_cause = stored.root_cause
     lines = [f"# {system}: {visible(_title(root_cause), 300).rstrip('.')}", *known_bugs(root_cause.order)]
+    added = stored.verdict.added_diagnosis
+    lines += _paragraphs(line for line in added if line.kind in CAUSE)
+    further = list(_paragraphs(line for line in added if line.kind not in CAUSE))
     for number, problem in enumerate(root_cause.problems[:MAX_GROUPS]):
         if number:
             lines += ["", f"## Also seen: {visible(problem.sentence, 300).rstrip('.')}"]
         lines += _evidence(problem)
         if number == 0:
-            lines += diagnosis_paragraphs(stored.verdict)
+            lines += further
     if not root_cause.problems:
-        lines += diagnosis_paragraphs(stored.verdict)
+        lines += further
     if len(root_cause.problems) > 1:
         more = len(root_cause.problems) - MAX_GROUPS
         lines += ["", f"{more} more problems are in the report."] if more > 0 else []
@@ -180,11 +183,15 @@ def _evidence(problem: Problem) -> Iterator[str]:
 
 def diagnosis_paragraphs(verdict: Verdict) -> Iterator[str]:
     """Yield a paragraph for each sentence of the diagnosis."""
-    for line in verdict.added_diagnosis:
-        text = visible(line.text, 600)
+    return _paragraphs(verdict.added_diagnosis)
+
+
+def _paragraphs(lines: Iterable[Diagnosis]) -> Iterator[str]:
+    for line in lines:
+        is_foreign = line.kind in FROM_DRIVERS or line.kind == "cause-log"
         yield from (
             "",
-            f"**{visible(line.label, 100)}:** {plain(line.text) if line.kind in FROM_DRIVERS else text}",
+            f"**{visible(line.label, 100)}:** {plain(line.text) if is_foreign else visible(line.text, 600)}",
         )
 
 
@@ -223,9 +230,8 @@ def where(system: str, run: JsonObject) -> list[str]:
     only_checked = "history" in run.child("config")
     did = "checked the history" if only_checked else "started the servers, the clients and the faults"
     lines = ["", "## Where", "", f"- {system}", f"- capsize {__version__}{commit} {did}"]
-    if client := run.child("client"):
-        program = visible(client.text("command"), 200)
-        lines.append(f"- `{program}` sent the operations, not capsize's own client")
+    if run.child("client"):
+        lines.append(f"- `{client_program(run)}` sent the operations, not capsize's own client")
     if backend := run.child("backend"):
         kernel = f", kernel {run['kernel']}" if run.get("kernel") else ""
         lines.append(f"- {len(run.array('nodes'))} nodes on {backend.get('name')}{kernel}")

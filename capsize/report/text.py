@@ -1,22 +1,29 @@
-"""The verdict as text: verdict, reasons, notes, the report's path, and last the command that repeats the run."""
+"""The verdict as text: verdict, reasons, notes, the report's path, and last the command that repeats the run.
+
+An invalid run that has a report gets only its cause and a few operations; the report has the rest.
+"""
 
 from __future__ import annotations
 
+import shlex
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from capsize.diagnosis.kinds import CAUSE
 from capsize.diagnosis.known_bugs import matches
 from capsize.history.json_object import JsonObject
-from capsize.history.store import ISSUE
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
-from capsize.text.formatting import count, visible
+from capsize.text.formatting import count, middle_out, seconds, visible
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
 DIAGNOSES_SHOWN = 3
+OPERATIONS_SHOWN = 4
+BRIEF_REASONS = 2
 NOTE_WIDTH = 100
 MAX_KEYS = 50
 """Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
@@ -107,31 +114,35 @@ def render(
 
     `note` is one more note, with its `note_commands`. `ignored` says what `--ignore` made of the verdict.
     """
-    remarks = (
-        *unchecked(verdict),
+    is_brief = verdict.valid is False and report is not None
+    reasons = brief_problems(verdict) if is_brief else problems(verdict)
+    lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in reasons)]
+    if upgrade := upgrade_text(verdict):
+        lines.append(f"  upgrade {upgrade}")
+    if ignored:
+        lines.append(f"  ignored {ignored}")
+    if not is_brief:
+        for remark in (*unchecked(verdict), suspect_client(verdict, run or {}), *remarks(verdict, run or {}, repeat)):
+            lines += note_lines(remark)
+    lines += [*untested_lines(verdict), *note_lines(note, note_commands)]
+    if report is not None:
+        lines.append(f"  report  {report}")
+    lines.append(f"  repeat  {repeat}")
+    return "\n".join(lines)
+
+
+def remarks(verdict: Verdict, run: Mapping[str, Any], repeat: str) -> list[str]:
+    """Return the notes on how the faults and the load went."""
+    notes = (
         *skip_reasons(verdict),
         *missed_faults(verdict),
-        suspect_client(verdict, run or {}),
-        low_rate(verdict, run or {}),
+        low_rate(verdict, run),
         few_succeeded(verdict),
         long_gap(verdict, repeat),
         longest_stall(verdict),
         simulated(verdict),
     )
-    lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
-    if upgrade := upgrade_text(verdict):
-        lines.append(f"  upgrade {upgrade}")
-    if ignored:
-        lines.append(f"  ignored {ignored}")
-    for remark in remarks:
-        lines += note_lines(remark)
-    lines += [*untested_lines(verdict), *note_lines(note, note_commands)]
-    if report is not None:
-        lines.append(f"  report  {report}")
-        if (issue := report.with_name(ISSUE)).is_file():
-            lines.append(f"  issue   {issue}")
-    lines.append(f"  repeat  {repeat}")
-    return "\n".join(lines)
+    return [note for note in notes if note]
 
 
 def upgrade_text(verdict: Verdict) -> str:
@@ -156,6 +167,67 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
 
     The first `in_full` anomalies get all their reasons. `rest` says where that is which is left out.
     """
+    reasons = _axis_lines(verdict, REASONS_SHOWN, rest)
+    lines = _root_cause_lines(verdict, in_full, rest) if verdict.anomalies else cause_lines(verdict)
+    lines += diagnosis_lines(verdict, rest)
+    lines += _known_lines(verdict)
+    # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
+    return lines + reasons if verdict.valid is False else reasons + lines
+
+
+def brief_problems(verdict: Verdict) -> list[str]:
+    """Return the first problem of an invalid verdict, its cause and a few operations, and how much more there is."""
+    from capsize.diagnosis.root_cause import find_root_cause
+
+    rest, causes = ", in the report", cause_lines(verdict)
+    root_cause = find_root_cause(verdict)
+    if not root_cause.problems:
+        return [*_axis_lines(verdict, BRIEF_REASONS, rest), *causes, *diagnosis_lines(verdict, rest)]
+    problem = root_cause.problems[0]
+    shown = [problem.lead]
+    lines = [problem.sentence] if problem.sums_up and not (causes and problem.lead.operations) else []
+    lines += [anomaly_line(problem.lead), *causes]
+    if problem.seen and not problem.lead.operations:
+        shown.append(problem.seen)
+        lines.append(anomaly_line(problem.seen))
+    if shown[-1].operations:
+        lines += _operation_lines(shown[-1])
+    elif not causes:
+        lines += [f"    {reason}" for reason in problem.lead.because[1 : 1 + BRIEF_REASONS]]
+    lines += [*diagnosis_lines(verdict, rest)[:BRIEF_REASONS], *_known_lines(verdict), *_axis_lines(verdict, 1, rest)]
+    if others := [anomaly for anomaly in root_cause.order if not any(anomaly is one for one in shown)]:
+        lines.append(f"… and {len(others)} more{rest}: {counted_names(others)}")
+    return lines
+
+
+def _operation_lines(anomaly: Anomaly) -> list[str]:
+    """Return the last operations of an anomaly as a table, in the order of their calls; ✗ marks a wrong answer."""
+    from capsize.report.operation_text import describe
+
+    wrong = JsonObject(anomaly.details).child("wrong")
+    operations = sorted(anomaly.operations, key=lambda op: op.call_ns)
+    offending = [op for op in operations if (op.process, op.call_ns) == (wrong.get("process"), wrong.get("call_ns"))]
+    kept = [*offending, *(op for op in reversed(operations) if op not in offending)][:OPERATIONS_SHOWN]
+    rows = [
+        (
+            "✗" if op in offending else " ",
+            f"{seconds(op.call_ns)} to {'?' if op.return_ns is None else seconds(op.return_ns)}",
+            f"p{op.process} on {visible(op.node, 40)}" if op.node else f"p{op.process}",
+            middle_out(describe(op.f, op.value, op.result, op.outcome), 80)
+            + (" (failed)" if op.outcome == "fail" else ""),
+        )
+        for op in operations
+        if op in kept
+    ]
+    time_width, client_width = (max(len(row[column]) for row in rows) for column in (1, 2))
+    lines = [f"  {mark} {when:<{time_width}}  {client:<{client_width}}  {text}" for mark, when, client, text in rows]
+    if len(operations) > len(rows):
+        lines.insert(0, f"    … and {count(len(operations) - len(rows), 'more operation')}")
+    return lines
+
+
+def _axis_lines(verdict: Verdict, limit: int, rest: str) -> list[str]:
+    """Return the first reasons of each axis that is not valid, except those that an anomaly gives."""
     reasons: list[str] = []
     for axis, finding in verdict.axes.items():
         if finding.valid is True or (finding.valid is False and axis == Axis.SAFETY and verdict.anomalies):
@@ -164,19 +236,20 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
         if axis == Axis.LIVENESS:  # the anomaly of a stall says the same
             stalls = {anomaly.because[0] for anomaly in verdict.anomalies if "stall" in anomaly.details}
             because = [reason for reason in because if reason not in stalls]
-        if (more := len(because) - REASONS_SHOWN) > 0:
-            because[REASONS_SHOWN:] = [f"… and {more} more reasons{rest}"]
+        if (more := len(because) - limit) > 0:
+            because[limit:] = [f"… and {count(more, 'more reason')}{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
-    lines = _root_cause_lines(verdict, in_full, rest) if verdict.anomalies else []
-    lines += diagnosis_lines(verdict, rest)
-    lines += _known_lines(verdict)
-    # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
-    return lines + reasons if verdict.valid is False else reasons + lines
+    return reasons
+
+
+def cause_lines(verdict: Verdict) -> list[str]:
+    """Return the sentences of the diagnosis about the cause, each after its label."""
+    return [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis if line.kind in CAUSE]
 
 
 def diagnosis_lines(verdict: Verdict, rest: str = ", in the report") -> list[str]:
-    """Return the first sentences of the diagnosis, each after its label."""
-    lines = [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis]
+    """Return the first of the other sentences of the diagnosis, each after its label."""
+    lines = [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis if line.kind not in CAUSE]
     if len(lines) > DIAGNOSES_SHOWN:
         lines[DIAGNOSES_SHOWN:] = [f"… and {count(len(lines) - DIAGNOSES_SHOWN, 'more observation')}{rest}"]
     return lines
@@ -226,7 +299,8 @@ def _root_cause_lines(verdict: Verdict, in_full: int, rest: str) -> list[str]:
         if shown >= max(ANOMALIES_SHOWN, in_full):
             break
         lines += [problem.sentence] if problem.sums_up else []
-        lines += _explained(problem.lead, in_full=shown < in_full and not problem.seen)
+        first, *reasons = _explained(problem.lead, in_full=shown < in_full and not problem.seen)
+        lines += [first, *(cause_lines(verdict) if not shown else ()), *reasons]
         if problem.follow:
             lines.append(f"follows from this: {counted_names(problem.follow)}")
         if problem.seen:
@@ -296,7 +370,7 @@ def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
 
     if any(blames_servers(anomaly.name) for anomaly in verdict.anomalies):
         return ""
-    who = f"your program `{client.text('command')}` sent the operations, so the bug may be in it"
+    who = f"your program `{client_program(run)}` sent the operations, so the bug may be in it"
     if not client.get("known"):
         return f"{who}, not in the servers"
     system = JsonObject.of(run.get("config")).text("system")
@@ -304,6 +378,18 @@ def suspect_client(verdict: Verdict, run: Mapping[str, Any]) -> str:
         f"{who}: remove `command` from {system} and repeat the faults a few times; if "
         f"capsize's own client for {client['known']} finds nothing, the servers are right"
     )
+
+
+def client_program(run: Mapping[str, Any]) -> str:
+    """Return the command of the user's client, without the words that capsize fills in.
+
+    >>> client_program({"client": {"command": "'{python}' client.py '{reach.http}'"}})
+    'client.py'
+    """
+    command = JsonObject.of(run.get("client")).text("command")
+    with suppress(ValueError):
+        command = shlex.join(word for word in shlex.split(command) if "{" not in word) or command
+    return visible(command, 200)
 
 
 def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:

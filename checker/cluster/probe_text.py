@@ -23,7 +23,13 @@ def in_a_sentence(detail: Mapping[str, Any]) -> str:
     'no packet from n1 to n2 arrived'
     >>> in_a_sentence({"still_open": {"n1": ["n2"]}, "groups": []})
     'n1 still hears n2'
+    >>> in_a_sentence({"base_before": {"n4": 182}, "base_after": {"n4": 182}, "verified": False})
+    'the log of n4 still begins after index 182'
     """
+    bases = detail.get("base_after")
+    if isinstance(bases, Mapping):
+        begins = (f"still begins after index {base}" if base is not None else "is unknown" for base in bases.values())
+        return "; ".join(f"the log of {node} {text}" for node, text in zip(bases, begins, strict=True))[:MOST]
     links = list(_links(detail))
     if links:
         more = [f"and {len(links) - LINKS_SHOWN} more links"] if len(links) > LINKS_SHOWN else []

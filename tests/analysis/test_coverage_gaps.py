@@ -63,7 +63,7 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     note = not_tested(finished.verdict)
     assert mentions(note.split(";")[0], "not tested", "cut links", "power loss", "most nodes", "paused processes")
     assert len(note.split(";")[0].split(",")) == 3
-    assert "3 faults (add members, add_member, remove_member)" in note
+    assert "3 faults (the adapter lacks the hooks members, add_member and remove_member)" in note
     assert note.endswith(f" · {command} {more}")
     assert f" {command} {more}\n" in as_text(finished)
     assert "not tested: cut links" in as_text(finished)
@@ -216,7 +216,7 @@ def test_a_campaign_names_only_states_that_none_of_its_runs_reached(tmp_path: Pa
 def test_hooks_that_a_users_adapter_could_add_are_named_with_their_faults() -> None:
     hooks = [{"hooks": ["snapshot"], "faults": ["snapshot", "kill-after-snapshot"]}]
     verdict = find_untested({"config": RunConfig(seed=7).to_json(), "missing_hooks": hooks}, [])
-    assert verdict.figures["note"] == "not tested: 2 faults (add snapshot)"
+    assert verdict.figures["note"] == "not tested: 2 faults (the adapter lacks the hook snapshot)"
 
 
 @pytest.mark.parametrize(("bases", "unverified"), [([None, None], True), ([None, 40], False), ([], False)])

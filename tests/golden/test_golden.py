@@ -72,7 +72,7 @@ def described(folder: Path) -> str:
         "history": digest(folder / "history.jsonl"),
         "traces": digest(*sorted(folder.glob("nodes/*/trace.jsonl"))),
         "verdict": "\n".join([str(verdict.valid), *(f"{one.name}: {one.because[0]}" for one in verdict.anomalies)]),
-        "terminal": text.render(verdict, workload="kv", seed=0, report=None, repeat="…"),
+        "terminal": text.render(verdict, workload="kv", seed=0, report=Path("report.html"), repeat="…"),
         "issue": issue.strip(),
         "first screen": first_screen((folder / "report.html").read_text()),
     }

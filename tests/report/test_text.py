@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from capsize.diagnosis.kinds import line
+from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, merge
 from capsize.report.text import NOTE_WIDTH, render
 
+S = 10**9
 REPEAT = "capsize run --system raft --workload register --seed 7"
 HEALTH: dict[str, Any] = {
     "operations": 4812,
@@ -130,7 +134,25 @@ def test_many_anomalies_are_counted_and_the_first_shown() -> None:
     many = [Anomaly("stale-read", (f"reason {number}",), key=number) for number in range(12)]
     output = text(verdict(False, *many))
     assert "12 anomalies in" in output
-    assert "… and 11 more, in the report" in output
+    assert "… and 11 more, in the report: 11 stale-read" in output
+
+
+def test_a_failed_run_is_its_cause_a_few_operations_the_report_and_one_command() -> None:
+    writes = [Operation(1, "write", 3, n, "ok", None, 2 * n, 2 * n + 1, n * S, n * S + 5, node="n2") for n in range(1, 7)]
+    read = Operation(2, "read", 3, None, "ok", "a #1", 20, 21, 9 * S, 10 * S, node="n1")
+    wrong = {"wrong": {"process": 2, "call_ns": 9 * S}}
+    stale = Anomaly("stale-read", ("p2 read an old value.", "A further reason."), 3, (*writes, read), details=wrong)
+    invalid = verdict(False, stale, rate={"wanted": 100_000.0, "asked": 5.0})
+    invalid = replace(invalid, diagnosis=(line("cause", "It is linearizable if reads may be old."),))
+    _, anomaly, cause, more, *operations, report, repeat = text(invalid).splitlines()
+    assert "stale-read" in anomaly
+    assert cause.endswith("if reads may be old.")
+    assert "3 more operations" in more
+    assert [row.split("  ")[-1] for row in operations] == ["write 4", "write 5", "write 6", 'read → "a #1"']
+    assert ["✗" in row for row in operations] == [False, False, False, True]
+    assert (report.split()[0], repeat.split()[0]) == ("report", "repeat")
+    without_report = text(invalid, report=None)
+    assert all(part in without_report for part in ("if reads may be old", "A further reason.", "--rate"))
 
 
 def test_skipped_faults_are_not_counted_as_intended() -> None:

@@ -50,7 +50,7 @@ from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page, log_excerpt
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import ShownAxis, axes_of, not_tested, unchecked, upgrade_text
+from capsize.report.text import ShownAxis, axes_of, not_tested, remarks, unchecked, upgrade_text
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.node_timeline import node_timelines
@@ -163,6 +163,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders, run.facts))),
         summary=_summary(folder, run, history, faults, anomalies),
         opening=lines_under_the_headline(run, diagnosis, history, anomalies),
+        remarks=tried(partial(remarks, verdict, run.facts, run.facts.text("repeat")), notes, "No remarks are shown"),
         logs=logs,
         log_data=Markup(embedded(logs.data if logs else [])),
         logged=logged,
@@ -259,6 +260,8 @@ def _summary(
     facts += [f"{skipped} skipped"] if skipped else []
     facts.append(upgrade_text(run.verdict))
     names = {*history.nodes, *(str(anomaly.key) for anomaly in run.verdict.anomalies)}
+    repeat = command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv"))
+    is_replayable = bool(faults) and "origin_ns" in run.facts and not _is_simulated(run)
     return {
         "word": word,
         "headline": in_file_times(
@@ -276,7 +279,8 @@ def _summary(
         "unchecked": unchecked(run.verdict),
         "not_tested": visible(not_tested(run.verdict), 1000),
         "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),
-        "repeat": command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
+        "repeat": repeat,
+        "replay": word == "invalid" and is_replayable,
         "folder": visible(folder.name, 200),
         "started": visible(run.facts.text("started_at"), 60),
         "missing": [axis.name for axis in _axes(run) if run.word and axis.word != "valid"],

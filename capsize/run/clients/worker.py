@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from capsize.cluster.client import GRACE_S, Client
+from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.errors import AdapterError, DefiniteError, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
@@ -99,7 +100,8 @@ class Worker:
                 meta = {"refused": True}
         except BaseException as unknown:  # any other exception, cancellations too: the outcome is unknown
             certain = not asked or op.f in self.reads
-            outcome, error = ("fail" if certain else "info"), in_words(unknown)
+            outcome = "fail" if certain else "info"
+            error = str(unknown) if isinstance(unknown, NotKnown) else in_words(unknown)
             error = error if asked else f"no client: {error}"
             if final and _is_client_bug(unknown):
                 meta = {"broke": True}

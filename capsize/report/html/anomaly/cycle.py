@@ -23,7 +23,8 @@ from capsize.checker.explain import effects
 from capsize.checker.models.model import same
 from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.operation import Operation, Value
-from capsize.report.html.anomaly.witness import Bar, transaction_parts
+from capsize.report.html.anomaly.witness import Bar
+from capsize.report.operation_text import transaction_parts
 from capsize.text.formatting import middle_out, visible
 
 MAX_OPERATIONS = 60

@@ -12,7 +12,8 @@ from capsize.checker.explain.anomalies.phrases import first_difference
 from capsize.checker.models.model import plain, typed
 from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.operation import Value
-from capsize.report.html.anomaly.witness import Bar, ShownAnomaly, transaction_parts
+from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
+from capsize.report.operation_text import transaction_parts
 from capsize.text.formatting import middle_out, visible
 
 AROUND = 4

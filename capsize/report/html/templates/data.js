@@ -86,7 +86,7 @@ raw.anomalies.forEach((anomaly, a) => {
 const word = (code) => (code < 0 ? '' : String(raw.words[code]));
 const value = (code) => (code < 0 ? '' : String(raw.values[code]));
 
-const WRITES = ['write', 'put', 'append', 'enqueue'];   // as in witness.py, like `describe`
+const WRITES = ['write', 'put', 'append', 'enqueue'];   // as in operation_text.py, like `describe`
 const argumentOf = (i) => value(ops.argument[i]) || (WRITES.includes(word(ops.f[i])) ? 'nil' : '');
 const answerOf = (i) => (value(ops.result[i]) === 'nil' && (argumentOf(i) !== '' || ['acquire', 'release', 'delete'].includes(word(ops.f[i]))) ? '' : value(ops.result[i]));
 

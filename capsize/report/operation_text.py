@@ -1,0 +1,58 @@
+"""An operation as a short phrase, for the page and the terminal."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capsize.diagnosis.root_cause.parts import short_key
+from capsize.history.operation import Value
+from capsize.text.formatting import answer_text, middle_out, visible
+
+WRITES = frozenset({"write", "put", "append", "enqueue"})
+"""Their argument is a value, even if it is nil."""
+SILENT = WRITES | {"acquire", "release", "delete"}
+"""A result of nil is no answer of theirs."""
+
+
+def describe(f: str, value: Any, result: Any, outcome: str) -> str:
+    """Return an operation as a short phrase.
+
+    >>> describe("write", 18, None, "ok"), describe("read", None, 17, "ok"), describe("read", None, None, "info")
+    ('write 18', 'read → 17', 'read → ?')
+    >>> describe("write", None, None, "ok"), describe("cas", (None, False), True, "ok")
+    ('write nil', 'cas nil to false → swapped')
+    """
+    word = visible(f, 40)
+    if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
+        return ", ".join(_part_text(*part) for part in parts) + ("" if outcome != "info" else " ?")
+    if word == "cas" and isinstance(value, list | tuple) and len(value) == 2:
+        text = f"cas {_brief(value[0], 40)} to {_brief(value[1], 40)}"
+        if outcome == "ok":
+            text += " → swapped" if result is not False else " → no match"
+    elif value is None and word not in WRITES:
+        text = word
+    else:
+        text = f"{word} {_brief(value, 60)}"
+    if word == "cas" or (result is None and (value is not None or word in SILENT)):
+        return text if outcome != "info" else f"{text} ?"
+    if outcome == "ok":
+        return f"{text} → {_brief(result, 60)}"
+    return f"{text} → ?" if outcome == "info" else text
+
+
+def _brief(value: Any, longest: int) -> str:
+    """Return a value as JSON; the middle of a long one is left out, because a list grows at its end."""
+    return middle_out(answer_text(value, 1 << 30), longest)
+
+
+def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:
+    """Return the parts of a transaction as (word, register, value)."""
+    parts = value if isinstance(value, tuple) else ()
+    return [(part[0], part[1], part[2]) for part in parts if isinstance(part, tuple) and len(part) == 3]
+
+
+def _part_text(f: Value, key: Value, value: Value) -> str:
+    """Return "x is [1, 2]" or "append 3 to y"; a key that looks like a value is "key 2"."""
+    name, shown = visible(middle_out(short_key(key), 24)), _brief(value, 24)
+    name = name if name[:1].isalpha() else f"key {name}"
+    return f"{name} is {shown}" if f in ("r", "read") else f"{visible(str(f), 20)} {shown} to {name}"
