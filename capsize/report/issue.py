@@ -18,7 +18,7 @@ from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
 from capsize.report.github_summary import plain
-from capsize.report.logs import quoted, relevant_lines
+from capsize.report.logs import focus_of, quoted, relevant_lines
 from capsize.report.stored_run import Files, StoredRun, files_in
 from capsize.report.text import client_program, counted_names, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
@@ -51,7 +51,8 @@ def write_issue(folder: Path) -> None:
 def log_excerpt(stored: StoredRun, logs: Sequence[NodeLog]) -> list[str]:
     """Return the lines of the nodes' logs that are quoted for the run's first anomaly."""
     order = stored.root_cause.order
-    return quoted(relevant_lines(logs, order[0])) if order else []
+    focus = focus_of(order[0], stored.verdict.diagnosis or ()) if order else None
+    return quoted(relevant_lines(logs, focus)) if focus else []
 
 
 def issue_of_page(stored: StoredRun, files: Files, logged: Sequence[str] = ()) -> str:

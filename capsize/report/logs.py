@@ -9,10 +9,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from capsize.diagnosis.kinds import CAUSE
 from capsize.diagnosis.legacy import facts_of
 from capsize.diagnosis.legacy_times import observed_at_s
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import visible
 from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import LogLine, NodeLog, merged
@@ -35,10 +36,15 @@ class Focus:
     start_ns: int
     at_ns: int
     end_ns: int
+    cause_ns: int | None = None
+    """When its cause began."""
 
 
-def focus_of(anomaly: Anomaly) -> Focus | None:
-    """Return the nodes and times of an anomaly, the node that was wrong first; None if it has no time."""
+def focus_of(anomaly: Anomaly, diagnosis: Sequence[Diagnosis] = ()) -> Focus | None:
+    """Return the nodes and times of an anomaly, the node that was wrong first; None if it has no time.
+
+    `diagnosis` is given for the run's first anomaly: it adds the nodes of the cause, and when that began.
+    """
     details, facts = JsonObject(anomaly.details), facts_of(anomaly)
     wrong, stall = details.child("wrong"), details.child("stall")
     times = [time_ns for op in anomaly.operations for time_ns in (op.call_ns, op.return_ns) if time_ns is not None]
@@ -48,19 +54,23 @@ def focus_of(anomaly: Anomaly) -> Focus | None:
     if at_ns is None:
         return None
     times += [at_ns, stall.whole("end_ns") or at_ns]
-    nodes = [wrong.text("node"), *facts.nodes, *(op.node for op in reversed(anomaly.operations))]
+    cause = cause_details(diagnosis)
+    cause_ns = cause.whole("from_ns")
+    nodes = [wrong.text("node"), *facts.nodes, *cause.texts("nodes"), *(op.node for op in reversed(anomaly.operations))]
     nodes += [event.get("node") for event in anomaly.events]
-    return Focus(tuple(dict.fromkeys(str(node) for node in nodes if node)), min(times), at_ns, max(times))
+    return Focus(tuple(dict.fromkeys(str(node) for node in nodes if node)), min(times), at_ns, max(times), cause_ns)
 
 
-def relevant_lines(logs: Sequence[NodeLog], anomaly: Anomaly) -> list[LogLine]:
+def cause_details(diagnosis: Sequence[Diagnosis]) -> JsonObject:
+    """Return the `operations`, `nodes` and `from_ns` of the first cause, as far as they are known."""
+    return JsonObject.of(next((line.details for line in diagnosis if line.kind in CAUSE), None))
+
+
+def relevant_lines(logs: Sequence[NodeLog], focus: Focus) -> list[LogLine]:
     """Return a few lines in the order of time: crashes of any node, and what the anomaly's nodes logged before it.
 
     Of lines that differ only in their numbers, one is kept. What a node logs at every start is no problem.
     """
-    focus = focus_of(anomaly)
-    if focus is None:
-        return []
     problems: dict[tuple[str, str], LogLine] = {}
     last: list[LogLine] = []
     for log in logs:

@@ -11,13 +11,16 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from capsize.diagnosis.kinds import CAUSE
 from capsize.diagnosis.known_bugs import matches
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.text.formatting import count, middle_out, seconds, visible
+
+if TYPE_CHECKING:
+    from capsize.diagnosis.root_cause import RootCause
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
@@ -185,8 +188,11 @@ def brief_problems(verdict: Verdict) -> list[str]:
         return [*_axis_lines(verdict, BRIEF_REASONS, rest), *causes, *diagnosis_lines(verdict, rest)]
     problem = root_cause.problems[0]
     shown = [problem.lead]
-    lines = [problem.sentence] if problem.sums_up and not (causes and problem.lead.operations) else []
-    lines += [anomaly_line(problem.lead), *causes]
+    if is_explained(verdict, root_cause):
+        lines = [*causes, anomaly_line(problem.lead)]
+    else:
+        lines = [problem.sentence] if problem.sums_up else []
+        lines += [anomaly_line(problem.lead), *causes]
     if problem.seen and not problem.lead.operations:
         shown.append(problem.seen)
         lines.append(anomaly_line(problem.seen))
@@ -198,6 +204,12 @@ def brief_problems(verdict: Verdict) -> list[str]:
     if others := [anomaly for anomaly in root_cause.order if not any(anomaly is one for one in shown)]:
         lines.append(f"… and {len(others)} more{rest}: {counted_names(others)}")
     return lines
+
+
+def is_explained(verdict: Verdict, root_cause: RootCause) -> bool:
+    """Return whether a proved cause comes first: it says more than a sentence about the answers that clients got."""
+    is_proved = any(line.kind == "cause" for line in verdict.added_diagnosis)
+    return is_proved and bool(root_cause.problems and root_cause.problems[0].lead.operations)
 
 
 def _operation_lines(anomaly: Anomaly) -> list[str]:

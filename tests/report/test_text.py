@@ -114,7 +114,7 @@ def test_an_anomaly_is_told_with_its_key_and_its_reasons_once() -> None:
 def test_what_the_nodes_events_show_is_told_with_its_second() -> None:
     late = Anomaly("unsafe-read", ("n3 let it be served",), details={"at_s": 1.25})
     early = Anomaly("two-leaders", ("n1 and n2 led",), details={"at_s": -0.024})
-    output = text(verdict(False, late, early)).splitlines()
+    output = text(verdict(False, late, early), report=None).splitlines()
     assert output[1] == "  two-leaders 0.024 s before the load: n1 and n2 led"
     assert output[2] == "  unsafe-read at 1.250 s: n3 let it be served"
 
@@ -138,13 +138,13 @@ def test_many_anomalies_are_counted_and_the_first_shown() -> None:
 
 
 def test_a_failed_run_is_its_cause_a_few_operations_the_report_and_one_command() -> None:
-    writes = [Operation(1, "write", 3, n, "ok", None, 2 * n, 2 * n + 1, n * S, n * S + 5, node="n2") for n in range(1, 7)]
-    read = Operation(2, "read", 3, None, "ok", "a #1", 20, 21, 9 * S, 10 * S, node="n1")
+    writes = [Operation(1, "write", 3, n, n * S, n * S + 5, "ok", node="n2") for n in range(1, 7)]
+    read = Operation(2, "read", 3, None, 9 * S, 10 * S, "ok", "a #1", node="n1")
     wrong = {"wrong": {"process": 2, "call_ns": 9 * S}}
-    stale = Anomaly("stale-read", ("p2 read an old value.", "A further reason."), 3, (*writes, read), details=wrong)
+    stale = Anomaly("stale-read", ("p2 read an old value.", "A further reason."), (*writes, read), key=3, details=wrong)
     invalid = verdict(False, stale, rate={"wanted": 100_000.0, "asked": 5.0})
     invalid = replace(invalid, diagnosis=(line("cause", "It is linearizable if reads may be old."),))
-    _, anomaly, cause, more, *operations, report, repeat = text(invalid).splitlines()
+    _, cause, anomaly, more, *operations, report, repeat = text(invalid).splitlines()
     assert "stale-read" in anomaly
     assert cause.endswith("if reads may be old.")
     assert "3 more operations" in more

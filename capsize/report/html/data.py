@@ -124,6 +124,7 @@ def page_data(
                 "name": a.name,
                 "key": a.key,
                 "operations": [bar.row for bar in a.bars if bar.row is not None],
+                "causes": [bar.row for bar in a.causes],
                 "bars": len(a.bars),
                 "moments": a.moments,
                 "focus": _focus(a),
@@ -147,7 +148,14 @@ def _focus(anomaly: ShownAnomaly) -> dict[str, Any] | None:
     if focus is None:
         return None
     nodes = [visible(node) for node in focus.nodes]
-    return {"start": focus.start_ns / 1000, "at": focus.at_ns / 1000, "end": focus.end_ns / 1000, "nodes": nodes}
+    cause = None if focus.cause_ns is None else focus.cause_ns / 1000
+    return {
+        "start": focus.start_ns / 1000,
+        "at": focus.at_ns / 1000,
+        "end": focus.end_ns / 1000,
+        "nodes": nodes,
+        "cause": cause,
+    }
 
 
 def _wrong_row(anomaly: ShownAnomaly) -> int:

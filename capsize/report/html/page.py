@@ -39,6 +39,7 @@ from capsize.report.html.key_orders import key_orders
 from capsize.report.html.logs import shown_logs
 from capsize.report.html.sources import TEMPLATES, joined_sources
 from capsize.report.html.summary.first_screen import (
+    add_cause,
     difference_of,
     lines_under_the_headline,
     shown_unavailability,
@@ -50,7 +51,7 @@ from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page, log_excerpt
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.templates import templates
-from capsize.report.text import ShownAxis, axes_of, not_tested, remarks, unchecked, upgrade_text
+from capsize.report.text import ShownAxis, axes_of, is_explained, not_tested, remarks, unchecked, upgrade_text
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.node_timeline import node_timelines
@@ -124,6 +125,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     if diagnosis is None:  # a verdict of an earlier release
         diagnosis = diagnose(verdict, run.root_cause, traces, nodes, notes)
     anomalies = shown_anomalies(run.root_cause.order, history, traces)
+    if anomalies:
+        add_cause(run.root_cause.order[0], anomalies[0], diagnosis, history)
     shown_groups = groups_to_show(run.root_cause, anomalies, MAX_EXPLAINED)
     opened = {index for group in shown_groups for index in group.open}
     differences = {
@@ -279,6 +282,7 @@ def _summary(
         "unchecked": unchecked(run.verdict),
         "not_tested": visible(not_tested(run.verdict), 1000),
         "title": visible(f"{word} · {workload or folder.parent.name} · {folder.name}", 200),
+        "is_explained": is_explained(run.verdict, run.root_cause),
         "repeat": repeat,
         "replay": word == "invalid" and is_replayable,
         "folder": visible(folder.name, 200),

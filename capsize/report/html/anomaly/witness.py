@@ -124,6 +124,8 @@ class ShownAnomaly:
     """What a server wrote before it crashed."""
     short_key: str = ""
     focus: Focus | None = None
+    causes: list[Bar] = field(default_factory=list[Bar])
+    """Further operations that the explanation of the run names."""
 
     @property
     def moments(self) -> list[tuple[int, str]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from capsize.diagnosis.kinds import PARTIAL_TRANSFERS, UNAVAILABILITY
+from capsize.diagnosis.kinds import CAUSE, PARTIAL_TRANSFERS, UNAVAILABILITY
 from capsize.diagnosis.root_cause.parts import Part, parts_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -19,6 +19,7 @@ from capsize.report.html.summary.mini_timeline import Lane, scene
 from capsize.report.html.summary.mini_timeline_steps import steps_of
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.logs import cause_details, focus_of
 from capsize.report.stored_run import StoredRun
 from capsize.report.text import reasons_of, suspect_client
 from capsize.text.formatting import visible
@@ -27,28 +28,47 @@ from capsize.trace.outages import unprobed_cuts
 from capsize.trace.seeking_reader import Traces
 
 DID_NOT_ANSWER = "The system did not answer again."
+MAX_CAUSES = 2
 
 
 class Line(NamedTuple):
     label: str
     sentence: list[Part]
+    is_cause: bool = False
 
 
 def lines_under_the_headline(
     run: StoredRun, diagnosis: Sequence[Diagnosis], history: History, anomalies: Sequence[ShownAnomaly]
 ) -> list[Line]:
     """Return the diagnosis, except the lines that stand in the section of an anomaly, and the reasons for doubt."""
-    lines = [(line.label, line.text) for line in diagnosis if line.kind not in (*UNAVAILABILITY, PARTIAL_TRANSFERS)]
+    operations = [bar.op for anomaly in anomalies for bar in anomaly.bars]
+
+    def shown(label: str, sentence: str, is_cause: bool = False) -> Line:
+        text = in_file_times(visible(sentence, 600), history, anomalies)
+        return Line(visible(label, 80), parts_of(text, operations), is_cause)
+
+    lines = [
+        shown(line.label, line.text, line.kind in CAUSE)
+        for line in diagnosis
+        if line.kind not in (*UNAVAILABILITY, PARTIAL_TRANSFERS)
+    ]
     if run.root_cause.problems and run.word != "invalid":
-        lines = [("Seen", run.root_cause.sentence)]
+        lines = [shown("Seen", run.root_cause.sentence)]
         if run.word == "unknown":
             doubtful = (axis for axis, finding in run.verdict.axes.items() if finding.valid is not True)
             reasons = [reason for axis in doubtful for reason in reasons_of(run.verdict, axis)]
-            lines += [("Why unknown", reason) for reason in reasons[:1]]
-    lines.append(("Note", suspect_client(run.verdict, run.facts)))
-    texts = [(label, in_file_times(visible(sentence, 600), history, anomalies)) for label, sentence in lines]
-    operations = [bar.op for anomaly in anomalies for bar in anomaly.bars]
-    return [Line(visible(label, 80), parts_of(text, operations)) for label, text in texts if text]
+            lines += [shown("Why unknown", reason) for reason in reasons[:1]]
+    lines.append(shown("Note", suspect_client(run.verdict, run.facts)))
+    return [line for line in lines if line.sentence]
+
+
+def add_cause(anomaly: Anomaly, shown: ShownAnomaly, diagnosis: Sequence[Diagnosis], history: History) -> None:
+    """Add to the run's first anomaly where its cause is, and the cause's operations on the same key."""
+    shown.focus = focus_of(anomaly, diagnosis)
+    drawn = {bar.row for bar in shown.bars}
+    rows = [row for row in cause_details(diagnosis).array("operations") if isinstance(row, int) and row not in drawn]
+    bars = (Bar(0, row, history[row]) for row in rows if 0 <= row < len(history))
+    shown.causes = [bar for bar in bars if shown.bars and bar.op.key == anomaly.key][:MAX_CAUSES]
 
 
 def shown_unavailability(verdict: Verdict, diagnosis: Sequence[Diagnosis], history: History) -> ShownAnomaly | None:

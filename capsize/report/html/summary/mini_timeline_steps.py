@@ -47,6 +47,9 @@ def steps_of(anomaly: Anomaly, shown: ShownAnomaly, nodes: Sequence[NodeTimeline
 
 
 def _operations(shown: ShownAnomaly) -> Iterator[ShownStep]:
+    for bar in shown.causes:
+        facts = f"named in the explanation · p{bar.op.process} · {bar.evidence}"
+        yield ShownStep(visible(bar.op.node or ""), bar.op.call_ns, "proof", bar.short, facts, bar=bar)
     bars = shown.bars[:2] if shown.name in UNAVAILABLE else shown.bars
     for bar in sorted(bars, key=lambda bar: not bar.wrong)[:MAX_OPERATIONS]:
         node = bar.op.node or bar.op.meta.get("served_by") or ""

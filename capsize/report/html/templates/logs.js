@@ -5,6 +5,8 @@ const LOG_PAGE = 150;
 const LEVELS = ['', 'warning', 'error', 'crash'];
 const logs = { all: [], kept: [], at: null, search: '' };
 
+const logTime = ({ focus, operations }) => (operations.length ? focus.at : Math.min(focus.cause ?? focus.at, focus.at));     // a node may stop long before a stall counts
+
 function readLogs() {
   const nodes = [...logForm.querySelectorAll('[name=file]')].map((box) => box.dataset.node);
   const events = [
@@ -12,6 +14,7 @@ function readLogs() {
       { t: band.start, text: `fault: ${band.text}`, event: 'fault' },
       ...(band.end < END ? [{ t: band.end, text: `end of ${band.text}`, event: 'fault' }] : [])]),
     ...raw.anomalies.filter((anomaly) => anomaly.focus).map(({ name, key, focus }) => ({ t: focus.at, text: `✗ ${name}${key && ` on key ${brief(key)}`}`, event: 'wrong' })),
+    ...raw.anomalies.filter((anomaly) => anomaly.focus && logTime(anomaly) < anomaly.focus.at).map((anomaly) => ({ t: logTime(anomaly), text: '✗ a node stops serving', event: 'wrong' })),
   ].sort((a, b) => a.t - b.t);
   let next = 0;
   for (const [file, t, rough, level, text] of JSON.parse(document.getElementById('log-data').textContent)) {
@@ -67,7 +70,10 @@ function goToLogs(t) {
   logBox.focus({ preventScroll: true });
 }
 
-const anomalyTime = () => (raw.anomalies[view.anomaly]?.focus ?? raw.anomalies.find((anomaly) => anomaly.focus)?.focus)?.at ?? null;
+function anomalyTime() {
+  const anomaly = [raw.anomalies[view.anomaly], ...raw.anomalies].find((each) => each?.focus);
+  return anomaly ? logTime(anomaly) : null;
+}
 
 function openLogs() {
   if (!logBox) return;

@@ -13,11 +13,11 @@ const paintAll = () => { for (const [, paint] of painters) paint(); placeCursor(
 
 function periodOf(anomaly) {                            // the seconds around an anomaly; null if it has no time
   const times = anomaly.moments.map(([t]) => t);
-  if (!anomaly.rows.length && !times.length && anomaly.focus) times.push(anomaly.focus.start, anomaly.focus.end);
+  if (!anomaly.rows.length && !times.length && anomaly.focus) times.push(anomaly.focus.cause ?? anomaly.focus.start, anomaly.focus.start, anomaly.focus.end);
   if (!anomaly.rows.length && !times.length) return null;
-  const [from, to] = anomaly.rows.length ? windowOf(anomaly.rows) : [Math.min(...times), Math.max(...times)];
+  const [from, to] = anomaly.rows.length ? windowOf([...anomaly.rows, ...anomaly.causes]) : [Math.min(...times), Math.max(...times)];
   if (raw.file && anomaly.rows.length) return [from, to];
-  const before = anomaly.rows.length ? 1_200_000 : Math.max(1_200_000, (to - from) / 2);     // causes come first
+  const before = anomaly.rows.length ? 1_200_000 : Math.max(1_200_000, (to - from) / 4);     // causes come first
   return [from - before, to + before / 3];
 }
 

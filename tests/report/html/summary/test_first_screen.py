@@ -17,6 +17,7 @@ from stored_trials import stored_run
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.issue import open_report_with
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.diagnosis.kinds import CAUSE
 from capsize.diagnosis.root_cause.violations import KINDS
 from capsize.history.store import read_json, write_json
 from capsize.nemesis.schedule import Schedule
@@ -33,8 +34,8 @@ def header(page: str) -> list[str]:
 
 
 def diagnosis(folder: Path) -> list[dict[str, Any]]:
-    """Return the stored diagnosis, after checking that the page shows its first line."""
-    lines: list[dict[str, Any]] = read_json(folder / "verdict.json")["diagnosis"]
+    """Return the stored diagnosis without the proved causes, after checking that the page shows its first line."""
+    lines = [line for line in read_json(folder / "verdict.json")["diagnosis"] if line["kind"] not in CAUSE]
     assert header(render(folder))[1] == f"{lines[0]['label']}: {lines[0]['text']}"
     return lines
 
