@@ -27,6 +27,7 @@ from typing import Any, ClassVar
 from capsize.cluster.agent.results import Damage
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined
+from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault
 from capsize.nemesis.faults.partition import around
@@ -49,6 +50,8 @@ class DamageNotes:
     """Node -> the last damage to one of its files."""
     minority: set[str] = field(default_factory=set[str])
     """The nodes that may lose synced data in this run."""
+    voters: int | None = None
+    """How many voters a leader named last."""
 
 
 def _repair(active: ActiveFaults, node: Node) -> None:
@@ -135,13 +138,23 @@ class DamageFile(StateFault):
         return probe_running(plan.targets, active, wait_s=HEAL_WAIT_S)
 
 
+def _count_voters(active: ActiveFaults) -> int:
+    """Return how many nodes vote, by the leader's last word. Any damaged node may be one of them, now or later."""
+    notes = active.notes(DamageNotes)
+    if active.asks and (voters := active.admin.voters()):
+        notes.voters = len(voters)
+    if active.asks and active.admin.system.moves_votes:
+        return min(notes.voters or len(active.names), MIN_VOTERS)
+    return notes.voters or len(active.names)
+
+
 def _of_the_minority(names: Sequence[str], active: ActiveFaults, rng: random.Random, most: int) -> list[str]:
     """Return at most `most` of these nodes, all from the one minority that may lose synced data in this run."""
     allowed = active.notes(DamageNotes).minority
     known = [name for name in names if name in allowed]
     chosen = rng.sample(known, min(len(known), most))
     more = [name for name in names if name not in allowed]
-    room = min((len(active.names) - 1) // 2 - len(allowed), most - len(chosen))
+    room = min((_count_voters(active) - 1) // 2 - len(allowed), most - len(chosen))
     chosen += rng.sample(more, min(len(more), max(0, room)))
     allowed.update(chosen)
     return [name for name in active.names if name in chosen]

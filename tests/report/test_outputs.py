@@ -164,7 +164,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     finding = hunted.HuntFinding(tmp_path / "findings" / "stale-read", TrialResult(trial, False, ("stale-read",)))
     finding.folder.mkdir(parents=True)
     finding.write()
-    assert json.loads((finding.folder / "trial.json").read_text())["version"] == 1
+    assert json.loads((finding.folder / "trial.json").read_text())["version"] == 2
     assert read_trial(finding.folder / "trial.json") == trial
     folder = tmp_path / "run"
     testbed.keep(trial, folder, testbed.command(trial, finding.folder))
@@ -172,7 +172,7 @@ def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     held(run, "run.json")
     held(json.loads((folder / "verdict.json").read_text()), "verdict")
     assert run["model"] == "kv"
-    assert invoke(["check", str(folder), "--json", "--quiet"]) == 2  # nothing is wrong with it
+    assert invoke(["check", str(folder), "--json", "--quiet"]) == 0  # nothing is wrong with it
     answer = printed(capsys)
     held(answer, "check")
     assert answer["files"][0]["model"] == "kv"

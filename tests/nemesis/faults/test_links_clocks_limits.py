@@ -347,6 +347,15 @@ def test_a_server_that_ended_by_itself_is_no_longer_paused(
 
 
 # -- files -------------------------------------------------------------------------------------------------------
+@pytest.mark.parametrize(("voters", "moves_votes"), [(("n1", "n2", "n3"), False), (None, True)])
+def test_of_three_voters_and_two_learners_only_one_node_is_damaged(voters, moves_votes) -> None:
+    world = World(5)
+    admin = SimpleNamespace(voters=lambda: voters, system=SimpleNamespace(moves_votes=moves_votes))
+    active = ActiveFaults(nodes_of(world), lambda node: node.start(None), admin)
+    plan = FlipBit("minority").plan(Situation(tuple(world.names), "n1", 1), random.Random(1), active)
+    assert len(plan.targets) == 1
+
+
 def test_only_one_minority_may_lose_what_was_synced_in_a_run() -> None:
     world = World(5)
     for name in world.names:
