@@ -22,6 +22,7 @@ from capsize.simulator.drivers.core import Answer, Event
 from capsize.simulator.nemesis.executor import SimulatedNemesis
 from capsize.simulator.node import SimulatedNode
 from capsize.simulator.world import Steps, World
+from capsize.trace.events import NodeState
 
 CUT_OFF, DOWN = "cut-off", "down"
 """What may happen to the nodes outside the majority, without any claim."""
@@ -50,8 +51,8 @@ class Liveness:
         self._writes = ServiceTally()
         self._counted = 0
         """How many operations of the history `_writes` has seen."""
-        self._traced: dict[str, int] = {}
-        """The applied index of each node, by the first `_events_read` events of the traces."""
+        self._traced: dict[str, NodeState] = {}
+        """The state of each node, by the first `_events_read` events of the traces."""
         self._events_read = 0
 
         self.members: list[SimulatedNode] | None = None
@@ -160,11 +161,20 @@ class Liveness:
 
     # -- the lasting fault -------------------------------------------------------------------------------------------
     def _choose_minority(self, nodes: Sequence[SimulatedNode], leader: str | None) -> list[SimulatedNode]:
-        """Return the largest minority: first the nodes with damaged files, then `leader`, then random ones."""
+        """Return the largest minority that leaves a majority of the voters, whichever node's view of them counts.
+
+        First come the nodes with damaged files, then `leader`, then random ones.
+        """
         damaged = self._nemesis.damaged
         mixed = stream(self._world.settings.seed, "minority").sample(list(nodes), len(nodes))
         mixed.sort(key=lambda node: (node.number not in damaged, node.name != leader))
-        return mixed[: (len(nodes) - 1) // 2]
+        views = [set(state.cfg) for node in nodes if (state := self._traced_state(node)).cfg]
+        lost: list[SimulatedNode] = []
+        for node in mixed:
+            names = _names([*lost, node])
+            if all(2 * len(voters.intersection(names)) < len(voters) for voters in views):
+                lost.append(node)
+        return lost[: (len(nodes) - 1) // 2]
 
     def _inject(self, how: str, lost: Sequence[SimulatedNode], majority: Sequence[SimulatedNode]) -> str:
         """Inject the fault, and return its name."""
@@ -263,10 +273,15 @@ class Liveness:
         world = self._world
         if not world.about.traces:
             return max(node.last_applied or 0, node.applied[-1]["i"] if node.applied else 0)
-        for event in world.recorder.trace[self._events_read :]:
-            self._traced[event.node] = event.state.applied or 0
-        self._events_read = len(world.recorder.trace)
-        return self._traced.get(node.name, 0)
+        return self._traced_state(node).applied or 0
+
+    def _traced_state(self, node: SimulatedNode) -> NodeState:
+        """Return the state of the node in the last event of its trace."""
+        trace = self._world.recorder.trace
+        for event in trace[self._events_read :]:
+            self._traced[event.node] = event.state
+        self._events_read = len(trace)
+        return self._traced.get(node.name, NodeState())
 
     def status(self, node: SimulatedNode) -> dict[str, Any]:
         """Return the role, term and indexes of a running node, as far as its core reported them."""

@@ -75,6 +75,11 @@ def test_an_earlier_trial_that_changes_members_says_what_it_skips() -> None:
     assert skipped == {"majority-alone": "members-changed", "lost-leader": "members-changed"}
 
 
+def test_the_nodes_that_are_lost_leave_a_majority_of_the_voters() -> None:
+    core, seed = {**CORE, "quirk": "members.learners"}, 4  # two of the three voters come first in its random order
+    assert judged("", core, seed=seed, minority="down", time_limit_s=1.0, load=Load(5, 30)).valid is True
+
+
 def test_a_trial_of_an_earlier_release_asks_for_none_of_this() -> None:
     assert judged("stall.no_snapshot_sent", **STALLS[-1][1], converges=False).valid is True
 
