@@ -20,7 +20,7 @@ from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream, wait_for_port
 from capsize.cluster.system import Library, NodeStatus, RareState, System, choice, number
 from capsize.config import FaultProfile, SchedulePattern
-from capsize.errors import AdapterError, DefiniteError
+from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
 __all__ = [
@@ -38,6 +38,7 @@ __all__ = [
     "Library",
     "Node",
     "NodeStatus",
+    "NotLeader",
     "ProgramClient",
     "RareState",
     "Reply",

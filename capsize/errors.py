@@ -65,8 +65,19 @@ class Declined(CapsizeError):
     """A fault could not happen this time. Nothing was done; the fault counts as skipped, not as landed."""
 
 
+class NotReady(AdapterError):
+    """The cluster did not start in time."""
+
+
 class DefiniteError(Exception):
     """Raise this in a client only if the system surely did not execute the operation, and never will."""
+
+
+class NotLeader(DefiniteError):
+    """Raise this in a client if the node refused the operation because it does not lead, and so owes no service.
+
+    A node that should forward the operation, but knows or reaches no leader, raises a plain DefiniteError.
+    """
 
 
 def in_words(error: BaseException) -> str:

@@ -1,4 +1,7 @@
-"""Classify the errors of failed operations by the few reasons that most systems share."""
+"""Classify the errors of failed operations by the few reasons that most systems share, for a summary.
+
+A verdict on real nodes depends on these words only in runs that were stored before answers had `not_leader`.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,8 @@ from capsize.history.columns import OK, History
 NO_ANSWER, NOT_LEADER = "no answer came in time", "the node was not the leader"
 UNREACHABLE = "the node could not be reached"
 REASONS = (
-    ("no leader was known", r"no.?(known.?)?leader|leader (is )?(unknown|not known)|without a leader|election"),
-    (NOT_LEADER, r"not.{0,12}leader|does not lead|follower"),
+    ("no leader was known", r"no[\W_]?(known.?)?leader|leader (is )?(unknown|not known)|without a leader|election"),
+    (NOT_LEADER, r"not[\W_]*((the|a|current|currently|raft|cluster)[\W_]*)*leader|does not lead|follower"),
     (NO_ANSWER, r"time.?d? ?out|in time|deadline"),
     (UNREACHABLE, r"refused|cannot connect|connection|reset|closed|broken pipe|unreachable"),
 )
@@ -27,7 +30,8 @@ def why_failed(history: History) -> dict[str, int]:
     """Return the most frequent reasons why operations did not succeed, with their counts, the largest first."""
     failed = np.flatnonzero(history.columns.outcome != OK)
     step = len(failed) // MAX_SAMPLED + 1
-    errors = Counter(str(history.evidence(row).get("error") or "") for row in failed[::step].tolist())
+    sampled = history.take(failed[::step])
+    errors = Counter(NOT_LEADER if op.meta.get("not_leader") is True else op.error or "" for op in sampled)
     reasons = Counter[str]()
     for error, count in errors.items():
         if error:

@@ -22,7 +22,7 @@ from capsize.cluster.protocols.routes import configuring_nodes
 from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.upgrade import Installation, share_state
-from capsize.errors import AdapterError, CapsizeError, UsageError, in_words
+from capsize.errors import AdapterError, CapsizeError, NotReady, UsageError, in_words
 from capsize.history.operation import Invocation
 from capsize.trace.logs.levels import BELOW_ERROR_LEVEL, CRASH_LINE, ERROR_LEVEL, LEVEL_WITHIN
 
@@ -215,7 +215,7 @@ class Cluster:
             time.sleep(0.05)  # each poll takes CPU time from nodes that start on this machine
         if problem := self.backend.address_problem():
             last += f" ({problem})"
-        raise AdapterError(f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}")
+        raise NotReady(f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}")
 
     def _write_ready(self, client: Client) -> None:
         if "write" not in self.system.lacks:

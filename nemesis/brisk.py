@@ -1,7 +1,7 @@
 """The mix `brisk`: as many faults as the cluster can take, one after the other.
 
 A fault ends when a majority serves again in spite of it, and the next one begins when the whole cluster does. So a
-fast system gets many faults, and a stalled one keeps its fault until the stall is proven. Leadership transfers and
+fast system gets many faults, and liveness mode holds the fault of a stalled one. Leadership transfers and
 snapshots cost little, so each of them has a queue of its own beside the other faults.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from capsize.checker.liveness.progress import hold_s
+from capsize.checker.liveness.limits import elections_s
 from capsize.cluster.system import System
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
@@ -25,6 +25,8 @@ DURATIONS_S = (0.2, 0.6)
 """How long a fault goes on after a majority serves again, unless `--fault-duration` says otherwise."""
 MIN_TIMED_S = 1.5
 """The shortest duration of a fault whose end the cluster does not decide."""
+BACKOFF_S = 6.0
+"""What peers may need to find each other again after a short fault."""
 BESIDE_GAP_S = 0.1
 """How long the cluster serves before a transfer or a snapshot. The next fault does not wait, so it comes first."""
 
@@ -75,6 +77,11 @@ def _generate_queue(
             at_s += interval_s
         nth += 1
     return steps
+
+
+def hold_s(election_s: float) -> float:
+    """Return how long a step waits for the cluster to serve, apart from the time in liveness mode."""
+    return elections_s(election_s) + BACKOFF_S
 
 
 def paced(step: Step, system: System, timeout_s: float) -> Step:

@@ -18,6 +18,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.nemesis.schedule_clock import ScheduleClock
 from capsize.nemesis.targeting import LeaderOf, Record, Shared
 from capsize.nemesis.trigger import StepsDone
 
@@ -27,7 +28,8 @@ log = logging.getLogger(__name__)
 class Nemesis:
     """Runs one schedule. Call `start`, then `stop`, which heals everything and may be called twice.
 
-    `begin` injects one more fault at any time. `owed` is that of `StepsDone`.
+    `begin` injects one more fault at any time. `owed` is that of `StepsDone`. While `clock` is held, no fault begins
+    or is healed.
     """
 
     def __init__(
@@ -43,7 +45,7 @@ class Nemesis:
         self.schedule = schedule
         self.under_way: dict[int, str] = {}
         self._active = active
-        self._clock = clock
+        self.clock = ScheduleClock(clock)
         active.clock, active.record = clock, record
         self._ending = threading.Event()
         self._shared = Shared(
@@ -51,7 +53,7 @@ class Nemesis:
             active,
             record,
             leader,
-            clock,
+            self.clock,
             self._ending,
             StepsDone(active, self._ending, owed),
             threading.Lock(),
@@ -61,6 +63,8 @@ class Nemesis:
         self._by_hand: list[threading.Event] = []
         self._numbers = itertools.count(len(schedule.steps) + 1)
         """For faults by hand. The number of a step is its position in the schedule."""
+        self._first_steps = sum(not (step.queue or step.optional or step.nth) for step in schedule.steps)
+        """The number of timed steps that are the first of their kind, and have not begun."""
         self._began_ns = 0
         self._timeline = threading.Thread(target=self._follow, name="nemesis", daemon=True)
         self._started = False
@@ -68,7 +72,7 @@ class Nemesis:
     def start(self, *, optional_until_s: float = math.inf) -> None:
         """Start the schedule. Its times count from now. Queues leave out optional steps after `optional_until_s`."""
         self._started = True
-        self._began_ns = self._clock.now_ns()
+        self._began_ns = self.clock.now_ns()
         queues: dict[str, list[tuple[int, Step]]] = {}
         for number, step in enumerate(self.schedule.steps, start=1):
             if step.queue:
@@ -83,8 +87,8 @@ class Nemesis:
 
     @property
     def late(self) -> bool:
-        """Whether the load should go on, because the first fault of a kind is late, or a stall holds a fault."""
-        return bool(self._shared.late)
+        """Whether the load should go on, because the first fault of a kind is late."""
+        return bool(self._shared.late) or (self.clock.held_s > 0 and self._first_steps > 0)
 
     @property
     def without_turn(self) -> set[str]:
@@ -95,11 +99,12 @@ class Nemesis:
         """Start no further fault, wait until the active ones have healed, and undo what is left."""
         for ending in (self._ending, *self._by_hand):
             ending.set()
-        deadline_ns = self._clock.now_ns() + int(timeout_s * 1e9)
+        self.clock.release()
+        deadline_ns = self.clock.now_ns() + int(timeout_s * 1e9)
         if self._started:
             self._timeline.join(timeout_s)
         for thread in list(self._threads):
-            thread.join(max(0.0, (deadline_ns - self._clock.now_ns()) / 1e9))
+            thread.join(max(0.0, (deadline_ns - self.clock.now_ns()) / 1e9))
         late = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
         had_no_leader = bool(late) and self._active.has_no_leader()
         errors = self._active.heal_all()
@@ -122,22 +127,28 @@ class Nemesis:
         for number, step in enumerate(self.schedule.steps, start=1):
             if step.queue:
                 continue
-            if self._ending.wait(max(0.0, step.at_s - self._elapsed_s())):
+            if not self._wait_for(step):
                 return
+            if not step.optional and step.nth == 0:
+                self._first_steps -= 1
             self._begin(number, step, self._shared)
 
     def _follow_queue(self, steps: Sequence[tuple[int, Step]], optional_until_s: float) -> None:
         thread = threading.current_thread()
         for number, step in steps:
             injection = Injection(number, step, self._shared)
-            if self._ending.wait(max(0.0, step.at_s - self._elapsed_s())):
+            if not self._wait_for(step):
                 injection.skip("the load ended before its turn")
             elif not step.optional or self._elapsed_s() < optional_until_s:
                 thread.name, self._threads[thread] = f"{number} ({step.kind})", step
                 injection.run()
 
+    def _wait_for(self, step: Step) -> bool:
+        """Wait for the time of a step; return False if the load ends first."""
+        return self.clock.sleep(step.at_s - self._elapsed_s(), self._ending)
+
     def _elapsed_s(self) -> float:
-        return (self._clock.now_ns() - self._began_ns) / 1e9
+        return (self.clock.now_ns() - self._began_ns) / 1e9
 
     def begin(self, step: Step, ending: threading.Event, record: Record) -> threading.Thread:
         """Inject one fault now, and return its thread. The fault lasts until `ending` is set, or its time is over.

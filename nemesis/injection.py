@@ -19,15 +19,13 @@ from capsize.nemesis.fault import Plan, Probe, Situation
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.target import no_match
 from capsize.nemesis.targeting import TARGET_POLL_S, Targeting
-from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Serving, Trigger
+from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Trigger
 from capsize.seed import stream
 
 log = logging.getLogger(__name__)
 
 HEAL_TRIES = 3
 HEAL_AGAIN_S = 0.5
-OVERDUE_S = 4.0
-"""If a fault has waited this long for the majority to serve, the load goes on, so that a stall can be proven."""
 MAX_REASONS = 3
 ASKED = 4
 """How often a declined request is sent again: another change may be in progress."""
@@ -113,6 +111,7 @@ class Injection(Targeting):
             self._record("error", landed=False, detail={"error": in_words(error)})
             log.debug("fault %s", self.step.kind, exc_info=True)
         finally:
+            shared.clock.wait_while_held(shared.ending)
             self._heal(plan, more, recorded=last or not declined)
             shared.under_way.pop(self.number, None)
         if not declined:
@@ -129,13 +128,10 @@ class Injection(Targeting):
         trigger, clock = self.step.until, self.shared.clock
         observe = trigger.watch(self.shared.active, self.shared.steps)
         came_ns: list[int] = []
-        began_ns = clock.now_ns()
 
         def over() -> bool:
             if not came_ns and observe() is not None:
                 came_ns.append(clock.now_ns())
-            if isinstance(trigger, Serving) and clock.now_ns() > began_ns + (trigger.for_s + OVERDUE_S) * 1e9:
-                self.shared.late.add(self.number)
             return bool(came_ns) and clock.now_ns() >= came_ns[0] + int(trigger.delay_ms * 1e6)
 
         return over

@@ -9,10 +9,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.history.clock import Clock
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.schedule import Step
+from capsize.nemesis.schedule_clock import ScheduleClock
 from capsize.nemesis.state.connectivity import drops
 from capsize.nemesis.target import LOGS, OF_LEADER, QUORUMS
 from capsize.nemesis.trigger import ANSWER_S, LogMatches, StepsDone
@@ -47,13 +47,13 @@ class Shared:
     active: ActiveFaults
     record: Record
     leader: LeaderOf
-    clock: Clock
+    clock: ScheduleClock
     ending: threading.Event
     steps: StepsDone
     planning: threading.Lock
     under_way: dict[int, str]
     late: set[int] = field(default_factory=set[int])
-    """The faults for which the load goes on: the first of a kind if it had to wait, and those held by a stall."""
+    """The faults for which the load goes on: the first of a kind if it had to wait."""
     had_turn: set[str] = field(default_factory=set[str])
     """The kinds of faults that have looked for a target."""
     aimed_at: dict[int, tuple[str, ...]] = field(default_factory=dict[int, tuple[str, ...]])
@@ -131,6 +131,8 @@ class Targeting:
     def _resolve(self, until_ns: int) -> Plan | Skip:
         """Choose the targets now. Every attempt uses the same random numbers, so only the cluster can differ."""
         fault, shared = self.fault, self.shared
+        if not shared.clock.wait_while_held(shared.ending):
+            return Skip("the load ended while the cluster stalled")
         situation = self._situation(until_ns)
         rng = stream(shared.seed, "target", self.step.kind, self.step.nth)
         cost: dict[str, Any] = {}

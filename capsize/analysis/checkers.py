@@ -68,6 +68,10 @@ def _check_observations(evidence: Evidence) -> list[Verdict]:
     return [] if verdict is None else [verdict]
 
 
+def _check_progress(evidence: Evidence) -> list[Verdict]:
+    return [check_progress(evidence.history, evidence.nodes, evidence.reads, evidence.system.start_timeout_s)]
+
+
 def _check_members(evidence: Evidence) -> list[Verdict]:
     verdict = check_members(evidence.history)
     return [] if verdict is None else [verdict]
@@ -159,7 +163,7 @@ CHECKERS: Mapping[str, Row] = {
     "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),
     "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
     "members": Row(_check_members),
-    "progress": Row(lambda evidence: [check_progress(evidence.history, evidence.nodes, evidence.reads)]),
+    "progress": Row(_check_progress),
     WORKLOAD: Row(_check_workload, simulated=_check_simulated_operations),
     "raft-invariants": Row(raft_checks.check_invariants, simulated=simulated_invariants.check_invariants),
     "dumped-logs": Row(raft_checks.check_dumped_logs),

@@ -120,6 +120,8 @@ ROWS = (
     Row("majority-stalled", "unavailable",
         meaning="A majority ran and was connected, but took no write for several elections."),
     Row("node-stalled", "unavailable", "A node of a working majority no longer took writes, while other nodes did."),
+    Row("reads-stalled", "unavailable", "Nodes that answered reads before no longer did, while writes succeeded."),
+    Row("key-stalled", "unavailable", "A key no longer took writes, while other keys did."),
     Row("node-stopped-itself", "unavailable", "A node stopped by itself.", stage=Stage.DATA),
     # violated invariants of Raft, seen in the nodes' traces
     Row("two-leaders-in-a-term", SPLIT, invariant="I1", stage=Stage.ELECTIONS,

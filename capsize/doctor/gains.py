@@ -37,7 +37,7 @@ def gains(system: System, able: Collection[str], statuses: Iterable[NodeStatus])
     if not system.durable and "fuse" in able and "restarts" not in system.unfair:
         lines.append("`durable`, if the system promises it: the check that an acknowledged write is on disk")
     if "status" in system.capabilities() and not declares_election_time(system):
-        lines.append("`election_s`: a majority that stalls for three elections makes a run invalid")
+        lines.append("`election_s`: a stall is proved after three elections, not after 90 s")
     client = system.description["client"] if isinstance(system, DescribedSystem) else {}
     if "command" in client and "reconnects" not in client:
         lines.append("`reconnects`, if the client does: no new program after each refusal or timeout")

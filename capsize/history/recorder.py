@@ -16,7 +16,6 @@ from typing import Any, NoReturn
 
 from capsize.errors import StoreError
 from capsize.history.clock import Clock
-from capsize.history.cluster.roster import ROSTER_LINES
 from capsize.history.extras import dump_json
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
 from capsize.history.store import store_errors
@@ -33,10 +32,10 @@ class Recorder:
         self.outcomes: Counter[str] = Counter()
         self.keys: dict[str, Value] = {}
         """All requested keys in order of first appearance, by their text, because 1 == True in Python."""
-        self.listeners: list[Callable[[Invocation, str, Outcome, str | None], object]] = []
-        """Called with the operation, node, outcome and error of each completion."""
+        self.listeners: list[Callable[[Invocation, str, Outcome, bool], object]] = []
+        """Called with the operation, node and outcome of each completion, and its `not_leader`."""
         self.nemesis_lines: list[Mapping[str, Any]] = []
-        """The lines about faults, phases and the roster so far."""
+        """All lines so far that are not operations."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -80,15 +79,14 @@ class Recorder:
             self._event(event)
             self.outcomes[outcome] += 1
         for listener in self.listeners:
-            listener(op, node, outcome, error)
+            listener(op, node, outcome, outcome == "fail" and meta is not None and meta.get("not_leader") is True)
 
     def nemesis(self, word: str, value: Mapping[str, Any]) -> None:
         """Record a fault, a phase of the run, or a change of leader."""
         event = {"index": 0, "time_ns": 0, "process": NEMESIS, "type": "info", "f": word, "value": dict(value)}
         with self._lock:
             self._event(event)
-            if "phase" in value or word in ROSTER_LINES:
-                self.nemesis_lines.append(event)
+            self.nemesis_lines.append(event)
 
     def phase(self, name: str, **more: Any) -> None:
         """Record that a phase of the run begins."""

@@ -120,12 +120,20 @@ def _follow_schedule(session: ClusterSession) -> None:
     load = session.clients.new_load()
     load.start()
     _wait_for_first_write(session, load, min(FIRST_WRITE_S, limit_s))
-    began_ns = clock.now_ns()
+    began_ns, liveness = clock.now_ns(), session.liveness
 
     def time_left() -> float:
+        """Liveness mode runs to its end. Its time does not count while faults that the run needs are outstanding."""
+        if liveness.has_stalled:
+            return 0.0
         left_s = limit_s - (clock.now_ns() - began_ns) / 1e9
-        return max(0.0, left_s if left_s > 0 or not nemesis.late else left_s + min(limit_s, LATE_S))
+        if nemesis.late or session.config.schedule:
+            left_s += nemesis.clock.held_s
+        if nemesis.late:
+            left_s += min(limit_s, LATE_S)
+        return POLL_S if liveness.waits_for else max(0.0, left_s)
 
+    liveness.start()
     nemesis.start(optional_until_s=limit_s - LAST_START_S)
     if early_stop is not None:
         early_stop.start()
@@ -134,7 +142,7 @@ def _follow_schedule(session: ClusterSession) -> None:
             (left_s := time_left()) and not session.interruption.wait(min(POLL_S, left_s)) and session.failure is None
         ):
             is_late = clock.now_ns() - began_ns > limit_s * 1e9
-            session.show("load", "faults that are late" if is_late else "")
+            session.show("load", liveness.waits_for or ("faults that are late" if is_late else ""))
             if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
                 session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
                 session.record.update(stopped=anomaly.to_json())

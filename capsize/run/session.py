@@ -8,15 +8,17 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import time
 from collections.abc import Generator
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
 
+from capsize.checker.liveness.limits import ELECTIONS
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.system import open_ports
 from capsize.config import RunConfig
-from capsize.errors import AdapterError, BackendError, CapsizeError, StoreError
+from capsize.errors import AdapterError, BackendError, CapsizeError, NotReady, StoreError
 from capsize.history import store
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
@@ -27,7 +29,9 @@ from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.clients.pool import ClientPool
 from capsize.run.final_members import ask_members, record_members
 from capsize.run.interrupts import Interruption
+from capsize.run.last_requests import LastRequests
 from capsize.run.library_process import LibrarySimulation
+from capsize.run.liveness_mode import LivenessMode
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_for_backend, plan_for_ready_cluster
 from capsize.run.progress_listener import ProgressListener, RunProgress
@@ -44,11 +48,12 @@ from capsize.run.teardown import (
     unreachable,
 )
 from capsize.run.voter_watch import VoterWatch
-from capsize.run.write_probes import ServiceWatch
+from capsize.run.write_probes import Probes, choose_limits
 
 logger = logging.getLogger(__name__)
 
 READY_S = 30.0
+"""A cluster that is not ready after this time gets a warning with the reason."""
 SHOW_REMOVAL_AFTER_S = 1.0
 """A removal that takes longer is shown."""
 
@@ -63,7 +68,8 @@ class ClusterSession:
     clients: ClientPool
     nemesis: Nemesis
     poller: StatusPoller
-    service: ServiceWatch
+    probes: Probes
+    liveness: LivenessMode
 
     def __init__(
         self,
@@ -80,6 +86,7 @@ class ClusterSession:
         """All messages so far."""
         self._listener = listener
         self._library: LibrarySimulation | None = None
+        self._ready_s = 0.0
         self._is_quiesced = False
         self._interruption_reported = False
         self._removal: Future[list[str]] | None = None
@@ -124,13 +131,29 @@ class ClusterSession:
         cluster.prepare(self.plan.needs)
         try:
             cluster.start()
-            ready_s = cluster.wait_ready(max(READY_S, self.config.recovery_timeout_s))
+            self._ready_s = self._wait_ready()
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
         self.record.add_running_servers(self.plan, cluster)
         self._advance_plan(plan_for_ready_cluster(self.plan))
         self.record.write_schedule(self.plan.schedule)
-        self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {ready_s:.1f} s")
+        self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {self._ready_s:.1f} s")
+
+    def _wait_ready(self) -> float:
+        """Return how long the cluster took to start. One that declares no time for that gets a generous one."""
+        began, system, recovery_s = time.monotonic(), self.plan.system, self.config.recovery_timeout_s
+        try:
+            return self.cluster.wait_ready(max(READY_S, recovery_s))
+        except NotReady as error:
+            left_s = round(ELECTIONS * recovery_s - (time.monotonic() - began))
+            if system.start_timeout_s or left_s <= 0:
+                raise
+            self.log(f"warning   {error}; waiting {left_s} s more, unless start_timeout_s says how long a start takes")
+            try:
+                self.cluster.wait_ready(left_s)
+            except NotReady:
+                raise NotReady(f"{error}; nor {left_s} s later; if it needs longer, set start_timeout_s") from error
+        return time.monotonic() - began
 
     def _advance_plan(self, plan: RunPlan) -> None:
         for reason in plan.left_out:
@@ -152,24 +175,19 @@ class ClusterSession:
         self.interruption.gentle = True  # from now on, there is something to check
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
         active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
-        self.service = ServiceWatch(
-            cluster,
-            active,
-            self.recorder,
-            self.clock,
-            reads=self.plan.workload.reads,
-            timeout_s=self.config.timeout_s,
-            recovery_s=self.config.recovery_timeout_s,
-        )
-        self._stack.callback(self.service.close)
+        limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
+        reads, timeout_s = self.plan.workload.reads, self.config.timeout_s
+        self.probes = Probes(cluster, self.recorder, self.clock, limits, reads=reads, timeout_s=timeout_s)
+        self._stack.callback(self.probes.close)
         self.nemesis = Nemesis(
             self.plan.schedule,
             active,
             record=self.recorder.nemesis,
             leader=admin.leader,
             clock=self.clock,
-            owed=self.service.owed,
+            owed=lambda: self.liveness.owed(),
         )
+        self.liveness = LivenessMode(self.probes, active, self.nemesis.clock, self.log)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
         self.clients = ClientPool(self.plan, cluster, self.recorder, self.clock)
         self._stack.callback(self.clients.close)
@@ -179,8 +197,6 @@ class ClusterSession:
         self._stack.callback(self._voters.stop)
         self._voters.start(self._first_members)
         self.poller.start()
-        if self.plan.schedule.steps:
-            self.service.start()
         self.recorder.phase("load")
         in_background("imports", preload)
 
@@ -243,7 +259,7 @@ class ClusterSession:
         if self._is_quiesced:
             return
         self._report_interruption()
-        self.service.stop()
+        self.liveness.stop()
         for load in self.clients.loads:
             load.end()
         self.nemesis.stop()
@@ -260,21 +276,20 @@ class ClusterSession:
         With `remove`, the removal of the cluster begins in the background: the checkers need only the collected files.
         After a signal, recovery and final reads are skipped. Raises CapsizeError if the history is incomplete.
         """
-        healed_ns = 0
         with self.advise_on_errors():
             self.quiesce()
             self._raise_failure()
             if not self.interruption.is_set():
                 self.recorder.phase("recover")
-                healed_ns = self.clock.now_ns()
-                self._recover()
+                last = LastRequests(self.probes, self.interruption, has_stalled=self.liveness.has_stalled)
+                self._recover(last.cluster_left_s())
                 self._raise_failure()
-            if not self.interruption.is_set():
-                self._read_finally(healed_ns)
-                self._raise_failure()
-                self._detect_retries()
+                if not self.interruption.is_set():
+                    self._read_finally(last)
+                    self._raise_failure()
+                    self._detect_retries()
             self._report_interruption()
-            self.service.close()
+            self.probes.close()
             self.poller.stop()
             self._voters.stop()
             self.clients.close()
@@ -309,27 +324,27 @@ class ClusterSession:
             self.recorder.phase("interrupted", by=self.interruption.by)
         self.log(f"{self.interruption.by}: ending early; healing, checking what was recorded, cleaning up")
 
-    def _recover(self) -> None:
+    def _recover(self, within_s: float) -> None:
         recover(
             self.cluster,
             self.recorder,
             self.poller,
-            within_s=self.config.recovery_timeout_s,
+            within_s=within_s,
             interrupted=self.interruption,
             log=self.log,
             on_poll=lambda: self.show("recovery"),
         )
 
-    def _read_finally(self, healed_ns: int) -> None:
+    def _read_finally(self, last: LastRequests) -> None:
         if settles_s := self.plan.workload.settles_s:
             self.show(f"settling for {settles_s:g} s")
             self.interruption.wait(settles_s)
-        one_refusal = self.service.reads.only_leaders_serve
+        one_refusal = self.probes.reads.only_leaders_serve
         self.recorder.phase("final", one_refusal=one_refusal)
         self.show("final reads")
         readers = self.clients.loads[-1] if self.clients.loads else self.clients.new_load()
         keys = list(self.recorder.keys.values())
-        timeout_s = self.config.recovery_timeout_s + 0.02 * len(keys)
+        timeout_s = max(self.config.recovery_timeout_s, last.nodes_left_s()) + 0.02 * len(keys)
         answered = self.recorder.outcomes["ok"]
         left = readers.read_finally(
             keys,
@@ -337,6 +352,7 @@ class ClusterSession:
             interrupted=self.interruption,
             on_poll=lambda left: self.show("final reads", left),
             patient=not one_refusal,
+            first_within_s=last.cluster_left_s(),
         )
         if left:
             self.log(f"warning   {left} final reads got no answer")
@@ -346,7 +362,7 @@ class ClusterSession:
         serves = self.recorder.outcomes["ok"] > answered or not keys
         if serves:
             self.show("last write")
-            if not self.service.serve_finally(interrupted=self.interruption, healed_ns=healed_ns):
+            if not last.send():
                 recovery_s = 0.0  # the replicas have had their time
         compare_replicas(self.cluster, self.recorder, interrupted=self.interruption, recovery_s=recovery_s)
         if serves:  # without a leader, no node can learn of a change

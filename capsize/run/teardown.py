@@ -71,7 +71,7 @@ def recover(
             return
         interrupted.wait(POLL_S)
     if not interrupted.is_set():
-        recorder.phase("not-recovered", within_s=within_s)
+        recorder.phase("not-recovered", within_s=round(within_s))
 
 
 def detect_starvation(cluster: Cluster, recorder: Recorder) -> None:

@@ -22,6 +22,8 @@ from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.readmission import refusals
 from capsize.checker.failure_reasons import why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
+from capsize.checker.liveness.limits import LAST_TRY_S, Limits
+from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.timeline import Line, RecordedFault, Timeline
 from capsize.history.columns import OK, History
@@ -127,6 +129,11 @@ def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Findin
         return Finding("unknown", ("no final read was asked",))
     if harness.valid is not True:
         return Finding("unknown", ("no final read was answered, but the tool itself had a problem (see harness)",))
+    limits = Limits.of(timeline)
+    waited_s = (final.last_ns - (timeline.began_ns("recover") or 0)) / 1e9
+    if timeline.lines(LIMITS) and waited_s + LAST_TRY_S < limits.cluster_s:
+        gave_up = f"capsize gave up after {waited_s:.0f} s, before the limit of {limits.cluster_s:g} s"
+        return Finding("unknown", (f"no final read was answered, but {gave_up}; raise --recovery-timeout",))
     if waited := timeline.phases.get("not-recovered"):
         within_s = waited.value.get("within_s", "?")
         return Finding(False, (f"no node answered within {within_s} s after everything was healed",))
@@ -188,6 +195,8 @@ class FinalReads:
     """Node -> keys that it neither answered nor refused."""
     served_ns: Collection[int]
     """When each node first answered a final read."""
+    last_ns: int
+    """When the last final read ended."""
 
 
 def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
@@ -201,12 +210,14 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
         everything.discard(None)
     asked: set[tuple[str, Any]] = set()
     broke: set[str] = set()
+    last_ns = 0
     if began is not None:
         for row in np.flatnonzero(history.columns.call_ns >= began):
             op = history.operation(int(row))
             if op.node is None or not op.meta.get("final"):
                 continue
             asked.add((op.node, op.key))
+            last_ns = max(last_ns, op.return_ns or op.call_ns)
             broke.add(str(op.error) if op.meta.get("broke") else "")
             keys = everything if op.key is None else {typed(op.key)}  # without a key it read everything
             if op.outcome == "ok" and op.return_ns is not None:
@@ -222,7 +233,7 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     missing = {node: len(everything) - len(answered[node]) - len(excused[node]) for node in where}
     counts = sum(len(answered[node]) for node in where), sum(map(len, excused.values())), len(asked)
     error = "" if "" in broke else "; ".join(broke)
-    return FinalReads(len(everything), len(everything) * len(where), *counts, error, missing, served.values())
+    return FinalReads(len(everything), len(everything) * len(where), *counts, error, missing, served.values(), last_ns)
 
 
 def _counts(faults: Sequence[RecordedFault]) -> dict[str, int]:

@@ -5,8 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from capsize.checker.liveness.majorities import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
-from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, MAJORITY_STALLED, Stall
+from capsize.checker.liveness.limits import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
+from capsize.checker.liveness.stall import (
+    DID_NOT_RECOVER,
+    KEY_STALLED,
+    LEFT_BEHIND,
+    MAJORITY_STALLED,
+    READS_STALLED,
+    Stall,
+)
+from capsize.checker.models.model import plain
+from capsize.history.operation import freeze
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.formatting import seconds
 from capsize.text.joining import joined
@@ -24,43 +33,59 @@ def as_anomaly(stall: Stall) -> Anomaly:
 
 def headline(stall: Stall) -> str:
     """Return what did not happen, for how long, and although what worked."""
-    nodes, length = joined(list(stall.nodes)), f"{stall.seconds:.1f} s"
-    when = f"during {joined(list(stall.faults))}" if stall.faults else "with all faults healed"
+    nodes, length, when = joined(list(stall.nodes)), f"{stall.seconds:.1f} s", _when(stall)
     if stall.name == DID_NOT_RECOVER:
-        return f"No write succeeded for {length} after all faults were healed"
+        return f"No write succeeded for {length} {when}"
+    if stall.name == LEFT_BEHIND and stall.goal is None:
+        return f"{nodes} gave no status for {length} {when}, although other nodes took writes"
     if stall.name == LEFT_BEHIND:
-        return f"{nodes} did not reach the leader's index {stall.goal} in {length} after all faults were healed"
+        return f"{nodes} did not reach the leader's index {stall.goal} in {length} {when}"
     if stall.name == MAJORITY_STALLED:
         return f"No write succeeded for {length} {when}, although {nodes} ran and reached each other"
+    if stall.name == READS_STALLED:
+        return f"{nodes} answered no read for {length} {when}, although writes succeeded"
+    if stall.name == KEY_STALLED:
+        return f"Key {plain(freeze(stall.key))} took no write for {length}, although other keys did"
     return f"{nodes} completed no write for {length} {when}, although other nodes did"
 
 
-def as_note(stall: Stall, unclaimed: frozenset[str]) -> str:
-    """Return a stall that breaks no promise, and what would make it one."""
-    if not unclaimed:
-        return f"{headline(stall)}; declare election_s, so that capsize can tell a slow election from a stall"
-    words = [CONDITIONS[condition] for condition in sorted(unclaimed)]
-    claims = [CLAIMS[condition] for condition in sorted(unclaimed)]
-    return f"{headline(stall)}; Raft promises nothing with {joined(words)}, unless the system sets {joined(claims)}"
+def as_note(stall: Stall, claims: frozenset[str]) -> str:
+    """Return a stall that breaks no promise, and why it does not."""
+    if unclaimed := sorted(set(stall.conditions) - claims):
+        words, attributes = [CONDITIONS[word] for word in unclaimed], [CLAIMS[word] for word in unclaimed]
+        why = f"Raft promises nothing with {joined(words)}, unless the system sets {joined(attributes)}"
+    elif stall.limit_s is None:
+        why = "it was still catching up"
+    else:
+        why = f"that is within the limit of {stall.limit_s:g} s"
+    if stall.name == READS_STALLED and stall.errors:
+        error, count = next(iter(stall.errors.items()))
+        why = f"reads got {count:,} × {error}; {why}"
+    return f"{headline(stall)}; {why}"
 
 
-def as_read_note(stall: Stall) -> str:
-    """Return a stall of reads alone, with their most frequent error."""
-    error, count = next(iter(stall.errors.items()))
-    return (
-        f"No read succeeded for {stall.seconds:.1f} s from {seconds(stall.start_ns)}, "
-        f"although {joined(list(stall.nodes))} took writes; reads got {count:,} × {error}"
-    )
+def _when(stall: Stall) -> str:
+    """Return which faults lasted all the time. Without any, nodes may still be lost: crashed, damaged, or for good."""
+    if stall.across:
+        return f"across {joined(list(stall.across))}"
+    if stall.faults:
+        return f"during {joined(list(stall.faults))}"
+    if stall.others:
+        return f"while {joined(list(stall.others))} {'was' if len(stall.others) == 1 else 'were'} out of service"
+    return "after all faults were healed" if stall.name in (DID_NOT_RECOVER, LEFT_BEHIND) else "with all faults healed"
 
 
 def _promise(stall: Stall) -> str:
     parts = [f"It lasted from {seconds(stall.start_ns)} until at least {seconds(stall.end_ns)}"]
     if stall.limit_s is not None:
-        parts.append(f"the {'recovery timeout' if stall.final else 'limit'} is {stall.limit_s:g} s")
-    if stall.others:
+        parts.append(f"the limit is {stall.limit_s:g} s")
+    if stall.others and stall.faults:
         parts.append(f"the majority was without {joined(list(stall.others))}")
     if stall.conditions:
         parts.append(f"the system claims to serve with {joined([CONDITIONS[word] for word in stall.conditions])}")
+    if stall.after is not None and stall.after_ns is not None:
+        hit = stall.nodes[0] if len(stall.nodes) == 1 else "one of these nodes"
+        parts.append(f"the last earlier fault on {hit} was {stall.after}, healed at {seconds(stall.after_ns)}")
     return f"{'; '.join(parts)}."
 
 
@@ -81,7 +106,7 @@ def _errors(stall: Stall) -> str:
     if stall.last_write_ns:
         node, time_ns = max(stall.last_write_ns.items(), key=lambda item: item[1])
         last = f"The last write of these nodes succeeded at {seconds(time_ns)}, on {node}. "
-    return f"{last}Writes got: {errors}." if errors else ""
+    return f"{last}{'Reads' if stall.name == READS_STALLED else 'Writes'} got: {errors}." if errors else ""
 
 
 def _standing(stall: Stall) -> str:

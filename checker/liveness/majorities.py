@@ -1,4 +1,4 @@
-"""When a majority of the nodes was connected and running, derived from the recorded faults.
+"""When a majority of the voters was connected and running, and by when it had to serve, from the recorded faults.
 
 Only faults with one steady effect are understood: nodes are down or paused, links are cut, disks are stalled. While any
 other fault is active, and while a fault begins or ends, nothing is known, so there is no period.
@@ -6,26 +6,28 @@ other fault is active, and while a fault begins or ends, nothing is known, so th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations, pairwise
 
+from capsize.checker.liveness.limits import CLAIMS as CLAIMS
+from capsize.checker.liveness.limits import PARTIAL_PARTITION as PARTIAL_PARTITION
+from capsize.checker.liveness.limits import SLOWER_RESTART, Limits, ns
+from capsize.checker.liveness.limits import STALLED_DISK as STALLED_DISK
+from capsize.checker.liveness.vitals import Vitals
+from capsize.history.cluster.node_status import LETTERS
+from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
 
-PARTIAL_PARTITION, STALLED_DISK = "partial-partition", "stalled-disk"
-"""Conditions under which Raft promises no progress."""
-CLAIMS = {PARTIAL_PARTITION: "survives_partial_partitions", STALLED_DISK: "survives_stalled_disks"}
-"""The attributes with which a system promises it anyway."""
 NOTICED_NS = 2_000_000_000
 """A crash is recorded at most this long after it happened."""
 MAX_NODES = 13
-"""In larger clusters no majority is searched, because the search tries all subsets."""
+"""In larger clusters no majority is searched while links are cut, because the search tries all subsets."""
 NEVER = 1 << 62
 
 Link = tuple[str, str]
 """Sender and receiver."""
-AliveAgain = Callable[[str, int], int | None]
-"""Returns when a node first answered anything after a time; None if it never did."""
+Span = tuple[int, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,32 +60,112 @@ class Period:
         return list(dict.fromkeys(effect.fault.name for effect in self.effects))
 
 
-def periods(
-    timeline: Timeline, nodes: Sequence[str], end_ns: int, *, max_backoff_ns: int, alive_again: AliveAgain
-) -> list[Period]:
-    """Return the periods with a working majority before `end_ns`, in order.
+class Majorities:
+    """Answers from a timeline as it is now: build it anew when the timeline has grown."""
 
-    Peers and TCP try a lost node less and less often. So after a fault, a period begins only when as much time has
-    passed as the fault lasted, but at most `max_backoff_ns`. A restarted node must also have answered again.
-    """
-    effects: list[Effect] = []
-    unknown: list[tuple[int, int]] = []
-    for fault in timeline.faults.values():
-        effect = steady_effect(fault)
-        effects += [] if effect is None else [effect]
-        unknown += _unknown_times(fault, effect, max_backoff_ns, alive_again)
-    crashes = [(line.time_ns, str(line.value.get("node"))) for line in timeline.lines("crash")]
-    unknown += [(time_ns - NOTICED_NS, time_ns) for time_ns, _ in crashes]
-    edges = {0, end_ns, *(edge for pair in unknown for edge in pair if 0 < edge < end_ns)}
-    found: list[Period] = []
-    for start, end in pairwise(sorted(edges)):
-        if any(since < end and start < until for since, until in unknown):
-            continue
-        active = tuple(effect for effect in effects if effect.start_ns <= start and end <= effect.end_ns)
-        crashed = {node for time_ns, node in crashes if time_ns <= start}
-        if period := _period(start, end, nodes, active, crashed):
-            found.append(period)
-    return found
+    def __init__(self, timeline: Timeline, nodes: Sequence[str], limits: Limits) -> None:
+        self.roster = Roster(timeline, nodes)
+        self._timeline, self._nodes, self._limits = timeline, nodes, limits
+        self._faults = [
+            fault for fault in timeline.faults.values() if not fault.facts.is_harmless and fault.last.keys() != {"skip"}
+        ]
+        self._effects = [effect for effect in map(steady_effect, self._faults) if effect is not None]
+        self._crashes = [(line.time_ns, str(line.value.get("node"))) for line in timeline.lines("crash")]
+        self._unknown = [span for fault in self._faults for span in _unknown_times(fault)]
+        self._unknown += [(time_ns - NOTICED_NS, time_ns) for time_ns, _ in self._crashes]
+        self._edges = {0, *self.roster.changes_ns, *(edge for span in self._unknown for edge in span)}
+
+    def periods(self, end_ns: int, min_ns: int = 0) -> list[Period]:
+        """Return the periods of at least `min_ns` with a working majority before `end_ns`, in order."""
+        edges = sorted({end_ns, *(edge for edge in self._edges if 0 <= edge < end_ns)})
+        periods = (self._period(start, end) for start, end in pairwise(edges) if end - start >= min_ns)
+        return [period for period in periods if period is not None]
+
+    def until(self, now_ns: int) -> Period | None:
+        """Return the period that lasts until now; None if no majority is known to work now."""
+        return self._period(max((edge for edge in self._edges if edge < now_ns), default=0), now_ns)
+
+    def last_healed(self, time_ns: int, nodes: Collection[str]) -> RecordedFault | None:
+        """Return the last fault on one of these nodes that was over at this time."""
+        healed = [
+            fault
+            for fault in self._faults
+            if fault.landed and (fault.over_ns or NEVER) <= time_ns and not set(fault.targets).isdisjoint(nodes)
+        ]
+        return max(healed, key=lambda fault: fault.over_ns or 0, default=None)
+
+    def recovered_ns(self, nodes: Collection[str], start_ns: int, last_write_ns: Mapping[str, int]) -> int:
+        """Return by when these nodes must have got over the faults before `start_ns`, however short the limit is.
+
+        Peers and TCP try a lost node less and less often, so they get as long as its outage lasted, and then the time
+        for elections. A restarted node that has taken no write since gets that time from its first role in Raft on,
+        but at most its start timeout.
+        """
+        limits, times = self._limits, [0]
+        for node in self._nodes:
+            times += [end + (end - start) + ns(limits.usual_s) for start, end in self._outages(node, start_ns)]
+        for node in nodes:
+            restarts = (fault for fault in self._faults if node in fault.targets and fault.facts.may("restarts"))
+            restart_ns = max((end for fault in restarts if (end := fault.over_ns or NEVER) <= start_ns), default=None)
+            if restart_ns is not None and last_write_ns.get(node, -1) < restart_ns:
+                slow_ns = restart_ns + ns(SLOWER_RESTART * limits.first_start_s)
+                started_ns = max(slow_ns, self._first_role_ns(node, restart_ns))
+                times.append(
+                    min(started_ns + ns(limits.usual_s), max(slow_ns, restart_ns + ns(limits.start_timeout_s)))
+                )
+        return max(times)
+
+    def _outages(self, node: str, until_ns: int) -> list[Span]:
+        """Return the times in which faults hit the node, as far as they were over; those that overlap are one."""
+        spans: list[Span] = []
+        for fault in self._faults:
+            if node in fault.targets and fault.facts.layer != "request":
+                is_over = fault.over_ns is not None and fault.over_ns <= until_ns
+                end_ns = fault.over_ns if is_over else fault.time_ns("inject")  # a hand-over cuts nodes off before that
+                if end_ns is not None and end_ns <= until_ns:
+                    spans.append((fault.start_ns, end_ns))
+        outages: list[Span] = []
+        for start_ns, end_ns in sorted(spans):
+            if outages and start_ns <= outages[-1][1]:
+                outages[-1] = outages[-1][0], max(outages[-1][1], end_ns)
+            else:
+                outages.append((start_ns, end_ns))
+        return outages
+
+    def _first_role_ns(self, node: str, since_ns: int) -> int:
+        """Return when the node first reported a role in Raft after this time. In term 0 it is still starting."""
+        answers = [(status.time_ns, status.line) for status in self._timeline.statuses if status.node == node]
+        answers += Vitals(self._timeline, since_ns, NEVER).answers(node)
+        return min(
+            (
+                time_ns
+                for time_ns, status in answers
+                if time_ns >= since_ns and str(status.get("role")) in LETTERS and status.get("term") != 0
+            ),
+            default=NEVER,
+        )
+
+    def _period(self, start_ns: int, end_ns: int) -> Period | None:
+        if any(since < end_ns and start_ns < until for since, until in self._unknown):
+            return None
+        effects = tuple(effect for effect in self._effects if effect.start_ns <= start_ns and end_ns <= effect.end_ns)
+        crashed = {node for time_ns, node in self._crashes if time_ns <= start_ns}
+        silent = crashed.union(*(effect.down | effect.paused for effect in effects))
+        stalled = set[str]().union(*(effect.stalled for effect in effects))
+        cut = set[Link]().union(*(effect.cut for effect in effects))
+        absent = silent | stalled | self.roster.excused(start_ns).keys()
+        groups = _connected_groups([node for node in self._nodes if node not in absent], cut)
+        majority = next((group for group in groups if self.roster.is_majority(group, start_ns)), None)
+        if majority is None:
+            return None
+        conditions: set[str] = set()
+        for other in set(self._nodes) - silent - set(majority):
+            links = {link for node in majority for link in ((node, other), (other, node))}
+            if links - cut and links & cut:
+                conditions.add(PARTIAL_PARTITION)
+            if links - cut and other in stalled:
+                conditions.add(STALLED_DISK)
+        return Period(start_ns, end_ns, majority, effects, frozenset(conditions))
 
 
 def steady_effect(fault: RecordedFault) -> Effect | None:
@@ -105,58 +187,29 @@ def steady_effect(fault: RecordedFault) -> Effect | None:
     return None
 
 
-def _unknown_times(
-    fault: RecordedFault, effect: Effect | None, max_backoff_ns: int, alive_again: AliveAgain
-) -> Iterator[tuple[int, int]]:
-    """Yield the times in which the fault's effect is not known, or the cluster may still be recovering from it."""
-    facts, first_ns = fault.facts, fault.lines[0].time_ns
-    if facts.is_harmless or fault.last.keys() == {"skip"}:
-        return
-    if facts.layer == "request":  # a transfer is over at once, but it causes an election
+def _unknown_times(fault: RecordedFault) -> Iterator[Span]:
+    """Yield the times in which the fault's effect is not known."""
+    if fault.facts.layer == "request":  # a transfer is over at once, but it causes an election
         yield from ((line.time_ns - 1, line.time_ns) for line in fault.lines if line.value["phase"] != "skip")
         return
     over_ns = NEVER if fault.over_ns is None or fault.errors or fault.healed is False else fault.over_ns
-    settled_ns = over_ns + min(over_ns - fault.start_ns, max_backoff_ns)
-    if facts.may("restarts"):
-        for node in fault.targets:
-            settled_ns = max(settled_ns, alive_again(node, over_ns) or NEVER)
-    if effect is None:
-        yield first_ns, settled_ns
-        return
-    prepared_ns = (fault.time_ns("inject") or effect.start_ns) - fault.start_ns  # a hand-over cuts nodes off meanwhile
-    yield first_ns, effect.start_ns + min(prepared_ns, max_backoff_ns)
-    yield effect.end_ns, settled_ns
+    if effect := steady_effect(fault):
+        yield fault.lines[0].time_ns, effect.start_ns
+        yield effect.end_ns, over_ns
+    else:
+        yield fault.lines[0].time_ns, over_ns
 
 
-def _period(
-    start_ns: int, end_ns: int, nodes: Sequence[str], effects: tuple[Effect, ...], crashed: set[str]
-) -> Period | None:
-    silent = crashed.union(*(effect.down | effect.paused for effect in effects))
-    stalled = set[str]().union(*(effect.stalled for effect in effects))
-    cut = set[Link]().union(*(effect.cut for effect in effects))
-    majority = _largest_clique([node for node in nodes if node not in silent | stalled], cut, len(nodes) // 2 + 1)
-    if not majority:
-        return None
-    conditions: set[str] = set()
-    for other in set(nodes) - silent - set(majority):
-        links = {link for node in majority for link in ((node, other), (other, node))}
-        if links - cut and links & cut:
-            conditions.add(PARTIAL_PARTITION)
-        if links - cut and other in stalled:
-            conditions.add(STALLED_DISK)
-    return Period(start_ns, end_ns, majority, effects, frozenset(conditions))
+def _connected_groups(nodes: Sequence[str], cut: set[Link]) -> Iterator[tuple[str, ...]]:
+    """Yield the groups of nodes that all reach each other in both directions, the largest first.
 
-
-def _largest_clique(nodes: Sequence[str], cut: set[Link], min_size: int) -> tuple[str, ...]:
-    """Return the most nodes that all reach each other in both directions; none if they are fewer than `min_size`.
-
-    >>> _largest_clique(["n1", "n2", "n3"], {("n1", "n2")}, 2)
-    ('n1', 'n3')
+    >>> list(_connected_groups(["n1", "n2", "n3"], {("n1", "n2")}))[:2]
+    [('n1', 'n3'), ('n2', 'n3')]
     """
-    if cut and len(nodes) > MAX_NODES:
-        return ()
-    for size in range(len(nodes), min_size - 1, -1):
-        for group in combinations(nodes, size):
-            if not any((one, other) in cut or (other, one) in cut for one, other in combinations(group, 2)):
-                return group
-    return ()
+    if not cut:
+        yield tuple(nodes)
+    elif len(nodes) <= MAX_NODES:
+        for size in range(len(nodes), 0, -1):
+            for group in combinations(nodes, size):
+                if not any((one, other) in cut or (other, one) in cut for one, other in combinations(group, 2)):
+                    yield group

@@ -12,16 +12,21 @@ from capsize.history.operation import Operation
 
 MAJORITY_STALLED, NODE_STALLED = "majority-stalled", "node-stalled"
 DID_NOT_RECOVER, LEFT_BEHIND = "did-not-recover", "replica-left-behind"
-STALLS = frozenset({MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND})
+READS_STALLED, KEY_STALLED = "reads-stalled", "key-stalled"
+STALLS = frozenset({MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND, READS_STALLED, KEY_STALLED})
 """The names of their anomalies."""
-READS_STALLED = "reads-stalled"
-"""Only a note: `nodes` took writes, and `errors` are those of their reads."""
+OPTIONAL = ("after", "after_ns", "across", "key")
+"""The facts that JSON has only if they are known."""
 MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
 
 @dataclass(frozen=True, slots=True)
 class Stall:
-    """`nodes` acknowledged no write from `start_ns` to `end_ns`; for `LEFT_BEHIND`, they did not reach `goal`."""
+    """`nodes` acknowledged no write from `start_ns` to `end_ns`.
+
+    For `READS_STALLED` they answered no read, for `KEY_STALLED` they took no write of `key`, and for `LEFT_BEHIND` they
+    did not reach `goal`.
+    """
 
     name: str
     nodes: tuple[str, ...]
@@ -36,15 +41,22 @@ class Stall:
     limit_s: float | None = None
     """How long a stall may last."""
     final: bool = False
-    """Whether it lasted until the run gave up: then the limit is the recovery timeout."""
+    """Whether it came after the last heal."""
     goal: int | None = None
     """The leader's index after the last write."""
     errors: Mapping[str, int] = field(default_factory=dict[str, int])
-    """The most frequent errors of writes to `nodes`, with their counts."""
+    """The most frequent errors of these requests to `nodes`, with their counts."""
     last_write_ns: Mapping[str, int] = field(default_factory=dict[str, int])
     """When each of `nodes` last acknowledged a write before the stall."""
     standing: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
     """The last status of each node that answered: role, term, leader, commit_index, applied_index."""
+    after: str | None = None
+    """The last fault on one of `nodes` that was healed before the stall."""
+    after_ns: int | None = None
+    """When that fault was healed."""
+    across: tuple[str, ...] | None = None
+    """The faults that began or ended meanwhile, in a run that did not hold them."""
+    key: Any = None
 
     @property
     def seconds(self) -> float:
@@ -54,6 +66,7 @@ class Stall:
     def to_json(self) -> dict[str, Any]:
         """Return the facts as JSON."""
         facts = {key: list(value) if isinstance(value, tuple) else value for key, value in asdict(self).items()}
+        facts = {key: value for key, value in facts.items() if value is not None or key not in OPTIONAL}
         return {**facts, "seconds": round(self.seconds, 1)}
 
 

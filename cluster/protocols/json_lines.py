@@ -24,7 +24,7 @@ from typing import IO, Any
 
 from capsize.cluster.client import Client
 from capsize.cluster.protocols.stream import Stream
-from capsize.errors import AdapterError, DefiniteError
+from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, freeze
 
 MAX_LINE = 1 << 24
@@ -73,7 +73,7 @@ def _ok_answer(line: bytes, number: int) -> dict[str, Any] | None:
         return dict(answer)
     error = str(answer.get("error", "no reason was given"))
     if kind == "fail":
-        raise DefiniteError(error)
+        raise NotLeader(error) if answer.get("not_leader") is True else DefiniteError(error)
     raise NotKnown(error if kind == "info" else f"type {kind!r}; expected ok, fail or info")
 
 

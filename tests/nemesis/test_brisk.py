@@ -1,17 +1,15 @@
 """Queued faults take turns, end when the majority serves, and stay while it does not."""
 
 import threading
-from dataclasses import replace
 
 import pytest
 from fake_cluster import FakeSystem, World, nodes_of
 
-from capsize.checker.liveness.progress import hold_s
 from capsize.cluster.agent.polling import wait_until
 from capsize.config import SchedulePattern
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.brisk import QUEUE, paced
+from capsize.nemesis.brisk import QUEUE, hold_s, paced
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.process import Kill
@@ -112,13 +110,15 @@ def test_optional_faults_do_not_begin_at_the_end_of_the_load():
     assert {number for number, _ in queued.lines} == {1}
 
 
-def test_the_load_goes_on_for_an_optional_fault_that_a_stall_holds(monkeypatch):
-    monkeypatch.setattr("capsize.nemesis.injection.OVERDUE_S", 0.0)
+def test_no_fault_begins_or_is_healed_while_the_schedule_is_held():
     queued = Queued()
-    step = replace(queued.nemesis.schedule.steps[1], optional=True)
-    queued.nemesis.schedule = Schedule((step,), 7)
+    queued.nemesis.clock.hold()
     queued.nemesis.start()
-    assert wait_until(lambda: queued.nemesis.late, 60)
+    assert not wait_until(lambda: queued.lines, 0.1)
+    queued.nemesis.clock.release()
+    assert wait_until(lambda: (1, "probe") in queued.lines, 60)
+    queued.nemesis.clock.hold()
     queued.serves.set()
-    assert wait_until(lambda: not queued.nemesis.late, 60)
+    assert not wait_until(lambda: (1, "heal") in queued.lines, 0.2)
     queued.nemesis.stop()
+    assert queued.lines[-3:] == [(1, "heal-probe"), (2, "skip"), (3, "skip")]

@@ -19,8 +19,6 @@ VOTERS = "voters"
 """The line with the voters that one node named, or with what the system declares about its votes."""
 FINAL_MEMBERS = "final-members"
 REFUSED = "member-refused"
-ROSTER_LINES = frozenset({VOTERS, REFUSED, "crash"})
-"""The lines that a roster needs during a run, beside those of faults."""
 END_NS = 1 << 62
 NAMED_LATE_NS = 3_000_000_000
 """A change of the voters is recorded at most this long after it happened."""

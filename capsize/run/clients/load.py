@@ -125,6 +125,7 @@ class Load:
         interrupted: threading.Event,
         on_poll: Callable[[str], object] = lambda missing: None,
         patient: bool = True,
+        first_within_s: float = 0.0,
     ) -> int:
         """Read every key on every node until it answers, for at most `timeout_s`; return the number of missing answers.
 
@@ -132,10 +133,10 @@ class Load:
 
         A node that keeps refusing a read which another node answers is skipped: perhaps only the leader serves reads.
         Without `patient`, one such refusal is enough for all its keys. The threads of one node share its keys.
+        The first answer may take `first_within_s`, if that is longer; `timeout_s` then counts from it.
         """
         requests = self.workload.final_reads(keys)
-        deadline_ns = self._clock.now_ns() + int(timeout_s * 1e9)
-
+        deadline_ns = self._clock.now_ns() + int(max(timeout_s, first_within_s) * 1e9)
         answered: set[Value] = set()
 
         def over() -> bool:
@@ -143,10 +144,13 @@ class Load:
             return late or interrupted.is_set() or self._recorder.failure is not None
 
         def read(worker: Worker, left: deque[Invocation]) -> None:
+            nonlocal deadline_ns
             while left and not over():
                 with contextlib.suppress(StoreError):  # the recorder keeps it, and over() sees it
                     match worker.perform(left[0], final=True):
                         case "ok":
+                            if first_within_s and not answered:
+                                deadline_ns = self._clock.now_ns() + int(timeout_s * 1e9)
                             answered.add(left.popleft().key)
                         case None:  # abandoned: another thread continues with what is left
                             return

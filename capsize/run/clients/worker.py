@@ -14,7 +14,7 @@ from typing import Any
 
 from capsize.cluster.client import GRACE_S, Client
 from capsize.cluster.protocols.json_lines import NotKnown
-from capsize.errors import AdapterError, DefiniteError, in_words
+from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
@@ -96,8 +96,9 @@ class Worker:
             outcome, result, meta = "ok", freeze(reply.result), reply.meta
         except DefiniteError as definite:
             outcome, error = "fail", str(definite)
-            if final and asked and not _never_arrived(definite):
-                meta = {"refused": True}
+            is_refused = final and asked and not _never_arrived(definite)
+            facts = {"refused": is_refused, "not_leader": isinstance(definite, NotLeader)}
+            meta = {name: True for name, holds in facts.items() if holds}
         except BaseException as unknown:  # any other exception, cancellations too: the outcome is unknown
             certain = not asked or op.f in self.reads
             outcome = "fail" if certain else "info"
@@ -117,7 +118,7 @@ class Worker:
                     self._busy_since_ns, self.refusals = None, 0
                     return outcome
                 self._busy_since_ns = self._clock.now_ns()
-                self.refusals = self.refusals + 1 if meta == {"refused": True} else 0
+                self.refusals = self.refusals + 1 if meta and meta.get("refused") else 0
         _close(client)  # not under the lock: closing may block while a fault pauses the server
         with self._lock:
             if self._epoch != epoch:

@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from capsize.checker.budget import Budget
+from capsize.checker.cluster.health import Health
 from capsize.checker.liveness.progress import check_progress
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Verdict
@@ -15,6 +17,8 @@ S = 10**9
 NODES = ("n1", "n2", "n3")
 Events = list[dict[str, Any]]
 ISOLATED = {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}
+EARLIER = {"took_writes": True, "followers": "forward"}
+"""What earlier releases recorded about a failed probe."""
 STATUSES = {
     "n2": {"role": "leader", "term": 4, "applied_index": 90},
     "n3": {"role": "follower", "term": 4, "leader": "n2", "applied_index": 90},
@@ -26,7 +30,7 @@ def line(f: str, at_s: float, **value: Any) -> Events:
 
 
 def fault(word: str, targets: Sequence[str], start_s: float, end_s: float, **seen: Any) -> Events:
-    does = ["restarts"] if word == "kill" else []
+    does = {"kill": ["restarts"], "bit-flip": ["restarts", "ends", "damages"]}.get(word, [])
     head = {"id": f"{word} {start_s}", "fault": {"fault": word}, "targets": list(targets), "does": does}
     phases = {"intend": start_s, "inject": start_s + 0.01, "probe": start_s + 0.02, "heal": end_s}
     phases["heal-probe"] = end_s + 0.01
@@ -47,7 +51,7 @@ def writes(nodes: Iterable[str], start_s: int, end_s: int, outcome: str = "ok") 
 
 
 def probes(nodes: Iterable[str], start_s: int, end_s: int, **more: Any) -> Events:
-    failed = {"outcome": "fail", "error": "no leader is known", "took_writes": True, "followers": "forward"}
+    failed = {"outcome": "fail", "error": "no leader is known", "served_as_follower": True}
     return [
         line("write-probe", at_s + 0.5, node=node, call_ns=at_s * S, **(failed | more))[0]
         for node in nodes
@@ -60,9 +64,9 @@ def vitals(*times_s: float, **more: Any) -> Events:
     return [line("vitals", at_s, **value)[0] for at_s in times_s]
 
 
-def judged(*parts: Events, nodes: Sequence[str] = NODES, **terms: Any) -> Verdict:
+def judged(*parts: Events, nodes: Sequence[str] = NODES, until_s: int = 30, **terms: Any) -> Verdict:
     events = line("liveness", 0, **({"election_s": 2.0, "declared": True, "recovery_s": 30.0} | terms))
-    events += line("phase", 30, phase="recover") + line("phase", 70, phase="done")
+    events += line("phase", until_s, phase="recover") + line("phase", until_s + 40, phase="done")
     events += [event for part in parts for event in part]
     return check_progress(History.from_events(sorted(events, key=lambda event: event["time_ns"])), nodes, ["read"])
 
@@ -134,14 +138,16 @@ def test_snapshots_beside_a_fault_excuse_no_stall() -> None:
 
 
 def test_a_restarted_node_counts_only_when_it_has_answered_again() -> None:
-    slow_start = fault("kill", ["n2"], 4.7, 4.9)
-    assert judged(CUT, slow_start, stalled(), line("status", 15, node="n2")).valid is True
-    assert judged(CUT, slow_start, stalled(), line("status", 6, node="n2")).valid is False
+    slow_start = fault("kill", ["n2"], 4.7, 4.9) + stalled(statuses={})
+    assert judged(CUT, slow_start, line("status", 15, node="n2", role="follower")).valid is True
+    assert judged(CUT, slow_start, line("status", 6, node="n2", role="follower")).valid is False
 
 
 def test_failures_of_the_workload_alone_prove_no_stall() -> None:
     """A lock that a dead client holds makes every request fail."""
-    assert judged(CUT, writes(NODES, 0, 5), writes(NODES, 5, 20, "fail"), vitals(8)).valid is True
+    load = [event | {"f": "acquire"} for event in writes(NODES, 0, 5) + writes(NODES, 5, 20, "fail")]
+    assert judged(CUT, load, vitals(8)).valid == "unknown"
+    assert judged(CUT, load, probes(NODES, 7, 20, outcome="ok")).valid is True
 
 
 @pytest.mark.parametrize(
@@ -161,20 +167,113 @@ def test_a_stall_that_raft_allows_is_a_note_unless_the_system_claims_more(
     assert judged(lasting, stalled(majority), **{claim: True}).valid is False
 
 
-def test_a_system_of_unknown_speed_is_judged_by_the_failovers_that_the_run_saw() -> None:
-    unknown = judged(CUT, stalled(), declared=False)
-    assert unknown.valid is True
-    assert "declare election_s" in unknown.figures["stalls"][0]["note"]
-    first = line("leader", 0, leader="n1", term=1)
-    assert judged(CUT, stalled(), first, line("leader", 6, leader="n2", term=2), declared=False).valid is False
-    assert judged(CUT, stalled(), first, line("leader", 14, leader="n2", term=2), declared=False).valid is True
+def cut_for(stall_s: int, cut_s: int) -> Events:
+    """Return a load in which n1 is cut off from second 5 on, and the others take no write for a while."""
+    cut = fault("partition", ["n1"], 5, 5 + cut_s, dropped=ISOLATED) + line("leader", 0, leader="n1", term=1)
+    served = writes(NODES, 0, 5) + writes(["n2", "n3"], 5 + stall_s, 9 + cut_s)
+    return cut + served + probes(["n2", "n3"], 7, 5 + stall_s) + vitals(8, 12)
 
 
-def test_a_slow_system_gets_more_time_if_it_declares_none() -> None:
-    """ZooKeeper fails over in 2.5 s, but an election that fails costs it 10 s more."""
-    elected = line("leader", 0, leader="n1", term=1) + line("leader", 7.5, leader="n2", term=2)
-    assert judged(CUT, stalled(), elected, declared=False).valid is True
-    assert judged(CUT, stalled(), elected).valid is False
+@pytest.mark.parametrize(
+    ("stall_s", "cut_s", "terms", "valid"),
+    [
+        (50, 55, {}, False),
+        (12, 15, {"declared": False}, True),
+        (60, 63, {"declared": False}, False),
+        (60, 63, {"declared": False, "unknown_election_s": 30.0}, True),
+        (15, 15, {"declared": False}, "unknown"),
+        (15, 15, {"election_s": 3.0}, False),
+    ],
+    ids=["no stall sets its own limit", "slow", "earlier release", "generous", "healed too early", "declared"],
+)
+def test_the_limit_is_fixed_before_the_run(stall_s: int, cut_s: int, terms: dict[str, Any], valid: object) -> None:
+    assert judged(cut_for(stall_s, cut_s), until_s=9 + cut_s, **terms).valid == valid
+
+
+def test_a_stall_that_was_healed_too_early_names_the_option_that_settles_it() -> None:
+    assert "election_s" in judged(cut_for(15, 15), declared=False).axes[Axis.LIVENESS].because[0]
+
+
+def test_a_late_leader_line_shortens_no_limit() -> None:
+    paused = line("leader", 0, leader="n2") + fault("pause-process", ["n2"], 1, 2) + line("leader", 1.15, leader="n1")
+    assert judged(paused, cut_for(12, 15), declared=False).valid is True
+
+
+def test_a_stall_beyond_the_limit_is_a_note_if_liveness_mode_saw_it_end() -> None:
+    """It waits longer on a busy machine."""
+    verdict = judged(cut_for(8, 15), line("liveness-mode", 13.1, call_ns=7 * S, outcome="served"))
+    assert (verdict.valid, verdict.figures["stalls"][0]["seconds"]) == (True, 8.0)
+
+
+def test_liveness_mode_that_ended_without_service_is_never_valid() -> None:
+    assert judged(line("liveness-mode", 13, call_ns=7 * S, outcome="stalled")).valid == "unknown"
+
+
+@pytest.mark.parametrize(("killed", "valid"), [(["n2", "n3"], True), (["n3", "n4"], False)])
+def test_only_voters_make_a_majority(killed: list[str], valid: bool) -> None:
+    five = (*NODES, "n4", "n5")
+    voters, rest = line("voters", 0, node="n1", voters=list(NODES)), [node for node in five if node not in killed]
+    assert judged(voters, fault("kill", killed, 5, 20), stalled(rest), nodes=five).valid is valid
+
+
+@pytest.mark.parametrize(("word", "valid"), [("bit-flip", True), ("kill", False)])
+def test_a_node_that_capsize_damaged_makes_no_majority(word: str, valid: bool) -> None:
+    back = line("status", 3.5, node="n3", role="follower", term=1)
+    assert judged(fault(word, ["n3"], 2, 3), back, CUT, stalled()).valid is valid
+
+
+def n3_is_out(start_s: int, end_s: int, **failure: Any) -> Events:
+    served = writes(["n1", "n2"], 0, end_s + 3) + writes(["n3"], 0, 5) + writes(["n3"], end_s, end_s + 3)
+    return served + probes(["n3"], start_s + 2, end_s, **failure) + vitals(start_s + 3, start_s + 7, statuses={})
+
+
+@pytest.mark.parametrize(
+    ("status", "out_s", "terms", "valid"),
+    [
+        ({"role": "starting"}, 15, {}, True),
+        ({"role": "follower", "term": 0}, 15, {}, True),
+        ({"role": "starting"}, 50, {"start_timeout_s": 60.0}, True),
+        ({"role": "starting"}, 70, {"start_timeout_s": 60.0}, False),
+        ({"role": "follower", "term": 1}, 15, {"start_timeout_s": 60.0}, False),
+        ({"role": "follower", "term": 1}, 15, {"first_start_s": 14.0}, True),
+    ],
+)
+def test_a_restarted_node_owes_service_once_it_has_a_role_or_its_time_is_over(
+    status: dict[str, Any], out_s: int, terms: dict[str, Any], valid: bool
+) -> None:
+    restart = fault("kill", ["n3"], 5, 6) + line("status", 6.5, node="n3", **status)
+    assert judged(restart, n3_is_out(7, 7 + out_s), until_s=10 + out_s, **terms).valid is valid
+
+
+@pytest.mark.parametrize(("cut_s", "out_s", "valid"), [(40, 20, True), (1, 60, False)])
+def test_a_node_gets_as_long_as_its_outage_lasted(cut_s: int, out_s: int, valid: bool) -> None:
+    cut = fault("partition", ["n3"], 5, 5 + cut_s, dropped={"n3": ["n1", "n2"], "n1": ["n3"], "n2": ["n3"]})
+    verdict = judged(cut, n3_is_out(5 + cut_s, 5 + cut_s + out_s), until_s=8 + cut_s + out_s)
+    assert verdict.valid is valid
+    assert [anomaly.details["stall"]["after"] for anomaly in verdict.anomalies] == ([] if valid else ["partition"])
+
+
+def test_the_parts_of_a_stall_add_up_in_a_run_that_did_not_hold_its_faults() -> None:
+    verdict = judged(n3_is_out(5, 45), fault("lose-replies", ["n3"], 24, 26), until_s=48, declared=False)
+    assert [anomaly.details["stall"]["across"] for anomaly in verdict.anomalies] == [["lose-replies"]]
+
+
+@pytest.mark.parametrize(
+    ("failure", "valid"),
+    [
+        ({"error": "cannot reach leader", "not_leader": True}, True),
+        ({"error": "not the leader"}, False),
+        ({"served_as_follower": False}, True),
+        ({**EARLIER, "error": "NotLeaderException"}, True),
+        ({**EARLIER, "error": "not the leader"}, True),
+        ({**EARLIER, "error": "cannot reach leader"}, False),
+        ({**EARLIER, "error": "no leader is known"}, False),
+        ({**EARLIER, "took_writes": False}, True),
+        ({**EARLIER, "followers": "refuse"}, True),
+    ],
+)
+def test_the_wording_of_an_error_counts_only_in_earlier_runs(failure: dict[str, Any], valid: bool) -> None:
+    assert judged(n3_is_out(5, 25, **failure)).valid is valid
 
 
 def beside_a_leader(**failure: Any) -> Events:
@@ -184,23 +283,41 @@ def beside_a_leader(**failure: Any) -> Events:
 def test_a_follower_that_no_longer_takes_writes_is_invalid() -> None:
     (anomaly,) = judged(beside_a_leader(), vitals(8, 12)).anomalies
     assert (anomaly.name, anomaly.details["nodes"]) == ("node-stalled", ["n3"])
-    assert judged(beside_a_leader(followers="refuse", outcome="info", error="timed out"), vitals(8)).valid is False
+    assert judged(beside_a_leader(outcome="info", error="timed out"), vitals(8)).valid is False
 
 
-@pytest.mark.parametrize(
-    "failure",
-    [{"error": "not the leader"}, {"took_writes": False}, {"followers": "refuse"}, {"followers": ""}],
-)
-def test_a_follower_need_not_take_writes_in_every_system(failure: dict[str, Any]) -> None:
-    assert judged(beside_a_leader(**failure), vitals(8, 12)).valid is True
+@pytest.mark.parametrize("misses_polls", [False, True])
+@pytest.mark.parametrize(("per_s", "valid"), [(300, True), (0, False)])
+def test_a_follower_that_is_catching_up_is_slow_and_not_stalled(per_s: int, misses_polls: bool, valid: bool) -> None:
+    polls: Events = []
+    for at_s in range(7, 20, 2):
+        own = {} if misses_polls and at_s % 4 == 1 else {"n3": {"applied_index": 100 + per_s * at_s}}
+        polls += vitals(at_s, statuses={"n2": {"applied_index": 9000}, **own})
+    assert judged(beside_a_leader(), polls).valid is valid
 
 
-def test_a_follower_that_is_catching_up_is_slow_and_not_stalled() -> None:
-    def standing(at_s: float, index: int) -> Events:
-        return vitals(at_s, statuses={"n2": {"applied_index": 9000}, "n3": {"applied_index": index}})
+@pytest.mark.parametrize(("election_s", "recovery_s", "valid"), [(20.0, 5.0, "unknown"), (2.0, 30.0, False)])
+def test_a_cluster_that_answers_no_final_read_must_have_had_its_limit(
+    election_s: float, recovery_s: float, valid: object
+) -> None:
+    events = line("liveness", 0, election_s=election_s, declared=True, recovery_s=recovery_s)
+    for phase, at_s in {"recover": 0, "not-recovered": recovery_s, "final": recovery_s, "done": 99}.items():
+        events += line("phase", at_s, phase=phase)
+    events += [event | {"final": True} for event in reads(NODES, int(recovery_s), int(2 * recovery_s), "no leader")]
+    history = History.from_events(sorted(events, key=lambda event: event["time_ns"]))
+    assert Health(nodes=NODES).check(history, Budget()).axes[Axis.LIVENESS].valid == valid
 
-    assert judged(beside_a_leader(), standing(8, 100), standing(12, 4000)).valid is True
-    assert judged(beside_a_leader(), standing(8, 100), standing(12, 100)).valid is False
+
+@pytest.mark.parametrize(("until_s", "valid"), [(30, "unknown"), (6, True)])
+def test_a_key_whose_writes_fail_for_good_is_unknown_without_a_probe(until_s: int, valid: object) -> None:
+    own = writes(NODES, 0, 4) + writes(NODES, 4, until_s, "fail") + writes(NODES, until_s, 30)
+    other = [event | {"key": 2, "process": event["process"] + 500} for event in writes(NODES, 0, 30)]
+    assert judged(own, other).valid == valid
+
+
+def test_keys_for_which_no_time_was_left_are_unknown() -> None:
+    left = line("key-writes", 60, keys=90, outcome="undecided", key=7, since_ns=60 * S, left=12)
+    assert judged(probes(NODES, 31, 32, final=True, outcome="ok"), left).valid == "unknown"
 
 
 def test_the_last_write_must_succeed() -> None:
@@ -234,11 +351,15 @@ def reads(nodes: Iterable[str], start_s: int, end_s: int, error: str = "") -> Ev
     return events
 
 
-def test_a_cluster_that_takes_writes_but_refuses_reads_gets_a_note() -> None:
-    verdict = judged(writes(NODES, 0, 30), reads(NODES, 0, 5), reads(NODES, 5, 20, "not ready"), reads(NODES, 20, 30))
-    (stall,) = verdict.figures["stalls"]
-    assert (verdict.valid, stall["name"], stall["nodes"]) == (True, "reads-stalled", list(NODES))
-    assert (stall["seconds"], stall["errors"]) == (14.0, {"not ready": 87})
+def test_reads_that_stay_refused_beside_writes_are_a_note_or_unknown_until_probes_prove_them() -> None:
+    def refused(until_s: int) -> Events:
+        return writes(NODES, 0, 30) + reads(NODES, 0, 5) + reads(NODES, 5, until_s, "no") + reads(NODES, until_s, 30)
+
+    (note,) = judged(refused(9)).figures["stalls"]
+    assert (note["name"], note["nodes"], list(note["errors"])) == ("reads-stalled", list(NODES), ["no"])
+    assert judged(refused(20)).valid == "unknown"
+    probed = [event | {"f": "read-probe"} for event in probes(NODES, 7, 20)]
+    assert [anomaly.name for anomaly in judged(refused(20), probed, vitals(8)).anomalies] == ["reads-stalled"]
 
 
 @pytest.mark.parametrize(
@@ -247,12 +368,11 @@ def test_a_cluster_that_takes_writes_but_refuses_reads_gets_a_note() -> None:
         writes(NODES, 0, 30),
         writes(NODES, 0, 30) + reads(NODES, 5, 7, "not ready"),
         writes(NODES, 0, 30) + reads(["n1"], 5, 6, "not ready") + reads(["n1"], 15, 16, "not ready"),
-        writes(NODES, 0, 30) + reads(NODES, 5, 20, "not the leader"),
         writes(NODES, 0, 30) + reads(["n1"], 5, 20, "not ready") + reads(["n2"], 5, 20),
         writes(["n2", "n3"], 0, 30) + reads(["n1"], 5, 20, "timed out"),
         writes(NODES, 0, 5) + reads(NODES, 5, 20, "timed out") + writes(NODES, 20, 30),
     ],
-    ids=["no reads", "short", "few", "not the leader", "another node reads", "cut off", "no writes either"],
+    ids=["no reads", "short", "few", "another node reads", "cut off", "no writes either"],
 )
 def test_other_failed_reads_get_no_note(load: Events) -> None:
     assert judged(load).figures["stalls"] == []

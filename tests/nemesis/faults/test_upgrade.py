@@ -13,7 +13,8 @@ from fake_cluster import World
 from fake_releases import ADAPTER, Releases, cluster_of
 from retry import expect_verdict
 
-from capsize.checker.liveness.majorities import periods
+from capsize.checker.liveness.limits import Limits
+from capsize.checker.liveness.majorities import Majorities
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
@@ -99,7 +100,7 @@ def test_a_run_shows_each_nodes_release_and_checks_liveness_while_it_is_mixed(tm
     assert {node: [span[2] for span in own] for node, own in spans.items()} == {n: ["1.0.0", "2.0.0"] for n in NODES}
     timeline = Timeline.of(history)
     changes = list_changes(timeline)
-    checked = periods(timeline, NODES, history.last_ns, max_backoff_ns=0, alive_again=lambda node, time_ns: time_ns)
+    checked = Majorities(timeline, NODES, Limits()).periods(history.last_ns)
     assert any(changes[0].time_ns < period.start_ns < changes[-1].stopped_ns for period in checked)
     assert not any(period.start_ns < change.time_ns < period.end_ns for period in checked for change in changes)
 

@@ -1,0 +1,109 @@
+"""Who owes service now, and until when the run waits for it: the checker's own rules, on the history so far."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from capsize.checker.liveness.limits import Limits, ns
+from capsize.checker.liveness.majorities import Majorities, Period
+from capsize.checker.liveness.service import deadline_ns
+from capsize.checker.liveness.vitals import Vitals
+from capsize.history.clock import Clock
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.recorder import Recorder
+from capsize.run.service_tally import Tally
+
+MARGIN_NS = 300_000_000
+"""The run and the history take their times at slightly different moments."""
+MORE_LIMITS = 3
+"""Nodes that catch up get so many further limits. Then the run goes on without them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Deadline:
+    """Until when nodes may give no service."""
+
+    first_ns: int
+    """If they make no progress at all."""
+    proof_ns: int
+    """With their progress so far: requests that begin then, and fail, prove a stall."""
+    give_up_ns: int
+    """When the run stops waiting without a proof."""
+
+    @property
+    def end_ns(self) -> int:
+        """When the waiting ends, one way or the other."""
+        return min(self.proof_ns, self.give_up_ns)
+
+
+class Deadlines:
+    """Safe from any thread."""
+
+    def __init__(self, recorder: Recorder, clock: Clock, nodes: Sequence[str], limits: Limits, writes: Tally) -> None:
+        self._recorder, self._clock, self._nodes, self._limits, self._writes = recorder, clock, nodes, limits, writes
+        self._lock = threading.Lock()
+        self._timeline, self._lines_read = Timeline(), 0
+        self._majorities = Majorities(self._timeline, nodes, limits)
+
+    def period(self) -> Period | None:
+        """Return the period that lasts until now; None if no majority is known to work."""
+        with self._lock:
+            self._read()
+            return self._majorities.until(self._clock.now_ns())
+
+    def excused(self) -> set[str]:
+        """Return the nodes that certainly owe no service, such as those that capsize has damaged."""
+        with self._lock:
+            self._read()
+            return {node for node, excuse in self._majorities.roster.excused().items() if excuse.is_certain}
+
+    def able(self, connected: Sequence[str]) -> tuple[str, ...]:
+        """Return those of the connected nodes that owe service; none if they lack a majority of the votes.
+
+        The pace of faults asks this often, so it reads no new lines: it is up to date once service is overdue.
+        """
+        with self._lock:
+            roster = self._majorities.roster
+            if not roster.is_majority(connected, self._clock.now_ns()):
+                return ()
+            excused = roster.excused()
+            return tuple(node for node in connected if node not in excused)
+
+    def has_begun(self, phase: str) -> bool:
+        """Return whether the run has recorded this phase."""
+        with self._lock:
+            self._read()
+            return phase in self._timeline.phases
+
+    def polled(self) -> set[str]:
+        """Return the nodes that have ever given a status."""
+        with self._lock:
+            self._read()
+            return {status.node for status in self._timeline.statuses}
+
+    def had_leader(self) -> bool:
+        """Return whether a node has ever reported that it leads."""
+        with self._lock:
+            self._read()
+            return any(leader.node for leader in self._timeline.leaders)
+
+    def of(self, nodes: Collection[str], since_ns: int, limit_s: float) -> Deadline:
+        """Return the deadline of nodes that owe service from `since_ns` on. It may move while they are watched."""
+        with self._lock:
+            self._read()
+            served_ns, majorities = dict(self._writes.served_ns), self._majorities
+            vitals = Vitals(self._timeline, since_ns, self._clock.now_ns())
+            recovered_ns = majorities.recovered_ns(nodes, since_ns, served_ns)
+            first_ns = max(recovered_ns, since_ns + ns(max(limit_s, self._limits.usual_s * vitals.slowdown)))
+            proof_ns = max(first_ns, deadline_ns(majorities, vitals, nodes, since_ns, limit_s, served_ns))
+        return Deadline(first_ns + MARGIN_NS, proof_ns + MARGIN_NS, first_ns + ns(MORE_LIMITS * limit_s))
+
+    def _read(self) -> None:
+        lines = self._recorder.nemesis_lines[self._lines_read :]
+        self._lines_read += len(lines)
+        for line in lines:
+            self._timeline.add(line)
+        if lines:
+            self._majorities = Majorities(self._timeline, self._nodes, self._limits)

@@ -1,0 +1,224 @@
+"""Liveness mode: confirm a stall by experiment (docs/decisions/0014-a-stall-is-confirmed-by-experiment.md).
+
+While the workload's requests succeed, this costs nothing. If a working majority, one of its nodes, or its reads give no
+service for an election time, the schedule stands still: no fault begins, and none is healed. New clients then try until
+one succeeds, or the limit has passed. A `liveness-mode` line records the outcome.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from capsize.checker.liveness.limits import ns
+from capsize.checker.liveness.majorities import Period
+from capsize.checker.liveness.requests import MIN_PROBES
+from capsize.checker.liveness.service import MODE, SERVED, STALLED, UNDECIDED
+from capsize.checker.liveness.stall import MAJORITY_STALLED, NODE_STALLED, READS_STALLED
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.schedule_clock import ScheduleClock
+from capsize.run.service_tally import Tally
+from capsize.run.write_probes import Probes
+from capsize.text.joining import joined
+
+logger = logging.getLogger(__name__)
+
+POLL_S = 0.1
+RETRY_S = 0.4
+"""The pause after a failed probe: a new client may be a new process, which takes CPU time from the nodes."""
+RECENT_S = 1.0
+"""A node serves if it has done so within this time."""
+SHOW_AFTER_S = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class Suspect:
+    """Nodes that owe service since `since_ns`; one success of any of them clears them all."""
+
+    name: str
+    nodes: tuple[str, ...]
+    tally: Tally
+    since_ns: int
+    limit_s: float
+
+    def __str__(self) -> str:
+        request = "read" if self.name == READS_STALLED else "write"
+        return f"a {request} through {self.nodes[0]}" if len(self.nodes) == 1 else f"a {request}"
+
+
+@dataclass(slots=True)
+class Experiment:
+    """One time in liveness mode."""
+
+    period: Period
+    call_ns: int
+    suspects: list[Suspect]
+    """Those that are left, or were left last."""
+    failed_ns: dict[tuple[Tally, str], list[int]] = field(default_factory=dict[tuple[Tally, str], list[int]])
+    """When the failed probes of each node began."""
+    is_shown: bool = False
+
+
+class LivenessMode:
+    """Watches the service of one run during its load. `log` shows a message to the user."""
+
+    def __init__(self, probes: Probes, active: ActiveFaults, schedule: ScheduleClock, log: Callable[[str], object]):
+        self.has_stalled = False
+        """Whether an experiment has ended without service. The load should end then; the schedule stays held."""
+        self.waits_for = ""
+        """What liveness mode waits for; "" outside it."""
+        self._probes, self._active, self._schedule, self._log = probes, active, schedule, log
+        self._clock, self._limits = probes.clock, probes.limits
+        self._experiment: Experiment | None = None
+        self._not_before_ns = 0
+        """No service is owed from earlier: the load had not begun, or the run has stopped waiting for it."""
+        self._connected: tuple[tuple[str, ...], int] = ((), 0)
+        """The nodes that faults have left as a majority, and since when."""
+        self._ending = threading.Event()
+        self._thread = threading.Thread(target=self._watch, name="liveness-mode", daemon=True)
+
+    def start(self) -> None:
+        """Test stalls from now on."""
+        self._not_before_ns = self._clock.now_ns()
+        if self._limits.election_s:
+            self._thread.start()
+
+    def stop(self) -> None:
+        """Start no more probes, and end the experiment that is under way. The schedule stays as it is."""
+        self._ending.set()
+        if self._thread.ident is not None:
+            self._thread.join()
+
+    # -- the pace of faults ------------------------------------------------------------------------------------------
+    def owed(self) -> bool:
+        """Return whether a connected majority exists that does not serve yet, or has a node that does not."""
+        connectivity, now_ns = self._active.quorum.remaining(), self._clock.now_ns()
+        majority = connectivity.groups[0] if connectivity.quorum else ()
+        if majority != self._connected[0]:
+            self._connected = majority, now_ns
+        since_ns = max(self._connected[1], now_ns - ns(RECENT_S))
+        duties = self._duties(self._probes.deadlines.able(majority), 0)
+        return self._probes.can_write and any(duty.since_ns < since_ns for duty in duties)
+
+    # -- who owes service --------------------------------------------------------------------------------------------
+    def _duties(self, majority: Sequence[str], start_ns: int) -> Iterator[Suspect]:
+        """Yield what a majority that works since `start_ns` owes, each with the time of its last service."""
+        writes, reads, limits = self._probes.writes, self._probes.reads, self._limits
+        if not majority:
+            return
+        since_ns = max(start_ns, writes.last_served_ns)
+        if self._probes.can_write or any(writes.failed_ns.get(node, 0) > since_ns for node in majority):
+            yield Suspect(MAJORITY_STALLED, tuple(majority), writes, since_ns, limits.cluster_s)
+        if not self._probes.can_write:
+            return
+        start_ns = max(start_ns, writes.serving_since_ns)
+        since_ns = max(start_ns, reads.last_served_ns)
+        if reads.last_request is not None and any(reads.failed_ns.get(node, 0) > since_ns for node in majority):
+            yield Suspect(READS_STALLED, tuple(majority), reads, since_ns, limits.node_s)
+        for node in majority:
+            if writes.owes(node):
+                since_ns = max(start_ns, writes.served_ns[node], writes.not_leader_ns.get(node, 0))
+                yield Suspect(NODE_STALLED, (node,), writes, since_ns, limits.node_s)
+            if reads.owes(node) and reads.is_failing(node) and not (writes.owes(node) and writes.is_failing(node)):
+                since_ns = max(start_ns, reads.served_ns[node], reads.not_leader_ns.get(node, 0))
+                yield Suspect(READS_STALLED, (node,), reads, since_ns, limits.node_s)
+
+    def _suspects(self, majority: Sequence[str], start_ns: int) -> list[Suspect]:
+        """Return the duties that are overdue. While the cluster takes no write, a node owes nothing of its own."""
+        overdue_ns = self._clock.now_ns() - ns(self._limits.suspect_s)
+        duties = self._duties(majority, max(start_ns, self._not_before_ns))
+        suspects = [suspect for suspect in duties if suspect.since_ns <= overdue_ns]
+        return [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED] or suspects
+
+    # -- the experiment ----------------------------------------------------------------------------------------------
+    def _watch(self) -> None:
+        try:
+            while not self.has_stalled and not self._ending.wait(POLL_S):
+                self._look()
+        except Exception:  # a bug here must not hold the faults for ever; the checker then finds the gap left open
+            logger.exception("liveness mode broke")
+            self._schedule.release()
+        finally:
+            self._end(UNDECIDED)
+
+    def _look(self) -> None:
+        period = self._find_period()
+        suspects = [] if period is None else self._suspects(period.majority, period.start_ns)
+        if period is not None and period.conditions:  # a single node may be cut off from the leader
+            suspects = [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED]
+        if period is None or not suspects:
+            experiment = self._experiment
+            is_same = experiment is not None and period is not None and period.start_ns == experiment.period.start_ns
+            self._end(SERVED if is_same else UNDECIDED)
+            self._schedule.release()
+            return
+        self._schedule.hold()
+        if self._experiment is None:
+            self._experiment = Experiment(period, self._clock.now_ns(), suspects)
+        self._experiment.suspects = suspects
+        self._try(self._experiment)
+
+    def _find_period(self) -> Period | None:
+        """Return the present period if service is overdue, and the system has promised it."""
+        if self._experiment is None and not self._suspects(self._probes.nodes, 0):
+            return None
+        period = self._probes.deadlines.period()
+        return None if period is None or period.conditions - self._limits.claims else period
+
+    def _try(self, experiment: Experiment) -> None:
+        """Send the next probes, and end the experiment if a suspect has had its time."""
+        probes, now_ns = self._probes, self._clock.now_ns()
+        deadlines = [probes.deadlines.of(each.nodes, each.since_ns, each.limit_s) for each in experiment.suspects]
+        for suspect, deadline in zip(experiment.suspects, deadlines, strict=True):
+            if self._is_proved(experiment, suspect, deadline.proof_ns):
+                self.has_stalled = True
+                self._log(f"stalled   capsize waited {(now_ns - suspect.since_ns) / 1e9:.0f} s for {suspect}")
+                self._end(STALLED)
+                return
+            if now_ns >= deadline.give_up_ns or (now_ns >= deadline.proof_ns and not probes.can_write):
+                self._not_before_ns = now_ns
+                self._end(UNDECIDED)
+                self._schedule.release()
+                return
+        self.waits_for = f"{experiment.suspects[0]}, at most {max(0, deadlines[0].end_ns - now_ns) / 1e9:.0f} s more"
+        if not experiment.is_shown and now_ns - experiment.call_ns >= ns(SHOW_AFTER_S):
+            experiment.is_shown = True
+            faults = f" with {joined(experiment.period.faults)}" if experiment.period.faults else ""
+            self._log(f"liveness  the faults stand still{faults}; waiting for {self.waits_for}")
+        wanted = {(suspect.tally, node) for suspect in experiment.suspects for node in suspect.nodes}
+        if now_ns - probes.writes.last_served_ns > ns(self._limits.suspect_s / 3):  # the workload may have few writes
+            wanted |= {(probes.writes, node) for node in experiment.period.majority}
+        for tally, node in wanted if probes.can_write else ():
+            name = f"{'read' if tally is probes.reads else 'write'}-{node}"
+            probes.begin(name, partial(self._probe, experiment, tally, node))
+        if experiment.failed_ns or now_ns - experiment.call_ns >= ns(RECENT_S):
+            probes.measure(experiment.period.majority)
+
+    def _probe(self, experiment: Experiment, tally: Tally, node: str) -> None:
+        call_ns = self._clock.now_ns()
+        if not self._probes.probe(tally, node):
+            experiment.failed_ns.setdefault((tally, node), []).append(call_ns)
+            time.sleep(RETRY_S)
+
+    def _is_proved(self, experiment: Experiment, suspect: Suspect, proof_ns: int) -> bool:
+        """Return whether each node has failed several probes, the last of which began after the deadline."""
+        for node in suspect.nodes:
+            calls_ns = [call for call in experiment.failed_ns.get((suspect.tally, node), []) if call > suspect.since_ns]
+            if len(calls_ns) < MIN_PROBES or calls_ns[-1] < proof_ns:
+                return False
+        return True
+
+    def _end(self, outcome: str) -> None:
+        """Record the experiment, unless its first probes succeeded: then the workload had only paused."""
+        experiment, self._experiment, self.waits_for = self._experiment, None, ""
+        if experiment is not None and (experiment.failed_ns or not self._probes.can_write):
+            suspects = [
+                {"name": suspect.name, "nodes": list(suspect.nodes), "since_ns": suspect.since_ns}
+                for suspect in experiment.suspects
+            ]
+            value = {"call_ns": experiment.call_ns, "majority": list(experiment.period.majority), "suspects": suspects}
+            self._probes.record(MODE, {**value, "outcome": outcome})

@@ -1,0 +1,109 @@
+"""The requests of a run as evidence of service: the workload's operations, and capsize's own probes."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+
+from capsize.checker.liveness.stall import frequent_errors
+from capsize.checker.liveness.tally import is_excused
+from capsize.history.cluster.timeline import Line, Timeline
+from capsize.history.columns import OK, History
+from capsize.history.json_object import JsonObject
+
+WRITE_PROBE, READ_PROBE, KEY_PROBE = "write-probe", "read-probe", "key-probe"
+MIN_PROBES = 2
+"""A node has been tried if so many probes failed."""
+Mask = np.ndarray[Any, np.dtype[np.bool_]]
+
+
+@dataclass(frozen=True, slots=True)
+class Probe:
+    """A request that capsize sent to one node with a new client, outside the workload."""
+
+    node: str
+    call_ns: int
+    return_ns: int
+    ok: bool
+    error: str
+    final: bool
+    owed: bool
+    """Whether it failed although the node has served as a follower, and did not answer that it does not lead."""
+
+    @classmethod
+    def of(cls, line: Line) -> Probe:
+        """Return the probe in a line."""
+        value = JsonObject.of(line.value)
+        outcome, error = value.text("outcome"), value.text("error")
+        if "followers" in value:  # an earlier capsize wrote the line: the wording stands in for `not_leader`
+            owed = value.get("took_writes") is True and not is_excused(value.text("followers"), outcome, error)
+        else:
+            owed = value.get("served_as_follower") is True and value.get("not_leader") is not True
+        call_ns, ok = value.whole("call_ns") or line.time_ns, outcome == "ok"
+        return cls(value.text("node"), call_ns, line.time_ns, ok, error, value.get("final") is True, owed and not ok)
+
+
+def tried_until_ns(probes: Sequence[Probe], nodes: Collection[str]) -> int | None:
+    """Return until when each of the nodes was tried with these probes; None if one was not."""
+    times = [[probe.return_ns for probe in probes if probe.node == node] for node in nodes]
+    return min(map(max, times)) if times and all(len(each) >= MIN_PROBES for each in times) else None
+
+
+class Requests:
+    """The writes of a run, or its reads: the operations in `rows`, and the probes in the lines called `word`."""
+
+    def __init__(self, history: History, rows: Mask, word: str) -> None:
+        self.probes = [Probe.of(line) for line in Timeline.of(history).lines(word)]
+        self._history, self._rows = history, rows
+        self._served_ns: dict[str | None, list[int]] = {}
+
+    def served_ns(self, node: str | None, start_ns: int, end_ns: int) -> list[int]:
+        """Return when requests to a node succeeded, in order; None: to any node."""
+        if node not in self._served_ns:
+            columns = self._history.columns
+            rows = self._rows & (columns.outcome == OK)
+            times: list[int] = columns.return_ns[rows if node is None else rows & self._at([node])].tolist()
+            times += [probe.return_ns for probe in self.probes if probe.ok and node in (None, probe.node)]
+            self._served_ns[node] = sorted(times)
+        times = self._served_ns[node]
+        return times[bisect_left(times, start_ns) : bisect_right(times, end_ns)]
+
+    def last_served_ns(self, nodes: Collection[str], until_ns: int) -> dict[str, int]:
+        """Return when each of these nodes last served, if it ever did."""
+        return {node: time_ns for node in nodes for time_ns in self.served_ns(node, 0, until_ns)[-1:]}
+
+    def serving_since_ns(self, start_ns: int, end_ns: int, max_pause_ns: int) -> int:
+        """Return since when requests succeeded without a longer pause until `end_ns`; `end_ns` if they did not."""
+        since_ns = end_ns
+        for time_ns in reversed([start_ns, *self.served_ns(None, start_ns, end_ns)]):
+            if since_ns - time_ns > max_pause_ns:
+                break
+            since_ns = time_ns
+        return since_ns
+
+    def failed_probes(self, nodes: Collection[str], start_ns: int, end_ns: int) -> list[Probe]:
+        """Return the probes of these nodes that began and failed in this time."""
+        return [
+            probe
+            for probe in self.probes
+            if not probe.ok and probe.node in nodes and start_ns <= probe.call_ns and probe.return_ns <= end_ns
+        ]
+
+    def failed_operations(self, nodes: Collection[str], start_ns: int, end_ns: int) -> History:
+        """Return the workload's requests to these nodes that began in this time, and did not succeed."""
+        columns = self._history.columns
+        during = (columns.call_ns >= start_ns) & (columns.call_ns <= end_ns)
+        return self._history.take(np.flatnonzero(self._rows & during & (columns.outcome != OK) & self._at(nodes)))
+
+    def errors(self, nodes: Collection[str], start_ns: int, end_ns: int) -> dict[str, int]:
+        """Return the most frequent errors of these nodes in this time, with their counts."""
+        probed = (probe.error for probe in self.failed_probes(nodes, start_ns, end_ns))
+        return frequent_errors(self.failed_operations(nodes, start_ns, end_ns), probed)
+
+    def _at(self, nodes: Collection[str]) -> Mask:
+        codes = [code for code, name in enumerate(self._history.nodes) if name in nodes]
+        return np.isin(self._history.columns.node, codes)

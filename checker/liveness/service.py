@@ -1,0 +1,105 @@
+"""The record of one run's service, and the one rule that decides whether a stall in it is proved."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from capsize.checker.liveness.limits import Limits, ns
+from capsize.checker.liveness.majorities import Majorities
+from capsize.checker.liveness.requests import READ_PROBE, WRITE_PROBE, Requests
+from capsize.checker.liveness.stall import DID_NOT_RECOVER, KEY_STALLED, LEFT_BEHIND, READS_STALLED, Stall
+from capsize.checker.liveness.vitals import Vitals
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.columns import History
+
+MODE = "liveness-mode"
+SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
+"""The line at the end of liveness mode, and its outcomes."""
+
+
+@dataclass(frozen=True, slots=True)
+class CheckedStall:
+    """A stall, and what it means: an anomaly, an unknown verdict, or only a note."""
+
+    stall: Stall
+    outcome: Literal["proved", "open", "allowed"]
+    doubt: str = ""
+    """Why it is open."""
+
+
+class Service:
+    """The requests, faults and limits of one run. `reads` are the operations that change nothing."""
+
+    def __init__(self, history: History, nodes: Sequence[str], reads: Collection[str], start_timeout_s: float) -> None:
+        self.history, self.nodes, self.timeline = history, tuple(nodes), Timeline.of(history)
+        self.limits = Limits.of(self.timeline, start_timeout_s)
+        self.majorities = Majorities(self.timeline, nodes, self.limits)
+        is_read = history.has_f(reads)
+        self.writes = Requests(history, ~is_read, WRITE_PROBE)
+        self.reads = Requests(history, is_read, READ_PROBE)
+
+    def deadline_ns(self, stall: Stall, since_ns: int, limit_s: float) -> int:
+        """Return by when the nodes of a stall had to serve, if their limit began at `since_ns`."""
+        last_write_ns = self.writes.last_served_ns(stall.nodes, stall.end_ns)
+        vitals = Vitals(self.timeline, since_ns, stall.end_ns)
+        return deadline_ns(self.majorities, vitals, stall.nodes, since_ns, limit_s, last_write_ns)
+
+    def decide(self, stall: Stall, deadline_ns: int, tried_ns: int | None) -> CheckedStall:
+        """Decide a stall that lasted too long to be a note. Probes of all its nodes failed until `tried_ns`."""
+        stall = replace(stall, limit_s=round((deadline_ns - stall.start_ns) / 1e9, 1))
+        if tried_ns is None or tried_ns < deadline_ns:
+            return CheckedStall(self.with_facts(stall), "open", self._why_open(stall, deadline_ns))
+        stall = self.with_facts(replace(stall, end_ns=tried_ns))
+        doubt = self._doubt(stall)
+        return CheckedStall(stall, "open" if doubt else "proved", doubt)
+
+    def with_facts(self, stall: Stall) -> Stall:
+        """Return the stall with its errors, the nodes' last writes and statuses, and the fault before it."""
+        stall = replace(stall, standing=Vitals(self.timeline, stall.start_ns, stall.end_ns).standing)
+        if fault := self.majorities.last_healed(stall.start_ns, stall.nodes):
+            stall = replace(stall, after=fault.name, after_ns=fault.over_ns)
+        if stall.name in (LEFT_BEHIND, KEY_STALLED):
+            return stall
+        if stall.name == READS_STALLED:
+            return replace(stall, errors=self.reads.errors(stall.nodes, stall.start_ns, stall.end_ns))
+        errors = self.writes.errors(stall.nodes, stall.start_ns, stall.end_ns)
+        return replace(stall, errors=errors, last_write_ns=self.writes.last_served_ns(stall.nodes, stall.start_ns))
+
+    def _why_open(self, stall: Stall, deadline_ns: int) -> str:
+        if stall.end_ns >= deadline_ns:
+            return "only probes with new clients prove a stall, and this run has too few; they need the operation write"
+        option = "raise --recovery-timeout" if stall.final else "repeat the run, which holds its faults until the limit"
+        if not self.limits.is_declared:
+            option += ", or declare election_s"
+        return f"capsize did not wait for the limit of {stall.limit_s:g} s; {option}"
+
+    def _doubt(self, stall: Stall) -> str:
+        """Return why a stall may not be the system's own; "" if it is."""
+        vitals = Vitals(self.timeline, stall.start_ns, stall.end_ns)
+        down = sorted(vitals.down.intersection(stall.nodes))
+        running = set(stall.nodes) - vitals.down
+        if down and (stall.name != DID_NOT_RECOVER or 2 * len(running) <= len(self.nodes)):
+            return f"the process of {down[0]} was not running"
+        excuse = self.majorities.roster.excused(stall.start_ns).get(stall.nodes[0])
+        if excuse is not None and len(stall.nodes) == 1:
+            return excuse.reason
+        return vitals.doubt(self.limits.usual_s)
+
+
+def deadline_ns(
+    majorities: Majorities,
+    vitals: Vitals,
+    nodes: Collection[str],
+    since_ns: int,
+    limit_s: float,
+    last_write_ns: dict[str, int],
+) -> int:
+    """Return by when nodes must serve that owe service from `since_ns` on. `vitals` are those of the time since.
+
+    The run holds its faults until then, and the checker accepts a proof from then on. The limit starts anew while one
+    of the nodes catches up, and never ends before they can have recovered from earlier faults.
+    """
+    start_ns = max(since_ns, vitals.catching_up_ns(nodes))
+    return max(start_ns + ns(limit_s), majorities.recovered_ns(nodes, since_ns, last_write_ns))

@@ -1,0 +1,83 @@
+"""What capsize measured during a stall, in `vitals` lines: the nodes' statuses, and the load of their machines."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.json_object import JsonObject
+
+LINE = "vitals"
+STARVED_CPUS, ENOUGH_CPUS = 0.1, 0.3
+"""Below the first share of a CPU a stall proves nothing. Below the second, only that part of its time counts."""
+SLOW_FSYNC_S = 0.5
+
+
+class Vitals:
+    """The measurements from `start_ns` to `end_ns`."""
+
+    def __init__(self, timeline: Timeline, start_ns: int, end_ns: int) -> None:
+        self._timeline, self._start_ns, self._end_ns = timeline, start_ns, end_ns
+        lines = (line for line in timeline.lines(LINE) if start_ns <= line.time_ns <= end_ns)
+        self._lines = [(line.time_ns, JsonObject.of(line.value)) for line in lines]
+        shares = [cpus for _, value in self._lines if (cpus := value.number("cpus")) is not None]
+        self.cpus = statistics.mean(shares) if shares else None
+        """The share of a CPU that a new process got; None if it was not measured."""
+
+    def answers(self, node: str) -> list[tuple[int, Mapping[str, Any]]]:
+        """Return each status of the node, with its time."""
+        statuses = ((time_ns, value.child("statuses")) for time_ns, value in self._lines)
+        return [(time_ns, each.child(node)) for time_ns, each in statuses if node in each]
+
+    @property
+    def standing(self) -> dict[str, dict[str, Any]]:
+        """The last status of each node that answered."""
+        statuses = (value.child("statuses") for _, value in self._lines)
+        return {node: dict(each.child(node)) for each in statuses for node in each}
+
+    @property
+    def down(self) -> set[str]:
+        """The nodes whose process did not run at some time."""
+        return {node for _, value in self._lines for node in value.texts("down")}
+
+    def catching_up_ns(self, nodes: Collection[str]) -> int:
+        """Return when one of these nodes last applied entries that others had applied long before; 0 if none did.
+
+        Until then it was slow, not stuck. Its own answers are compared, so a missed poll does not matter.
+        """
+        last_ns, ahead, applied = 0, 0, dict[str, int]()
+        for time_ns, value in self._lines:
+            statuses = value.child("statuses")
+            for node in statuses:
+                if (index := statuses.child(node).whole("applied_index")) is not None:
+                    if node in nodes and applied.get(node, index) < index < ahead:
+                        last_ns = time_ns
+                    applied[node] = index
+            ahead = max(applied.values(), default=0)
+        return last_ns
+
+    @property
+    def slowdown(self) -> float:
+        """How many times as long as usual the nodes may need on this machine."""
+        return 1.0 if self.cpus is None else max(1.0, ENOUGH_CPUS / max(self.cpus, STARVED_CPUS))
+
+    def doubt(self, usual_s: float) -> str:
+        """Return why the machine may have caused a stall in this time; "" if it did not.
+
+        On a machine that is not busy, the stall would have to last `usual_s`.
+        """
+        if self.cpus is None:
+            return "the load of the machine was not measured meanwhile"
+        for line in self._timeline.lines("stood-still"):
+            still_s = JsonObject.of(line.value).number("for_s") or 0.0
+            if line.time_ns >= self._start_ns and line.time_ns - still_s * 1e9 <= self._end_ns:
+                return f"capsize itself stood still for {still_s:g} s"
+        advice = "use an idle machine, or a lower --rate"
+        is_too_short = self.slowdown > 1 and (self._end_ns - self._start_ns) / 1e9 < usual_s * self.slowdown
+        if self.cpus < STARVED_CPUS or is_too_short:
+            return f"the machine was busy: a process got only {self.cpus:.2f} of a processor; {advice}"
+        if (fsync_s := max(value.number("fsync_s") or 0.0 for _, value in self._lines)) >= SLOW_FSYNC_S:
+            return f"the machine was busy: an fsync took {fsync_s:.1f} s; {advice}"
+        return ""

@@ -1,0 +1,43 @@
+"""Which nodes owe service is learnt from what they did, never from the wording of their errors."""
+
+from __future__ import annotations
+
+import itertools
+
+from capsize.history.operation import Invocation
+from capsize.run.service_tally import Tally
+
+NODES = ("n1", "n2", "n3")
+
+
+def tally_of(*requests):
+    """Each request is a node, a key, and "ok", "fail" or "not-leader"."""
+    tally = Tally(10**9)
+    for now_ns, (node, key, end) in enumerate(requests, 1):
+        outcome = "ok" if end == "ok" else "fail"
+        tally.add(node, outcome, now_ns, Invocation("write", key, 1), not_leader=end == "not-leader")
+    return tally
+
+
+FORWARDED = [(node, 0, "ok") for node in NODES * 5]
+
+
+def test_nodes_that_serve_one_key_in_turns_owe_service():
+    tally = tally_of(*FORWARDED, ("n3", 0, "fail"))
+    assert all(map(tally.owes, NODES))
+    assert not tally.owes("n4")
+
+
+def test_a_node_that_answers_that_it_does_not_lead_owes_nothing_until_it_fails_otherwise():
+    assert not tally_of(*FORWARDED, ("n3", 0, "not-leader")).owes("n3")
+    assert tally_of(*FORWARDED, ("n3", 0, "not-leader"), ("n3", 0, "fail")).owes("n3")
+
+
+def test_former_leaders_owe_nothing_where_followers_refuse():
+    terms = [[(node, 0, "ok" if node == leader else "fail") for node in NODES * 10] for leader in NODES * 5]
+    tally = tally_of(*itertools.chain(*terms))
+    assert (tally.only_leaders_serve, tally.served_as_follower) == (True, set())
+
+
+def test_nodes_that_each_lead_some_keys_owe_nothing():
+    assert not tally_of(*[(node, key, "ok") for key, node in enumerate(NODES)] * 30).served_as_follower
