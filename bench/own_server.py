@@ -4,19 +4,26 @@
     python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
     python bench/own_server.py raftkv --figures FILE --control 6     # six default runs of the server without a bug
     python bench/own_server.py raftkv --figures FILE --table         # only print what FILE holds
+    python bench/own_server.py raftkv --figures FILE --liveness-of FIRST --without election_s
 
 Each run adds a line to FILE, so the same command continues after an interruption. A bug counts as found if a run is
 invalid. A campaign begins with the first default run; its later runs are made only while it has found nothing.
+
+`--liveness-of` takes only the liveness bugs that the runs in FIRST found: it repeats those runs, and then the other
+default runs. `--without` removes a key from a copy of system.toml.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import re
+import shutil
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +50,16 @@ def campaign_runs(server: str, bug: str) -> list[RunConfig]:
     base = default_runs(server, bug)[0]
     runs = len(DEFAULT_RUNS)
     return matrix(base, systems=[base.system], workloads=[base.workload], faults=[(DEFAULT,)], runs=runs)
+
+
+def copy_without(server: str, key: str, folder: Path) -> Path:
+    """Copy the server into `folder`, remove a key from its system.toml, and return that file."""
+    path = Path(shutil.copytree(PLANTED / server, folder / server)) / "system.toml"
+    text, removed = re.subn(rf"(?m)^{re.escape(key)} *=.*\n", "", path.read_text())
+    if not removed:
+        raise SystemExit(f"--without: the system.toml of {server} has no key {key!r}")
+    path.write_text(text)
+    return path
 
 
 class Figures:
@@ -124,6 +141,17 @@ class Figures:
         return NOT_FOUND
 
 
+def liveness_runs(first: Figures, server: str, bugs: Sequence[dict[str, str]]) -> dict[str, list[RunConfig]]:
+    """Return for each liveness bug that `first` found the runs that did so, and then the other default runs."""
+    series: dict[str, list[RunConfig]] = {}
+    for name in (bug["name"] for bug in bugs if bug["kind"] == "liveness"):
+        defaults = default_runs(server, name)
+        configs = [*defaults, *campaign_runs(server, name)[1:]]
+        if found := [config for config in configs if (run := first.of(config)) and run["valid"] is False]:
+            series[name] = found + [config for config in defaults if config not in found]
+    return series
+
+
 def table(figures: Figures, server: str, bugs: Sequence[dict[str, str]]) -> Iterator[str]:
     """Yield the lines of a Markdown table with each bug, and the sums."""
     yield from ("| bug | kind | three default runs | default campaign |", "|---|---|---|---|")
@@ -147,17 +175,29 @@ def main() -> int:
     parser.add_argument("--control", type=int, default=0, metavar="RUNS")
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
+    parser.add_argument("--liveness-of", type=Path, metavar="FIRST")
+    parser.add_argument("--without", metavar="KEY")
     asked = parser.parse_args()
     bugs = json.loads((PLANTED / asked.server / "bugs.json").read_text())
     series = [default_runs(asked.server, bug["name"]) for bug in bugs]
     series += [campaign_runs(asked.server, bug["name"]) for bug in bugs if asked.campaign]
     if asked.control:
         series = [[config] for config in default_runs(asked.server, NO_BUG, range(1, asked.control + 1))]
+    again = liveness_runs(Figures(asked.liveness_of, Path()), asked.server, bugs) if asked.liveness_of else None
+    if again is not None:
+        series = list(again.values())
     with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder:
         figures = Figures(asked.figures, asked.store or Path(folder))
+        if asked.without:
+            system = str(copy_without(asked.server, asked.without, Path(folder)))
+            series = [[replace(config, system=system) for config in configs] for configs in series]
         for configs in [] if asked.table else series:
             figures.make_until_found(configs)
-    print("\n".join(table(figures, asked.server, bugs)))
+    if again is None:
+        print("\n".join(table(figures, asked.server, bugs)))
+    else:
+        print("| bug | found |\n|---|---|")
+        print("\n".join(f"| `{name}` | {figures.cell(configs)} |" for name, configs in again.items()))
     return 0
 
 
