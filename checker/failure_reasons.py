@@ -16,11 +16,16 @@ NO_ANSWER, NOT_LEADER = "no answer came in time", "the node was not the leader"
 UNREACHABLE = "the node could not be reached"
 REASONS = (
     ("no leader was known", r"no[\W_]?(known.?)?leader|leader (is )?(unknown|not known)|without a leader|election"),
-    (NOT_LEADER, r"not[\W_]*((the|a|current|currently|raft|cluster)[\W_]*)*leader|does not lead|follower"),
+    (
+        NOT_LEADER,
+        r"not[\W_]*((the|a|current|currently|raft|cluster)[\W_]*)*leader|does not lead|follower|^\W*moved\b|redirect",
+    ),
     (NO_ANSWER, r"time.?d? ?out|in time|deadline"),
     (UNREACHABLE, r"refused|cannot connect|connection|reset|closed|broken pipe|unreachable"),
 )
 """What users read, and what the errors of clients contain; the first match counts."""
+VARIABLE = re.compile(r"(?<=\W)\d+")
+"""Errors that differ only in ports, indexes or other numbers are one reason. A leading number is an error code."""
 MAX_SAMPLED = 5_000
 """Of more failures than these, every n-th is read."""
 SHOWN = 3
@@ -33,9 +38,11 @@ def why_failed(history: History) -> dict[str, int]:
     sampled = history.take(failed[::step])
     errors = Counter(NOT_LEADER if op.meta.get("not_leader") is True else op.error or "" for op in sampled)
     reasons = Counter[str]()
-    for error, count in errors.items():
+    examples: dict[str, str] = {}
+    for error, count in errors.most_common():
         if error:
-            reasons[reason_of(error)] += count * step
+            reason = reason_of(error)
+            reasons[examples.setdefault(VARIABLE.sub("#", reason), reason)] += count * step
     return dict(reasons.most_common(SHOWN))
 
 

@@ -272,8 +272,11 @@ def test_a_system_in_which_only_the_leader_answers_can_be_valid(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("phase", ["load", pytest.param("final reads", marks=pytest.mark.long)])
-def test_nodes_that_are_taken_away_are_the_tools_trouble(tmp_path: Path, phase: str) -> None:
+def test_nodes_that_are_taken_away_are_the_tools_trouble(
+    tmp_path: Path, phase: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """An engine that restarts, another's clean-up: no system answers then."""
+    monkeypatch.setattr("capsize.checker.liveness.limits.elections_s", lambda election_s: 1.0)
     world = World()
 
     class TakesAway(Hears):

@@ -136,7 +136,10 @@ class Liveness:
 
     def _check_convergence(self, members: Sequence[SimulatedNode]) -> Steps:
         world = self._world
-        template = Stall("", (), 0, 0, limit_s=MAX_STALL_US / 1e6, final=True)
+        lost = _names(
+            [node for node in world.nodes.values() if node.gone and node.number in self._nemesis.operator.members]
+        )
+        template = Stall("", (), 0, 0, others=lost, limit_s=MAX_STALL_US / 1e6, final=True)
         self.checks[Check.EACH_MEMBER] = None
         yield from self._check_each_takes_a_write(members, template)
         if self.stalls:
