@@ -109,10 +109,10 @@ class _Cluster:
     def _advance(self, process: int) -> None:
         op, *answer = self.open[process]
         unanswered = sum(line["type"] == "info" and line["process"] != "nemesis" for line in self.lines)
-        if self.dice.random() < self.unknown and unanswered < MAX_UNKNOWN:
+        if self.dice.random() < self.unknown and unanswered < (MAX_UNKNOWN if self.kind == "restore" else 1):
             self.late += [] if answer or self.dice.random() < 0.5 else [op]
             self.write(process=process, type="info", f=op.f)
-        elif not answer and self.kind != "restore" and self.dice.random() < 0.2:
+        elif not answer and self.kind != "restore" and not self.failed and self.dice.random() < 0.2:
             self.failed.add(process)
             self.ended[process] = self.write(process=process, type="fail", f=op.f)
         elif not answer:
@@ -162,7 +162,8 @@ def lines_with_rollbacks(
     count = dice.choice([1, 1, 2])
     begins, buggy = [cluster.write(process="nemesis", type="info", f="up", value={})], dice.randrange(count)
     for number in range(count):
-        cluster.serve(dice.randrange(3, 9 - 2 * count), 0.2, drain=dice.random() < 0.7)
+        most = 8 - 2 * count if kind == "restore" else 6 - count  # each entry of a log multiplies the orders, too
+        cluster.serve(dice.randint(3, most), 0.2, drain=dice.random() < 0.7)
         begins.append(cluster.roll_back(begins, bug if number == buggy else None))
     cluster.serve(dice.choice([0, 2, 2]), 1.0, drain=False)
     cluster.serve(dice.randrange(3), 0.4, drain=True)
@@ -179,9 +180,22 @@ def is_right_across_rollbacks(name: str, lines: Sequence[Line]) -> bool:
     """
     rollbacks = [line["value"] for line in lines if line["f"] == "rollback"]
     first_era = [line for line in lines if line["time_ns"] <= rollbacks[0]["resumed_ns"]]
-    return _has_order(whole(name), asked(first_era), []) and _has_order(
-        whole(name), [*asked(lines), *_discarded(lines, rollbacks)], rollbacks
+    play = _without_unread_lists(lines) if name == "txn-append" else whole(name)
+    return _has_order(play, asked(first_era), []) and _has_order(
+        play, [*asked(lines), *_discarded(lines, rollbacks)], rollbacks
     )
+
+
+def _without_unread_lists(lines: Sequence[Line]) -> Play:
+    """Return `_transaction`, with one state for all lists that no answer begins with. That only saves time."""
+    parts = [part for line in lines if line["type"] == "ok" for part in line["result"] if part[0] == "r" and part[2]]
+    read = {(key, tuple(value[:length])) for _, key, value in parts for length in range(len(value) + 1)}
+
+    def play(state: Any, op: Asked) -> Outcomes:
+        ((after, answer),) = _transaction(state, op)
+        return [(frozenset(item if item in read else (item[0], ("unread",)) for item in after), answer)]
+
+    return play
 
 
 def _discarded(lines: Sequence[Line], rollbacks: Sequence[Mapping[str, Any]]) -> Iterator[Asked]:
@@ -216,7 +230,8 @@ def _has_order(play: Play, operations: Sequence[Asked], rollbacks: Sequence[Mapp
         if rollback["kind"] == "recover-quorum":
             began = rollbacks[number - 1]["resumed_ns"] if number else -1
             for at, op in enumerate(operations):
-                if op.ended is not None and began < op.called[0][1] and op.ended[0][1] <= resumed:
+                in_window = op.ended is not None and rollback["earliest_ns"] <= op.ended[0][1] <= resumed
+                if in_window and began < op.called[0][1] <= rollback["latest_ns"]:
                     steps.append(("log", (number, at), op.called[0][1], None))
                     steps.append(("replay", (number, at), resumed + 1, None))
 
@@ -230,8 +245,7 @@ def _has_order(play: Play, operations: Sequence[Asked], rollbacks: Sequence[Mapp
         elif kind == "restore":
             yield held[what], kept - {(what, held[what])}
         elif kind == "log":
-            in_time = operations[what[1]].called[0][1] <= rollbacks[what[0]]["latest_ns"]
-            if in_time and not done >> backup_at[what[0]] & 1 and not done >> what[1] & 1:
+            if not done >> backup_at[what[0]] & 1 and not done >> what[1] & 1:
                 yield state, kept | {(what, None)}
         elif kind in ("attempt", "replay"):
             op = what[1] if kind == "attempt" else operations[what[1]]

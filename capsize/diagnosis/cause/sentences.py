@@ -59,9 +59,8 @@ def without_fit(attempt: Attempt) -> str:
 def _applied_twice(fit: Fit, history: History) -> str:
     rows = fit.operations
     if _is_one(fit):
-        node = history[rows[0]].node
-        return f"{request(rows[0], history)}, sent once{f' to {node}' if node else ''}, was applied twice"
-    return f"{_some(fit, 'write')} that clients sent once were applied twice{_such_as(rows, history, with_node=True)}"
+        return f"{request(rows[0], history, with_node=True)} was applied twice"
+    return f"{_some(fit, 'write')} were applied twice{_such_as(rows, history, with_node=True)}"
 
 
 def _failed_but_applied(fit: Fit, history: History) -> str:

@@ -1,0 +1,125 @@
+"""Each assumption explains its own kind of history, for each kind of object, and no other."""
+
+from __future__ import annotations
+
+import pytest
+
+from capsize.checker.assumptions.fit import Attempt
+from capsize.checker.assumptions.table import try_assumptions
+from capsize.checker.linearizability import check_linearizable
+from capsize.checker.models import CasRegister
+from capsize.history.json_object import JsonObject
+from tests.checker.rollbacks.notation import history_of
+
+from .stories import story
+
+REGISTER = "cas-register"
+
+
+def attempt(model_name: str, words: str, **budget: int) -> Attempt:
+    history, model = story(model_name, words)
+    verdict = check_linearizable(history, model)
+    assert verdict.valid is False
+    return try_assumptions(history, model, verdict, **budget)
+
+
+@pytest.mark.parametrize(
+    ("model", "words", "assumption", "rows"),
+    [
+        (REGISTER, "x=1? x:1 x=2 x:2 y=5 x:1 x~1>3 x:3 y:5", "applied-twice", (0,)),
+        (REGISTER, "x=1 x~1>2/no x:2", "failed-but-applied", (1,)),
+        ("kv", "x+1? x:1 x:2 x+5 x:7", "applied-twice", (0,)),
+        ("counter", "x+1 x+10 x:21 x+100 x:121", "applied-twice", (1,)),
+        ("list", "x+1 x+2 x:1,2,2", "applied-twice", (1,)),
+        (REGISTER, "x=1 x=2! x:2 y=3! y:3", "failed-but-applied", (1, 3)),
+        ("kv", "x=1 x=2! x:2", "failed-but-applied", (1,)),
+        ("set", "x+1 x+2! x+3! x:1,2", "failed-but-applied", (1,)),
+        ("counter", "x+1 x+10! x:11", "failed-but-applied", (1,)),
+        ("list", "x+1 x+2! x:1,2", "failed-but-applied", (1,)),
+        (REGISTER, "x=1 x=2 x:1@n2 x:2 x:1@n2 x:2", "old-reads", (2, 4)),
+        ("kv", "x=1 x=2 x:1@n2 x:2", "old-reads", (2,)),
+        ("set", "x+1 x+2 x:1@n2 x:1,2", "old-reads", (2,)),
+        ("counter", "x+1 x+10 x:11 x:1@n2 x:11", "old-reads", (3,)),
+        ("list", "x+1 x+2 x:1@n2 x:1,2", "old-reads", (2,)),
+        (REGISTER, "x=1 x=2 y=1 x:1 x:1$ y:1$", "never-applied", (1,)),
+        ("kv", "x=1 x=2 x~1>3 x:3", "never-applied", (1,)),
+        ("set", "x+1 x+2 x+3 x:1,3", "never-applied", (1,)),
+        ("counter", "x+1 x+10 x+100 x:101", "never-applied", (1,)),
+        ("list", "x+1 x+2 x+3 x:1,3", "never-applied", (1,)),
+        (REGISTER, "x=1 x=2 x:2 y=1 x~1>3 x:3 x=4 x~4>5/no x:4 y:1", "old-comparisons", (4, 7)),
+        (REGISTER, "x=1 x=2 x:1 x:2 y=1 y=2 y:2 y~2>3/no y:2", "old-answers", (2, 7)),
+        (REGISTER, "x=1 y=1 x=2 y=2 x:2 y:2 x:1@n2 y:1 x:1$ y:1$@n2", "state-went-back", (2, 3)),
+        ("set", "x+1 y+1 x+2 y+2 x:1,2 y:1,2 x+3 x:1,3 y:1", "state-went-back", (2, 3)),
+        ("counter", "x+1 y+1 x+10 y+10 x:11 y:11 x+100 x:101 y:1", "state-went-back", (2, 3)),
+        ("list", "x+1 y+1 x+2 y+2 x:1,2 y:1,2 x+3 x:1,3 y:1", "state-went-back", (2, 3)),
+        ("set", "x+1 x+2 y+1 x:1,2 x+3 x:1,3 y:1", "keys-went-back", (1,)),
+    ],
+)
+def test_the_smallest_assumption_comes_first(model: str, words: str, assumption: str, rows: tuple[int, ...]) -> None:
+    first = [(fit.assumption, fit.operations) for fit in attempt(model, words).fits[:1]]
+    assert first == [(assumption, rows)]
+
+
+@pytest.mark.parametrize(
+    ("model", "words"),
+    [
+        (REGISTER, "x=1 x=2 x:2@n3 x:1@n2 x:2 x:1$@n2 x:2$@n3"),
+        ("set", "x+1 x+2 x+3 x:1,2,3@n3 x:1,3@n2 x:1,2,3"),
+        ("counter", "x+1 x+10 x+100 x:111@n3 x:101@n2 x:111"),
+        ("list", "x+1 x+2 x+3 x:1,2,3@n3 x:1,3@n2 x:1,2,3"),
+    ],
+)
+def test_a_node_with_its_own_state_is_named_with_the_first_write_that_it_lacks(model: str, words: str) -> None:
+    (fit,) = [fit for fit in attempt(model, words).fits if fit.assumption == "own-state"]
+    assert (fit.nodes, fit.contradicted, fit.as_leader) == (("n2",), 1, False)
+
+
+def test_a_state_that_shows_on_all_nodes_while_one_leads_is_that_of_the_leader() -> None:
+    words = "lead@n1 x=1 x=2 x:2 lead@n2 x:1@n3 x:1 lead@n3 x:2@n2 x:2@n3 lead@n2 x:1$@n4 x:1$@n2"
+    first = attempt(REGISTER, words).fits[0]
+    assert (first.assumption, first.nodes, first.as_leader, first.differing) == ("own-state", ("n2",), True, (3, 2))
+
+
+def test_two_groups_have_their_own_histories() -> None:
+    words = "x=1@n3 x=2 x=3@n3 x:2@n2 x:3@n4 x:2$ x:3$@n5 x:2$@n2 x:3$@n3"
+    first = attempt(REGISTER, words).fits[0]
+    assert (first.assumption, first.nodes) == ("two-groups", ("n1", "n2"))
+
+
+def test_a_node_that_invents_values_is_only_disregarded() -> None:
+    assert [(fit.assumption, fit.nodes) for fit in attempt(REGISTER, "x=1 x:9@n2 x:1").fits] == [
+        ("wrong-node", ("n2",))
+    ]
+
+
+def test_all_that_fit_are_named() -> None:
+    names = {fit.assumption for fit in attempt(REGISTER, "x=1 x=2 x:1").fits}
+    assert {"old-reads", "never-applied", "applied-twice"} <= names
+
+
+def test_an_assumption_must_explain_every_key() -> None:
+    result = attempt(REGISTER, "x=1 x=2! x:2 y=1 y=2 y:2 y:1 y:2")
+    assert (result.fits, result.undecided, result.keys) == ((), (), 2)
+
+
+def test_equal_additions_cannot_be_told_apart() -> None:
+    first = attempt("counter", "x+1 x+1 x:3").fits[0]
+    assert (first.assumption, first.unique) == ("applied-twice", False)
+
+
+def test_without_steps_nothing_is_claimed() -> None:
+    result = attempt(REGISTER, "x=1 x=2! x:2", steps=1)
+    assert not result.fits
+    assert "failed-but-applied" in result.undecided
+
+
+def test_a_history_with_a_restore_is_not_tried() -> None:
+    history = history_of("x=1 [ ] restore x=2 x:1")
+    result = try_assumptions(history, CasRegister(), check_linearizable(history, CasRegister()))
+    assert result.not_tried
+    assert not result.fits
+
+
+def test_the_result_survives_as_json() -> None:
+    result = attempt(REGISTER, "x=1 y=1 x=2 y=2 x:2 y:2 x:1@n2 y:1")
+    assert Attempt.from_json(JsonObject(result.to_json())) == result
