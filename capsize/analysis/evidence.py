@@ -29,12 +29,11 @@ from capsize.trace.clocks.log_time import logged_at_ns
 from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
 from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
 from capsize.trace.events import TraceEvent, parse_trace
+from capsize.trace.logs.reader import wall_offset_ns
 from capsize.workloads import Workload
 
 DISK_LOG = "disk.jsonl"
 """The log in which capsize's own file system records each fsync."""
-SET_NS = 100_000
-"""If the wall clock has moved by more against the monotonic one, it was set."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,12 +152,9 @@ class Evidence:
 
     def wall_offset_ns(self) -> int | None:
         """Return how far the nodes' wall clock was ahead of the monotonic one; None if there was not one such value."""
-        offsets: list[int] = self.run.get("wall_offsets_ns") or []
-        if len(offsets) < 2 or max(offsets) - min(offsets) > SET_NS or not one_clock(self.run):
-            return None
         if any(fault.facts.layer == "clock" for fault in self.timeline.intended()):
             return None
-        return offsets[0]
+        return wall_offset_ns(self.run)
 
     def dumped_logs(self) -> dict[str, list[Any]]:
         """Return the Raft log of each node that was dumped after the run. Raises ValueError or OSError."""

@@ -193,7 +193,7 @@ def open_logs(folder: Path, run: Mapping[str, Any], history: History) -> list[No
     """Return the logs in the store folder `folder` that are not empty, by node. `run` is the content of run.json."""
     origin_ns = integer(run.get("origin_ns"))
     offset_ns = wall_offset_ns(run)
-    clock_faults = [fault for fault in Timeline.of(history).intended() if fault.name.startswith(("clock", "time"))]
+    clock_faults = [fault for fault in Timeline.of(history).intended() if fault.facts.layer == "clock"]
     logs: list[NodeLog] = []
     for path in sorted(folder.glob("nodes/*/*"), key=lambda path: (len(path.parent.name), path)):
         node = path.parent.name
