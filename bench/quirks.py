@@ -36,7 +36,8 @@ MUTANT_RUNS = 40
 MUTANT = "stall.waits_for_slowest"
 ONE_NODE_DOWN = {"steps": [{"at_s": 2, "duration_s": 10, "fault": {"fault": "kill", "target": "n2"}}]}
 """The faults of a real run with the mutant. A sound cluster goes on without the node; the mutant waits for it."""
-MUTANT_LOAD_S = 14
+MUTANT_OPTIONS = ("--time-limit", "14", "--recovery-timeout", "10")
+"""They keep such a run short: a stall is proved after 30 s, twice as long as the slowest quirk takes to start."""
 SEED = 1
 RUN_TIMEOUT_S = 3600
 """For a real run, with the time that it may wait behind `--through`."""
@@ -66,7 +67,7 @@ def run_real(quirk: str, mutant: str, *, backend: str, store: Path, through: Seq
     if mutant:
         schedule = store / "one-node-down.json"
         schedule.write_text(json.dumps(ONE_NODE_DOWN))
-        words += ["--opt", f"mutant={mutant}", "--schedule", str(schedule), "--time-limit", str(MUTANT_LOAD_S)]
+        words += ["--opt", f"mutant={mutant}", "--schedule", str(schedule), *MUTANT_OPTIONS]
     words += ["--name", f"{quirk}-mutant" if mutant else quirk, "--store", str(store), "--json", "--quiet"]
     argv = [*through, sys.executable, "-m", "capsize", "run", *words]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)

@@ -172,8 +172,8 @@ class ReferenceRaft(System):
         fixed = {name: value for quirk in self.quirks for name, value in quirk.settings.items()}
         chosen = [self.settings, *self.own_settings.values()]
         longest_ms = max(node["election_timeout_ms"][1] for node in chosen)
-        if ELECTION_ROUNDS * longest_ms > 1000 * self.election_s:  # not for a quirk: it declares that itself, or not
-            self.election_s = ELECTION_ROUNDS * longest_ms / 1000
+        if not self.quirks:  # a quirk declares that itself, or leaves it out as many users do
+            self.election_s = max(self.election_s, ELECTION_ROUNDS * longest_ms / 1000)
         every = [settings | fixed for settings in chosen]
         self.survives_partial_partitions = all(node["pre_vote"] and node["check_quorum"] for node in every)
         self.survives_stalled_disks = all(0 < node["disk_stall_ms"] <= 1000 * self.election_s for node in every)

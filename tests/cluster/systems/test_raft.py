@@ -30,7 +30,7 @@ def test_one_node_may_have_settings_of_its_own() -> None:
 
 def test_the_election_time_follows_the_longest_timeout_of_any_node() -> None:
     assert ReferenceRaft(own_settings="n2:election_timeout_ms=10000-20000").election_s == 100
-    assert "election_s" not in vars(ReferenceRaft())
+    assert vars(ReferenceRaft())["election_s"] == 3
 
 
 def test_a_quirk_takes_away_hooks_and_those_that_need_them() -> None:

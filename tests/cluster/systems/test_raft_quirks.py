@@ -51,5 +51,5 @@ def test_a_default_run_is_valid(quirk, tmp_path):
 @EVERY_QUIRK
 def test_a_leader_that_waits_for_a_dead_node_is_invalid(quirk, tmp_path):
     words = [*killing(tmp_path, "n2", duration_s=10), "--opt", "mutant=stall.waits_for_slowest", "--time-limit", "14"]
-    answer = run(tmp_path, quirk, *words, expect=1)
+    answer = run(tmp_path, quirk, *words, "--recovery-timeout", "10", expect=1)
     assert {anomaly["name"] for anomaly in answer["anomalies"]} <= STALLS
