@@ -12,6 +12,7 @@ from typing import Any
 
 import click
 
+from capsize.analysis.simulation.evidence import is_simulated
 from capsize.campaign.shrink.recorded_schedule import pin_targets, pin_times
 from capsize.campaign.shrink.stored_run import Shrunk, shrink_run
 from capsize.cli import options
@@ -53,7 +54,10 @@ def replay(
         raise UsageError("--accept: works only with --shrink")
     k, n = _accepted(accept or ACCEPT)
     folder = files.run_folder(folder)
-    config = config_of(files.read_json(folder / files.RUN))
+    stored = files.read_json(folder / files.RUN)
+    if is_simulated(stored):
+        raise UsageError(f"{folder}: this run was simulated; `{stored.get('repeat')}` repeats it exactly")
+    config = config_of(stored)
     path = folder / files.SCHEDULE
     schedule = parse(files.read_given(path, "replay"), where=str(path))
     if concrete:

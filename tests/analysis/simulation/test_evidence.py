@@ -110,6 +110,11 @@ def test_readers_of_version_1_refuse_a_simulated_run(violation: Path) -> None:
     assert json.loads((violation / "run.json").read_text())["version"] == 2
 
 
+def test_replay_names_the_command_that_repeats_a_simulated_run(violation: Path, capsys) -> None:
+    assert invoke(["replay", str(violation)]) == 254
+    assert "`capsize simulate`" in capsys.readouterr().err
+
+
 def test_the_verdict_follows_from_the_facts_and_not_from_the_stored_one(run: Path) -> None:
     stored = (run / "verdict.json").read_text()
     (run / "verdict.json").unlink()
